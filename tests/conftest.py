@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import signal
+import sys
 from collections.abc import Generator
 from pathlib import Path
 
@@ -57,17 +58,35 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 _ALL_ARE_FAULTS = re.compile(r"^pytestmark = .*mark\.faults", re.MULTILINE)
+#: Packages that only `make test-faults` installs.
+_ONLY_FOR_FAULTS = ("playwright", "pyspark")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Hides from `make test` what it lacks in a new clone, so that it has the same result there."""
+    if config.option.markexpr == "not faults":
+        sys.modules.update(dict.fromkeys(_ONLY_FOR_FAULTS))
+
+
+def _is_wanted(module: Path, markers: str) -> bool:
+    text = module.read_text()
+    return "mark.faults" in text if markers == "faults" else not _ALL_ARE_FAULTS.search(text)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Skips modules without any test that `make test` or `make test-faults` wants. Importing all
-    modules takes each process of pytest ten seconds."""
-    if collection_path.suffix != ".py" or config.option.markexpr not in ("faults", "not faults"):
+    """Skips modules and folders without any test that `make test` or `make test-faults` wants.
+    Importing all modules takes each process of pytest ten seconds, and the `conftest.py` of a
+    folder may import a package that is not installed."""
+    markers = config.option.markexpr
+    if markers not in ("faults", "not faults"):
         return None
-    text = collection_path.read_text()
-    if config.option.markexpr == "faults":
-        return "mark.faults" not in text or None
-    return _ALL_ARE_FAULTS.search(text) is not None or None
+    if collection_path.is_dir():
+        modules = list(collection_path.rglob("test_*.py"))
+    elif collection_path.suffix == ".py":
+        modules = [collection_path]
+    else:
+        return None
+    return None if any(_is_wanted(module, markers) for module in modules) else True
 
 
 #: Folders whose tests take long on average, the longest first.
