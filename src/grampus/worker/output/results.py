@@ -22,8 +22,9 @@ from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.warden_messages import Ended
 
-#: Files of at most this size are read on the event loop, because a thread would take longer.
-MAX_INLINE_READ_BYTES = 64 * 1024
+#: The output of a shell task is at most this many times as long in JSON, where a control character
+#: takes six bytes.
+_MAX_JSON_GROWTH = 6
 #: How many bytes of stderr are read, and how many characters of its last line are reported.
 _STDERR_TAIL_BYTES, _MAX_LINE_LENGTH = 4096, 500
 _PIECE_BYTES = 1024 * 1024
@@ -39,12 +40,14 @@ class Results:
         self._logs = logs
         self._blobs = blobs
 
-    def is_small(self, stem: str, ended: Ended) -> bool:
-        """Returns True if the output may be read on the event loop."""
+    def is_small(self, stem: str, ended: Ended, shell: bool) -> bool:
+        """Returns True if the output may be read on the event loop, because it certainly becomes no
+        blob. Storing a blob waits for the disk."""
+        limit = INLINE_LIMIT // _MAX_JSON_GROWTH if shell else INLINE_LIMIT
         if ended.small is not None:
-            return True
+            return len(ended.small) <= limit
         try:
-            return os.stat(self._path(stem)).st_size <= MAX_INLINE_READ_BYTES
+            return not ended.output or os.stat(self._path(stem)).st_size <= limit
         except OSError:
             return True  # `read` reports the error.
 

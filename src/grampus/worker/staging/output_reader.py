@@ -35,21 +35,17 @@ class OutputReader:
         self._masked.remove_unknown()
 
     def read_now(self, staged: StagedAttempt, ended: Ended) -> ResultRead | None:
-        """Returns the result of an ended attempt, or None if reading it would take long."""
+        """Returns the result of an ended attempt, or None if reading it would take long, or if it
+        may have to be uploaded."""
         staged.ran = ended.cause == "exit"
-        if staged.has_secrets:
-            is_small = self._masked.is_small(ended, staged.masks)
-        else:
-            is_small = self._results.is_small(staged.stem, ended)
-        if not is_small:
+        if staged.has_secrets and not self._masked.is_small(ended, staged.masks):
+            return None
+        if not self._results.is_small(staged.stem, ended, staged.shell):
             return None
         try:
-            read = self._read(staged, ended, may_repeat=True)
+            return self._read(staged, ended, may_repeat=True)
         except OSError:
             return None
-        if staged.has_secrets:
-            return read
-        return read if read.output is None or read.output.blob is None else None
 
     def _read(self, staged: StagedAttempt, ended: Ended, *, may_repeat: bool) -> ResultRead:
         stem, shell = staged.stem, staged.shell

@@ -1,0 +1,55 @@
+"""Tests which results are read on the event loop. A blob must not be made there: it waits for the
+disk, and has to be uploaded before it is reported."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from grampus.domain.run import INLINE_LIMIT
+from grampus.storage.blob_store import LocalBlobStore
+from grampus.tasks.output import write_value
+from grampus.worker.core.inputs import ResultRead
+from grampus.worker.output.logs import AttemptLogs
+from grampus.worker.output.masked_results import MaskedResults
+from grampus.worker.output.results import Results
+from grampus.worker.output.secret_masking.finished_files import raw_stem
+from grampus.worker.process.output.files import SMALL_OUTPUT
+from grampus.worker.process.warden_messages import Ended
+from grampus.worker.staging.output_reader import OutputReader
+from grampus.worker.staging.preparation import StagedAttempt
+
+STEM = "run/task.1"
+SIZES = [10, 2_700, 2_800, SMALL_OUTPUT - 2, INLINE_LIMIT - 50, INLINE_LIMIT + 1, 40_000, 70_000]
+
+
+def read_now(folder: Path, kind: str, size: int, has_secrets: bool) -> ResultRead | None:
+    """Reads an output whose value has this many bytes, as the warden would leave it."""
+    attempts = folder / "attempts"
+    path = attempts / f"{raw_stem(STEM) if has_secrets else STEM}.output"
+    path.parent.mkdir(parents=True)
+    if kind == "python":
+        write_value(str(path), "json", b"1" * size)
+    else:
+        path.write_bytes(b"a=" + (b"x" if kind == "letters" else b"\x1b") * size)
+    data = path.read_bytes()
+    small = data if len(data) <= SMALL_OUTPUT else None
+    logs = AttemptLogs(attempts)
+    results = Results(attempts, logs, LocalBlobStore(folder / "blobs"))
+    transfer: Any = None
+    reader = OutputReader(results, MaskedResults(attempts, logs, results), transfer)
+    staged = StagedAttempt(1, None, STEM, shell=kind != "python")
+    if has_secrets:
+        reader.mask(staged, {"secrets.s": "correct horse battery"})
+    return reader.read_now(staged, Ended(1, 0, "exit", 0, "", 0, 0, True, small))
+
+
+@pytest.mark.parametrize("has_secrets", [False, True])
+@pytest.mark.parametrize("kind", ["python", "letters", "control characters"])
+def test_no_blob_is_made_on_the_event_loop(tmp_path: Path, kind: str, has_secrets: bool) -> None:
+    reads = [read_now(tmp_path / str(size), kind, size, has_secrets) for size in SIZES]
+    assert [path for path in tmp_path.glob("*/blobs/**/*") if path.is_file()] == []
+    assert reads[0] is not None, "a short output needs no thread"
+    assert all(read.output is not None for read in reads if read is not None)
