@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hmac
+import logging
 import os
 import secrets
 import sys
@@ -38,6 +39,7 @@ from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import EndWorkerSession
 from grampus.ledger.runs.queries.workers.worker_sessions import live_sessions, newest_worker_name
 from grampus.processes.exit_reason import exit_error
+from grampus.processes.exit_timer import ExitTimer
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.supervised_tasks import SupervisedTasks, clear_cancellation
@@ -67,6 +69,8 @@ if TYPE_CHECKING:
     from grampus.api.http.listener import ApiServer
     from grampus.server.maintenance.tls import ServerTls
 
+log = logging.getLogger("grampus.up")
+
 #: Length of a new secret, in random bytes.
 SECRET_BYTES = 24
 #: File in the data folder with the credential that workers show to this node.
@@ -81,7 +85,7 @@ async def run_up(config: Config, ready: Callable[[str], None], *, detach: bool =
 
     With `detach`, or after a failure, running attempts continue, and the next start takes them
     over. Raises FolderError, Refused or another GrampusError when the node cannot start or
-    continue."""
+    continue. If the disk hangs during the stop, an `ExitTimer` ends the process."""
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     async with contextlib.AsyncExitStack() as stack:
         node = await StandaloneNode.open(config, stack)
@@ -204,6 +208,8 @@ class StandaloneNode:
             await tasks.wait_for_failure()
         finally:
             clear_cancellation()
+            exit_timer = ExitTimer(log.error, kind="node", grace=self._config.kill_grace)
+            exit_timer.start(str(tasks.failure or ""))
             discovery.withdraw(state, api.url, os.getpid())
             services.leadership.stop()
             if tasks.failure is None:

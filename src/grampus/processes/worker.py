@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import os
 import socket
 from collections.abc import Callable, Sequence
@@ -25,6 +26,7 @@ from grampus.domain.cluster.history import Histories
 from grampus.domain.workbench import WorkerKernels, kernels_key
 from grampus.errors import GrampusError
 from grampus.processes.exit_reason import exit_error
+from grampus.processes.exit_timer import ExitTimer
 from grampus.processes.supervised_tasks import clear_cancellation
 from grampus.protocol import PROTOCOL_VERSION, Hello
 from grampus.rpc.subject import WORKER
@@ -42,6 +44,8 @@ from grampus.worker.seen_history import load_histories
 from grampus.worker.server_selection import Address
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 
+log = logging.getLogger("grampus.worker")
+
 
 async def run_worker(
     config: Config,
@@ -56,7 +60,7 @@ async def run_worker(
     `credential` is the join token or credential with which an empty folder joins the cluster, "" if
     it has joined. With `detach`, or after a failure, running attempts continue, and the next start
     takes them over. Raises FolderError, Refused or another GrampusError when it cannot start or
-    continue."""
+    continue. If the disk hangs during the stop, an `ExitTimer` ends the process."""
     async with contextlib.AsyncExitStack() as stack:
         folder = DataFolder.open(
             config.data, machine=machine_id(), entropy=os.urandom(ENTROPY), parts=WORKER_PARTS
@@ -122,6 +126,8 @@ async def _work(
         await asyncio.wait((working,))
     finally:
         clear_cancellation()
+        failure = working.exception() if working.done() and not working.cancelled() else None
+        ExitTimer(log.error, kind="worker", grace=grace).start(str(failure or ""))
         registered.cancel()
         if detach or working.done():
             worker.detach()
