@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from grampus.consensus.disk_watchdog import LOG_INTERVAL_S, DiskWatchdog
+from grampus.consensus.disk_hang_logger import LOG_INTERVAL_S, DiskHangLogger
 from grampus.consensus.members import Members
 from grampus.consensus.membership.status import advice, disk_problem, member_statuses
 from grampus.consensus.slow_disk import (
@@ -129,13 +129,13 @@ def test_the_log_says_once_that_the_disk_hangs_again_each_minute_and_that_it_is_
 ) -> None:
     caplog.set_level(logging.WARNING)
     strain = SlowDiskDetector()
-    lookout = DiskWatchdog(strain)
+    logger = DiskHangLogger(strain)
     strain.on_start(0.0)
     for half in range(int(2 * (HANGING_S + LOG_INTERVAL_S + 2))):
-        lookout.check(half / 2)
+        logger.check(half / 2)
     strain.on_end(65.0)
-    lookout.check(65.0)
-    lookout.check(66.0)
+    logger.check(65.0)
+    logger.check(66.0)
     said = [record.getMessage() for record in caplog.records]
     assert [text.partition(":")[0] for text in said] == [
         "the disk of the log has not answered for 2 s",
@@ -149,10 +149,10 @@ def test_a_process_that_stood_still_in_the_middle_of_a_sync_does_not_blame_its_d
 ) -> None:
     caplog.set_level(logging.WARNING)
     strain = SlowDiskDetector()
-    lookout = DiskWatchdog(strain)
+    logger = DiskHangLogger(strain)
     strain.on_start(0.0)
-    lookout.check(0.3)
-    lookout.check(30.0)  # the sync has ended, and the loop does not know it yet
+    logger.check(0.3)
+    logger.check(30.0)  # the sync has ended, and the loop does not know it yet
     strain.on_end(30.1)
-    lookout.check(30.5)
+    logger.check(30.5)
     assert not caplog.records

@@ -27,11 +27,11 @@ from grampus.protocol import (
     Registered,
 )
 from grampus.protocol.logs import MAX_PART_BYTES
+from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import DiskSpace
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.server.task_logs.reader import FoundCopy, LogCopies
 from grampus.server.task_logs.receiver import LogReceiver, second_server
-from grampus.server.task_logs.store import LogStore
 from tests.looped import looped
 
 RUN = "aaaaaaaaaaaa"
@@ -44,7 +44,7 @@ class Servers:
         self.folder = folder
         self.space = DiskSpace(1 << 40, 1 << 39)
         self.stores = {
-            id: LogStore(folder / str(id), SystemClock(), lambda _: self.space)
+            id: AsyncLogStore(folder / str(id), SystemClock(), lambda _: self.space)
             for id in range(1, count + 1)
         }
         self.silent: set[int] = set()

@@ -24,11 +24,11 @@ from grampus.protocol import (
 )
 from grampus.protocol.logs import MAX_PART_BYTES, Stream
 from grampus.server.task_logs import repair
+from grampus.server.task_logs.async_store import AsyncLogStore
+from grampus.server.task_logs.disk_store import DiskLogStore
 from grampus.server.task_logs.limits import DiskSpace
-from grampus.server.task_logs.log_files import LogFiles
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.server.task_logs.repair import LogRepair
-from grampus.server.task_logs.store import LogStore
 from tests.looped import looped, looped_within
 
 PLENTY, FULL = DiskSpace(1 << 40, 1 << 39), DiskSpace(1 << 40, 0)
@@ -39,7 +39,7 @@ class Cluster:
         self.folder = folder
         self.silent: set[int] = set()
         self.full: set[int] = set()
-        self.stores: dict[int, LogStore] = {}
+        self.stores: dict[int, AsyncLogStore] = {}
         #: Number of messages between servers.
         self.messages = 0
         for id in ids:
@@ -47,7 +47,7 @@ class Cluster:
 
     def start(self, id: int) -> None:
         space = lambda _: FULL if id in self.full else PLENTY  # noqa: E731
-        self.stores[id] = LogStore(self.folder / str(id), SystemClock(), space)
+        self.stores[id] = AsyncLogStore(self.folder / str(id), SystemClock(), space)
 
     async def remove(self, id: int) -> None:
         """Removes a server after all have noticed who the members are."""
@@ -249,7 +249,7 @@ async def test_runs_that_are_deleted_meanwhile_are_left_out(tmp_path: Path) -> N
 
 
 def test_the_members_are_saved(tmp_path: Path) -> None:
-    files = LogFiles(tmp_path, lambda: 1_000, lambda _: PLENTY)
+    files = DiskLogStore(tmp_path, lambda: 1_000, lambda _: PLENTY)
     assert files.read_members() == frozenset()
     files.save_members(frozenset({1 << 63, 5}))
     assert files.read_members() == {1 << 63, 5}

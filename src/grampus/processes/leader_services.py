@@ -74,11 +74,11 @@ from grampus.server.api_backend.logs import (
 from grampus.server.api_backend.node_status import NodeStatus
 from grampus.server.api_backend.traffic import ForwardedTraffic
 from grampus.server.api_backend.workers import ForwardedWorkers
+from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import folder_bytes
 from grampus.server.task_logs.reader import LogCopies
 from grampus.server.task_logs.receiver import LogReceiver
 from grampus.server.task_logs.repair import LogRepair, Membership
-from grampus.server.task_logs.store import LogStore
 from grampus.server.vault.vault import Vault
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
@@ -152,13 +152,13 @@ class LeaderServices:
         )
         self.report_writer = ReportWriter(self.proposer, self.clock)
         attempts = config.data / "worker" / "attempts"
-        self._log_store: LogStore | None = None
+        self._log_store: AsyncLogStore | None = None
         self._log_repair: LogRepair | None = None
         self._log_folder = config.log_folder(logs_of[0])
         self.log_copies: LogCopies | None = None
         receiver: LogReceiver | None = None
         if log_peers is not None:
-            store = self._log_store = LogStore(self._log_folder, SystemClock())
+            store = self._log_store = AsyncLogStore(self._log_folder, SystemClock())
             replica.subscribe(store.on_commit)
             self._log_repair = LogRepair(store, log_peers, SystemClock())
             self.log_copies = LogCopies(store, log_peers, attempts)

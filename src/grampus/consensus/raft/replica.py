@@ -14,7 +14,7 @@ from functools import partial
 
 from grampus_raft import EntriesLost, ProposalDropped, RaftFatal
 
-from grampus.consensus.disk_watchdog import DiskWatchdog
+from grampus.consensus.disk_hang_logger import DiskHangLogger
 from grampus.consensus.initial_members import read_initial_members
 from grampus.consensus.interfaces import Listener, Replicated, Stopped, error_text
 from grampus.consensus.log_limits import IsLight, LogLimits
@@ -91,7 +91,9 @@ class RaftReplica:
             self._state, self._ready_loop, self._proposals, self._read_rounds, transport
         )
         #: None where syncs never run on the event loop.
-        self._disk_watchdog = DiskWatchdog(self._state.log_disk) if limits.inline_sync else None
+        self._disk_hang_logger = (
+            DiskHangLogger(self._state.log_disk) if limits.inline_sync else None
+        )
         #: Set by the owner. Raises Refused for commands that not every member could apply yet.
         self.check_commands: Callable[[Sequence[bytes]], None] = lambda commands: None
         #: Set by the owner. Returns True while a client of this server watches for changes.
@@ -387,8 +389,8 @@ class RaftReplica:
     async def run(self) -> None:
         """Runs until cancelled. Raises SnapshotInstalled when a snapshot has replaced the ledger,
         so that everything must be opened again; otherwise the reason of the failure."""
-        if self._disk_watchdog is not None:
-            self._disk_watchdog.start()
+        if self._disk_hang_logger is not None:
+            self._disk_hang_logger.start()
         ready_loop = self._ready_loop
         try:
             async with asyncio.TaskGroup() as group:
@@ -424,8 +426,8 @@ class RaftReplica:
             close_log = self._log.close if stopped else self._log.abandon
             await loop.run_in_executor(self._log_thread, close_log)
         finally:
-            if self._disk_watchdog is not None:
-                self._disk_watchdog.stop()
+            if self._disk_hang_logger is not None:
+                self._disk_hang_logger.stop()
             self._log_thread.shutdown(wait=False)
             self._ledger_thread.shutdown(wait=False)
 

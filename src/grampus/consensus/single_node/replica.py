@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from grampus.consensus.disk_watchdog import DiskWatchdog
+from grampus.consensus.disk_hang_logger import DiskHangLogger
 from grampus.consensus.interfaces import Listener, StateMachine, Stopped, error_text
 from grampus.consensus.log_limits import IsLight, LogLimits
 from grampus.consensus.proposal import Proposal, ProposalPart, divide
@@ -46,7 +46,7 @@ class SingleNodeReplica:
         self._closing = False
         self._failure: BaseException | None = None
         self._writer = LogWriter(folder, machine, limits, self, is_light)
-        self._disk_watchdog = DiskWatchdog(self._writer.disk)
+        self._disk_hang_logger = DiskHangLogger(self._writer.disk)
 
     @classmethod
     async def open(
@@ -64,7 +64,7 @@ class SingleNodeReplica:
         state of the machine. Raises StorageFailed, LogCorrupt, or the exception of `apply`."""
         replica = cls(folder, machine, limits or LogLimits(), is_light)
         replica._writer.start()
-        replica._disk_watchdog.start()
+        replica._disk_hang_logger.start()
         try:
             await asyncio.shield(replica._opened)
         except asyncio.CancelledError:
@@ -215,7 +215,7 @@ class SingleNodeReplica:
     def on_ended(self, error: BaseException | None, current: list[ProposalPart]) -> None:
         if error is not None:
             self._fail(error, {part.proposal for part in current})
-        self._disk_watchdog.stop()
+        self._disk_hang_logger.stop()
         self._ended.set_result(None)
 
     def _fail(self, error: BaseException, unknown: set[Proposal]) -> None:

@@ -1,4 +1,4 @@
-"""Detects unreachable workers, and attempts whose leases have expired, for the leader.
+"""Expires the leases of attempts whose worker is unreachable, for the leader.
 
 - Time counts while a session has no connection to this leader, from its last confirmed keep-alive.
 - First the session is marked as unreachable in the ledger (`MarkWorkerSilent`). Only after that its

@@ -1,4 +1,5 @@
-"""Detects unreachable workers, and closes their connections.
+"""Detects unreachable workers, and closes their connections. `core.leases` decides what becomes of
+their attempts.
 
 A machine can fail without its TCP connections being closed. After the close, no new attempts are
 placed on the worker. For a worker whose attempts have leases, only a keep-alive that a majority of

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from grampus.errors import GrampusError
 from grampus.protocol import CopyLogs, LogChunk, LogsStored, ReadLog, ReadLogCopy
+from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.receiver import LogPeers
-from grampus.server.task_logs.store import LogStore
 from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.logs import AttemptLogs
 
@@ -47,7 +47,7 @@ class _Answer(Enum):
 class LogCopies:
     """Copies of logs on all servers."""
 
-    def __init__(self, store: LogStore, peers: LogPeers, attempts: Path) -> None:
+    def __init__(self, store: AsyncLogStore, peers: LogPeers, attempts: Path) -> None:
         """`attempts` is the folder for the output of attempts of this node. It may not exist."""
         self._store = store
         self._peers = peers

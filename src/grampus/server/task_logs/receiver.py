@@ -21,8 +21,8 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.protocol import CopyLogs, LogsStored, Message, NamedLogPart, PutLogs
 from grampus.protocol.logs import MAX_MESSAGE_BYTES, MAX_PART_BYTES
+from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import RateLimit
-from grampus.server.task_logs.store import LogStore
 
 log = logging.getLogger("grampus.logs")
 
@@ -52,7 +52,9 @@ class LogPeers(Protocol):
 class LogReceiver:
     """Implements `scheduler.workers.connections.LogReceiving`."""
 
-    def __init__(self, store: LogStore, peers: LogPeers, reads: RunReaders, clock: Clock) -> None:
+    def __init__(
+        self, store: AsyncLogStore, peers: LogPeers, reads: RunReaders, clock: Clock
+    ) -> None:
         self._store = store
         self._peers = peers
         self._reads = reads

@@ -18,11 +18,11 @@ from grampus.clock import Clock
 from grampus.errors import GrampusError, Refused
 from grampus.protocol import CopyLogs, LogChunk, LogPart, LogsStored, NamedLogPart, ReadLogCopy
 from grampus.protocol.logs import MAX_MESSAGE_BYTES, Stream
+from grampus.server.task_logs.async_store import AsyncLogStore
+from grampus.server.task_logs.disk_store import DiskLogStore, StoredStream
 from grampus.server.task_logs.limits import RateLimit
 from grampus.server.task_logs.log_file import StreamName
-from grampus.server.task_logs.log_files import LogFiles, StoredStream
 from grampus.server.task_logs.receiver import COPY_TIMEOUT_S, LogPeers
-from grampus.server.task_logs.store import LogStore
 
 log = logging.getLogger("grampus.logs")
 
@@ -49,7 +49,7 @@ class Membership(LogPeers, Protocol):
 class LogRepair:
     """Sends copies of logs on this server to the others."""
 
-    def __init__(self, store: LogStore, peers: Membership, clock: Clock) -> None:
+    def __init__(self, store: AsyncLogStore, peers: Membership, clock: Clock) -> None:
         self._store = store
         self._peers = peers
         self._clock = clock
@@ -80,7 +80,7 @@ class LogRepair:
         """Copies the logs that no other server has, if a server was removed and all others answer.
         Raises GrampusError if something could not be copied."""
         members = self._peers.members()
-        self._members = self._members or await self._store.call(LogFiles.read_members)
+        self._members = self._members or await self._store.call(DiskLogStore.read_members)
         if not self._members <= members:
             if self._peers.are_all_connected():
                 if copied := await self._copy_missing():
@@ -144,7 +144,7 @@ class LogRepair:
         raise Refused(f"{self._peers.name_of(server)} cannot store logs now")
 
 
-def _read(files: LogFiles, stream: StoredStream, position: int) -> LogChunk | None:
+def _read(files: DiskLogStore, stream: StoredStream, position: int) -> LogChunk | None:
     run, task, attempt, _ = stream.name
     return files.read(
         ReadLogCopy(run, task, attempt, _kind(stream), position, MAX_MESSAGE_BYTES, times=True)

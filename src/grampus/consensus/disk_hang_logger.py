@@ -18,14 +18,14 @@ log = logging.getLogger("grampus.disk")
 CHECK_INTERVAL_S, LOG_INTERVAL_S = 0.5, 60.0
 
 
-class DiskWatchdog:
+class DiskHangLogger:
     """A thread that calls `check` every `CHECK_INTERVAL_S`, from `start` to `stop`. Each of these
     may be called once."""
 
     def __init__(self, detector: SlowDiskDetector) -> None:
         self._detector = detector
         self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="grampus-lookout", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="grampus-logger", daemon=True)
         #: Seconds for which the sync had hung at the last log line; 0: nothing was logged.
         self._logged_s = 0.0
         self._hung_before = False

@@ -12,16 +12,16 @@ import pytest
 from grampus.clock import SystemClock
 from grampus.ledger.runs.events import RunDeleted
 from grampus.protocol import LogPart, NamedLogPart, ReadLogCopy
-from grampus.server.task_logs import store as module
+from grampus.server.task_logs import async_store as module
+from grampus.server.task_logs.async_store import AsyncLogStore
 from grampus.server.task_logs.limits import DiskSpace
-from grampus.server.task_logs.store import LogStore
 from tests.looped import looped
 
 RUN, OTHER = "aaaaaaaaaaaa", "bbbbbbbbbbbb"
 
 
-def store_in(folder: Path, space: Any = lambda _: DiskSpace(1 << 40, 1 << 39)) -> LogStore:
-    return LogStore(folder, SystemClock(), space)
+def store_in(folder: Path, space: Any = lambda _: DiskSpace(1 << 40, 1 << 39)) -> AsyncLogStore:
+    return AsyncLogStore(folder, SystemClock(), space)
 
 
 def part(run: str) -> NamedLogPart:
@@ -51,13 +51,13 @@ async def test_a_disk_that_hangs_does_not_collect_deletions(
 ) -> None:
     store, removals, gate = store_in(tmp_path), [], threading.Event()
     await store.add([part(RUN), part(OTHER)])
-    remove = module.LogFiles.remove_runs
+    remove = module.DiskLogStore.remove_runs
 
-    def count(files: module.LogFiles, runs: list[str]) -> None:
+    def count(files: module.DiskLogStore, runs: list[str]) -> None:
         removals.append(len(runs))
         remove(files, runs)
 
-    monkeypatch.setattr(module.LogFiles, "remove_runs", count)
+    monkeypatch.setattr(module.DiskLogStore, "remove_runs", count)
     store._thread.submit(gate.wait, 10)
     for index in range(1_000):
         store.on_commit(index, [deleted(f"r{index}")])

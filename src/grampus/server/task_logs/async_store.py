@@ -1,4 +1,4 @@
-"""Runs `LogFiles` on a thread of its own, so that a slow disk delays nothing else.
+"""Runs `DiskLogStore` on a thread of its own, so that a slow disk delays nothing else.
 
 After a failure, nothing is stored or found. The failure is logged, and never raised, so that it
 cannot stop the server. When the thread hangs, further requests are refused immediately.
@@ -22,8 +22,8 @@ from grampus.ledger.runs.events import RunDeleted
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.protocol import LogChunk, NamedLogPart, ReadLogCopy
+from grampus.server.task_logs.disk_store import DiskLogStore
 from grampus.server.task_logs.limits import DiskSpace
-from grampus.server.task_logs.log_files import LogFiles
 
 log = logging.getLogger("grampus.logs")
 
@@ -42,7 +42,7 @@ _RUNS_PER_QUERY = 5_000
 _T = TypeVar("_T")
 
 
-class LogStore:
+class AsyncLogStore:
     """Copies of logs on this server, in `folder`."""
 
     def __init__(
@@ -53,7 +53,7 @@ class LogStore:
         self._space = space
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="grampus-logs")
         #: Made by the thread at the first use.
-        self._files: LogFiles | None = None
+        self._files: DiskLogStore | None = None
         self._waiting = 0
         #: Deleted runs whose output the thread still has to remove, and whether the thread has a
         #: request to do so. Of more than MAX_DELETED runs, the daily search finds the others.
@@ -72,7 +72,7 @@ class LogStore:
         or None if nothing can be stored now."""
         return await self._run(lambda files: self._add(files, parts))
 
-    def _add(self, files: LogFiles, parts: Sequence[NamedLogPart]) -> list[int] | None:
+    def _add(self, files: DiskLogStore, parts: Sequence[NamedLogPart]) -> list[int] | None:
         answer = files.add(parts)
         self.has_room = files.has_room
         return answer
@@ -81,14 +81,14 @@ class LogStore:
         """Returns stored output, or None if no output of this attempt is stored."""
         return await self._run(lambda files: files.read(request))
 
-    async def call(self, call: Callable[[LogFiles], _T]) -> _T:
+    async def call(self, call: Callable[[DiskLogStore], _T]) -> _T:
         """Calls `call` on the thread and returns its result. Raises Refused after a failure."""
         answer = await self._run(lambda files: (call(files),))
         if answer is None:
             raise Refused(f"{self._folder} cannot be used now")
         return answer[0]
 
-    async def _run(self, call: Callable[[LogFiles], _T]) -> _T | None:
+    async def _run(self, call: Callable[[DiskLogStore], _T]) -> _T | None:
         """Calls `call` on the thread and returns its result, or None after a failure."""
         return await self._on_thread(lambda: self._call(call))
 
@@ -111,10 +111,10 @@ class LogStore:
         if not running.cancelled():
             running.exception()
 
-    def _call(self, call: Callable[[LogFiles], _T]) -> _T | None:
+    def _call(self, call: Callable[[DiskLogStore], _T]) -> _T | None:
         try:
             if self._files is None:
-                self._files = LogFiles(self._folder, self._clock.now, self._space)
+                self._files = DiskLogStore(self._folder, self._clock.now, self._space)
             answer = call(self._files)
         except Exception as error:  # No error in copies of logs may stop a server.
             self._on_failure(str(error) or type(error).__name__)
@@ -128,7 +128,7 @@ class LogStore:
         self._failure = ""
         return answer
 
-    def _drop_damaged(self, files: LogFiles) -> None:
+    def _drop_damaged(self, files: DiskLogStore) -> None:
         """Removes damaged files, but not more often than every DAMAGE_CHECK_MS. It checks all
         files, because any of them can have caused a failure: each stream is looked up in all."""
         now = self._clock.ticks()
@@ -191,13 +191,13 @@ class LogStore:
     ) -> None:
         """Removes the output of runs that are not in the ledger. The barrier comes between the two
         reads, so that no new run is missing in the ledger of this server."""
-        stored = sorted(await self._run(LogFiles.runs) or ())
+        stored = sorted(await self._run(DiskLogStore.runs) or ())
         await barrier()
         for start in range(0, len(stored), _RUNS_PER_QUERY):
             some = stored[start : start + _RUNS_PER_QUERY]
             known = await reads.query_with_retries(RunQueries.existing_runs, some)
             if gone := [run for run in some if run not in known]:
-                await self._run(partial(LogFiles.remove_runs, runs=gone))
+                await self._run(partial(DiskLogStore.remove_runs, runs=gone))
 
     def close(self) -> None:
         """Closes the files on the thread, without waiting for it. The replica may still call

@@ -59,7 +59,7 @@ class StoredStream(NamedTuple):
     is_complete: bool
 
 
-class LogFiles:
+class DiskLogStore:
     """All copies of logs in one folder, for use by one thread. All methods raise StorageFailed or
     OSError."""
 

@@ -10,15 +10,15 @@ import pytest
 
 from grampus.protocol import LogChunk, LogPart, NamedLogPart, ReadLogCopy
 from grampus.protocol.logs import HEAD_BYTES, MAX_PART_BYTES, TAIL_BYTES
+from grampus.server.task_logs.disk_store import MAX_ATTEMPTS, DiskLogStore
 from grampus.server.task_logs.limits import MAX_BYTES, MIN_FREE_BYTES, DiskSpace, RateLimit
-from grampus.server.task_logs.log_files import MAX_ATTEMPTS, LogFiles
 
 RUN, OTHER = "aaaaaaaaaaaa", "bbbbbbbbbbbb"
 PLENTY = DiskSpace(1 << 40, 1 << 39)
 
 
-def files_in(folder: Path, space: Callable[[], DiskSpace] = lambda: PLENTY) -> LogFiles:
-    return LogFiles(folder, lambda: 1_000_000, lambda _: space())
+def files_in(folder: Path, space: Callable[[], DiskSpace] = lambda: PLENTY) -> DiskLogStore:
+    return DiskLogStore(folder, lambda: 1_000_000, lambda _: space())
 
 
 def part(
@@ -29,7 +29,7 @@ def part(
 
 
 def read(
-    files: LogFiles, offset: int = 0, limit: int = 1 << 20, **other: object
+    files: DiskLogStore, offset: int = 0, limit: int = 1 << 20, **other: object
 ) -> LogChunk | None:
     given = {"run": RUN, "task": "load", "attempt": 1, "stream": "stdout"} | other
     return files.read(ReadLogCopy(offset=offset, limit=limit, **given))  # type: ignore[arg-type]
