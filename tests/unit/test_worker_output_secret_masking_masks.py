@@ -50,6 +50,39 @@ def test_each_form_is_masked_by_as_many_bytes(form: str) -> None:
     assert masked(f"<{form}>\n") == f"<{'*' * len(form.encode())}>\n"
 
 
+@pytest.mark.parametrize(
+    "written",
+    [
+        pytest.param(r"k7\/X+q<&>='\"\u00fc\\u", id="PHP"),
+        pytest.param(r"k7\/X+q<&>='\"ü\\u", id="PHP, Unicode"),
+        pytest.param(r"k7/X+q\u003c\u0026\u003e='\"ü\\u", id="Go"),
+        pytest.param(r"k7/X+q\u003c\u0026\u003e\u003d\u0027\"ü\\u", id="Gson"),
+        pytest.param(r"k7/X\u002Bq\u003C\u0026\u003E=\u0027\u0022\u00FC\\u", id=".NET"),
+    ],
+)
+def test_json_of_other_languages_is_masked(written: str) -> None:
+    value = "k7/X+q<&>='\"ü\\u"
+    assert json.loads(f'"{written}"') == value
+    assert masked(f'"{written}"', value) == f'"{"*" * len(written.encode())}"'
+
+
+@given(st.lists(st.booleans(), min_size=len(TOKEN), max_size=len(TOKEN)))
+def test_a_result_with_a_secret_is_refused_whichever_escapes_it_has(escaped: list[bool]) -> None:
+    text = "".join(
+        f"\\u{ord(each):04X}" if is_escaped else json.dumps(each)[1:-1]
+        for each, is_escaped in zip(TOKEN, escaped, strict=True)
+    )
+    folder = Path("/nonexistent")
+    logs: Any = AttemptLogs(folder)
+    store: Any = None
+    results = MaskedResults(folder, logs, Results(folder, logs, store))
+    masks = results.add(STEM, {"secrets.s": TOKEN})
+    ended = Ended(1, 0, "exit", 0, "", 0, 0, True, f'{{"a": ["{text}"], "a": 1}}'.encode())
+    read = results.read(STEM, ended, True, masks)
+    assert read.output is None
+    assert "contains the value of secrets.s" in read.error
+
+
 #: Values with the characters that encodings treat differently.
 AWKWARD = st.text("aü '\"\\`$&+/?#%{}[]=@:;,!^|", min_size=6, max_size=12).map("k7Xq{}9".format)
 

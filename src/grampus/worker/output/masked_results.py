@@ -8,16 +8,17 @@ never changed: if it contains the value of a secret, the attempt has failed.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from grampus.domain.run import SECRET_IN_RESULT
-from grampus.tasks.output import ERROR_LIMIT, NOTEBOOK_HEADER
+from grampus.tasks.output import ERROR_LIMIT, NOTEBOOK_HEADER, SHELL_LIMIT
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.results import Results
@@ -93,7 +94,7 @@ class MaskedResults:
         if ended.cause != "exit":
             return ResultRead(ended.n)
         if ended.exit == 0:
-            leak = self._find_leak(stem, ended, masks) if ended.output else ""
+            leak = self._find_leak(stem, ended, shell, masks) if ended.output else ""
             if leak:
                 return ResultRead(ended.n, None, leak, (SECRET_IN_RESULT,), broken=True)
             read = self._results.read(raw_stem(stem), ended, shell, may_repeat=may_repeat)
@@ -140,12 +141,14 @@ class MaskedResults:
                     log.warning("%s: its output is removed: it cannot be masked: %s", stem, error)
                     remove_raw(self._attempts, stem, suffix)
 
-    def _find_leak(self, stem: str, ended: Ended, masks: Masks) -> str:
+    def _find_leak(self, stem: str, ended: Ended, shell: bool, masks: Masks) -> str:
         """Returns an error text that names the secret in a result; "" if it contains none."""
         path = f"{self._attempts}/{raw_stem(stem)}.output"
         try:
             pieces = list[bytes]() if ended.small is None else [ended.small]
             found = masks.find_secret(pieces or pieces_of(path))
+            if found is None and shell:
+                found = masks.find_secret([_without_escapes(pieces or pieces_of(path))])
             if found is None:
                 return ""
             is_notebook = next(iter(pieces or pieces_of(path))).startswith(NOTEBOOK_HEADER)
@@ -155,6 +158,24 @@ class MaskedResults:
         return (
             f"its {what} contains the value of {found}, and {what}s are stored and shown: {advice}"
         )
+
+
+def _without_escapes(pieces: Iterable[bytes]) -> bytes:
+    """Returns the JSON object of a shell task with the escapes that Python writes, because readers
+    of the result get the decoded texts. Returns b"" if there is no such object or no escape."""
+    data = b""
+    for piece in pieces:
+        data += piece
+        if len(data) > SHELL_LIMIT:
+            return b""
+    if b"\\" not in data:
+        return b""
+    try:
+        # Pairs, because a key may be there twice.
+        value = json.loads(data.decode().strip(), parse_int=str, object_pairs_hook=list)
+        return json.dumps(value).encode()
+    except (ValueError, RecursionError):
+        return b""
 
 
 @lru_cache(maxsize=64)

@@ -2,7 +2,8 @@
 
 These are the text itself, each of its lines, all lines joined, and each of them as it is written in
 JSON, in Python's `repr`, in URLs and in base64. JSON and `repr` are also combined: the reason of a
-failure and the cells of a notebook are JSON, and may quote the `repr` of a value.
+failure and the cells of a notebook are JSON, and may quote the `repr` of a value. JSON allows
+several escapes for one character; the forms are those of the common libraries.
 
 The base64 form of a text depends on how many bytes come before it, so there are three
 (*alignments*). Their first and last characters also depend on the neighbours of the text, and are
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 import base64
 import json
+import re
 from collections.abc import Callable, Iterable, Iterator
 from urllib.parse import quote, quote_plus
 
@@ -43,6 +45,17 @@ _SAFE_IN_URLS_OF_LINES = (
     "!$%&()*+,/:;=?@[\\]^`{|}",
     "!$%&'()*+,",
 )
+#: Matches an escape in the JSON that Python writes, or a character that .NET escapes too.
+_JSON_SPECIAL = re.compile(r"\\u[0-9a-f]{4}|\\.|[<>&'+`]")
+#: JSON of other languages: whether it is ASCII, and what it writes differently from Python.
+_JSON_DIALECTS = (
+    (True, {"/": "\\/"}),  # PHP
+    (False, {"/": "\\/"}),  # PHP with JSON_UNESCAPED_UNICODE, Swift
+    (False, {each: f"\\u{ord(each):04x}" for each in "<>&"}),  # Go, Rails
+    (False, {each: f"\\u{ord(each):04x}" for each in "<>&='"}),  # Gson
+)
+#: What .NET writes differently. It also has upper case digits in all other escapes.
+_DOTNET_JSON = {each: f"\\u{ord(each):04X}" for each in "<>&'+`"} | {'\\"': "\\u0022"}
 
 
 def forms_of(text: str) -> frozenset[bytes]:
@@ -82,7 +95,7 @@ def _forms(text: str, safe_in_urls: Iterable[str]) -> Iterator[bytes]:
     if "\n" in text:
         yield data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")  # As a terminal prints it.
     once = _quoted(text)
-    for written in once.union(*map(_quoted, once - {text})):
+    for written in once.union(*map(_quoted, once - {text}), _foreign_json(text)):
         yield written.encode("utf-8", "surrogatepass")
     for safe in safe_in_urls:
         yield quote(data, safe).encode()
@@ -101,6 +114,19 @@ def _quoted(text: str) -> set[str]:
     found.add(repr(text)[1:-1])
     found.add(repr(f"\"'{text}")[4:-1])  # Between single quotes, with `\\'`.
     return found
+
+
+def _foreign_json(text: str) -> Iterator[str]:
+    """Yields a text as other languages than Python write it in JSON, between the quotes."""
+    for is_ascii, escapes in _JSON_DIALECTS:
+        yield json.dumps(text, ensure_ascii=is_ascii)[1:-1].translate(str.maketrans(escapes))
+    yield _JSON_SPECIAL.sub(lambda found: _in_dotnet(found[0]), json.dumps(text)[1:-1])
+
+
+def _in_dotnet(special: str) -> str:
+    if special.startswith("\\u"):
+        return f"\\u{special[2:].upper()}"
+    return _DOTNET_JSON.get(special, special)
 
 
 def _base64_lines(text: str) -> Iterator[bytes]:
