@@ -24,6 +24,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.tasks.value import decode
 from grampus.worker import driver, warden_supervisor
+from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
 
@@ -426,6 +427,51 @@ def test_a_stop_waits_until_a_large_result_is_uploaded(
         assert final == [AttemptState.SUCCEEDED]
 
     play(tmp_path, story)
+
+
+@pytest.mark.parametrize("digits", [1, 100_000], ids=["inline", "blob"])
+def test_a_stop_waits_for_a_server_that_is_away(tmp_path: Path, digits: int) -> None:
+    async def story(scene: Scene) -> None:
+        server, flag = scene.server, tmp_path / "go"
+        command = f"until [ -e {flag} ]; do sleep 0.05; done; printf 'k=%0{digits}d' 7"
+        server.assign(1, Shell(f"{command} > $GRAMPUS_OUTPUT"))
+        await server.until(lambda: server.reports)
+        server.is_away = True
+        for connection in (server.control, server.bulk):
+            assert connection is not None
+            connection.close("the server stops")
+        flag.touch()
+        async with asyncio.timeout(30):
+            while scene.worker.registered.is_set() or not has_exited(scene, 1):  # noqa: ASYNC110
+                await asyncio.sleep(0.02)
+        asyncio.get_running_loop().call_later(1, setattr, server, "is_away", False)
+        await scene.worker.stop(60_000)
+        assert {each.state for each in server.reports[1:]} == {AttemptState.SUCCEEDED}
+
+    play(tmp_path, story)
+
+
+def has_exited(scene: Scene, n: int) -> bool:
+    live = scene.worker._core.attempts.live
+    return n not in live or live[n].stage == Stage.READING
+
+
+def test_a_stop_says_which_ends_no_server_has_confirmed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(driver, "LAST_REPORTS_TIMEOUT_S", 0.1)
+
+    async def story(scene: Scene) -> None:
+        server = scene.server
+        server.acks = False
+        server.assign(1, Shell("true"))
+        await server.final(1)
+        server.is_away = True
+        assert server.control is not None
+        server.control.close("the server stops")
+
+    play(tmp_path, story)
+    assert "no server has confirmed the end of 1 attempts" in caplog.text
 
 
 @pytest.mark.parametrize("slots", [4])

@@ -72,6 +72,8 @@ class FakeServer:
         #: If set, connections use TLS with certificates of these nodes, which the server renews.
         self.nodes = nodes
         self.acks = True
+        #: While set, new connections are closed.
+        self.is_away = False
         self.registrations: list[Register] = []
         self.session = 0
         self.reports: list[Report] = []
@@ -114,7 +116,9 @@ class FakeServer:
 
     def on_opened(self, connection: Peer) -> None:
         assert isinstance(connection.greeting, Hello)
-        if connection.greeting.lane == "bulk":
+        if self.is_away:
+            connection.close("the server is away")
+        elif connection.greeting.lane == "bulk":
             self.bulk = connection
             self.changed.set()
 

@@ -74,7 +74,7 @@ log = logging.getLogger("grampus.worker")
 JOURNAL_FILE = "journal.db"
 #: How long `stop` waits until the servers know that the endpoints do not answer any more.
 LAST_HEALTH_S = 1.0
-#: How long `stop` waits for acknowledgements of the last reports.
+#: How long `stop` waits for acknowledgements of the last reports, at least.
 LAST_REPORTS_TIMEOUT_S = 3.0
 #: How long `stop` waits until the servers have the output of the last attempts.
 LAST_LOGS_TIMEOUT_S = 5.0
@@ -297,7 +297,8 @@ class Worker:
 
     async def stop(self, grace: int) -> None:
         """Ends every attempt within `grace` ms, sends the last reports, then ends `run`. Results
-        are uploaded within the same `grace` ms."""
+        are uploaded within the same `grace` ms. If reports are left, it also waits for a server, as
+        during an election: the next worker in this folder could not deliver them."""
         self._is_stopping = True
         loop = asyncio.get_running_loop()
         until = loop.time() + grace / 1000
@@ -310,21 +311,22 @@ class Worker:
         await self._supervisor.stop(grace)
         # An attempt is live until its result is uploaded. Without that, its task would run again.
         await self._wait_until(lambda: not self._core.attempts.live, max(until - loop.time(), 0))
-        if not await self._wait_until(lambda: self._core.idle, LAST_REPORTS_TIMEOUT_S):
+        left_s = max(until - loop.time(), LAST_REPORTS_TIMEOUT_S)
+        if not await self._wait_until(lambda: self._core.idle, left_s):
             log.warning(
-                "%d final reports were not acknowledged before the stop",
-                len(self._core.attempts.outbox),
+                "no server has confirmed the end of %d attempts. They count as lost, and their"
+                " tasks run again even if they have succeeded: stop workers before the servers",
+                len(self._core.attempts.outbox) + len(self._core.attempts.live),
             )
         await self._log_sender.finish(LAST_LOGS_TIMEOUT_S)
         await self._end_session()
         self._stopped.set()
 
     async def _wait_until(self, is_done: Callable[[], bool], timeout_s: float) -> bool:
-        """Waits until messages of the server have this effect. Returns False after a timeout; True
-        even if no server is connected."""
+        """Waits until messages of a server have this effect. Returns False after a timeout."""
         try:
             async with asyncio.timeout(timeout_s):
-                while self.registered.is_set() and not is_done():
+                while not is_done():
                     self._registration.changed.clear()
                     await self._registration.changed.wait()
         except TimeoutError:
