@@ -369,6 +369,22 @@ def test_a_finished_run_is_not_cancelled(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
+@pytest.mark.parametrize("depth", [300, 900, 5_000])
+def test_a_result_that_is_nested_too_deeply_is_given_as_bytes(tmp_path: Path, depth: int) -> None:
+    async def scenario(node: Node) -> None:
+        await node.apply(shell("w", "deep"))
+        await node.staff()
+        run, data = await node.start("w"), b"[" * depth + b"]" * depth
+        await node.finish(await node.begin(run, 0), output=Value("json", data, None, len(data)))
+        path = f"/api/v1/runs/{run}/tasks/deep/result"
+        shown = (await node.client.get(path)).json()
+        assert (shown["value"], shown["inline"], shown["size"]) == (None, False, len(data))
+        raw = await node.client.get(path, headers={"Accept": "application/octet-stream"})
+        assert raw.content == data
+
+    play(tmp_path, scenario)
+
+
 def test_results_are_shown_when_they_are_json_and_given_as_bytes_always(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         await node.apply(shell("w", "small", "large", "huge", "pickled", "nothing", "waiting"))

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 import msgspec
 from fastapi import Request, Response
+from pydantic_core import PydanticSerializationError
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import Backend
@@ -51,24 +53,31 @@ async def get_result(
     value = output.value
     if RAW in request.headers.get("accept", ""):
         return await raw_result(backend, value)
-    decoded, inline = None, value is None
-    if value is not None and value.encoding == "json" and value.size <= INLINE_RESULT:
-        decoded, inline = msgspec.json.decode(await read_value(backend, value)), True
-    elif value is not None and value.encoding == "notebook":
-        data = await read_value(backend, value)
-        decoded = await asyncio.to_thread(notebook_result, data)
-        inline = len(msgspec.json.encode(decoded)) <= INLINE_RESULT
-        decoded = decoded if inline else None
-    return respond(
-        ResultAnswer(
-            task=output.task,
-            state=output.state,
-            encoding="none" if value is None else value.encoding,
-            value=decoded,
-            inline=inline,
-            size=0 if value is None else value.size,
-        )
+    answer = ResultAnswer(
+        task=output.task,
+        state=output.state,
+        encoding="none" if value is None else value.encoding,
+        value=None,
+        inline=value is None,
+        size=0 if value is None else value.size,
     )
+    # A value that is nested too deeply for an answer can be read as bytes, like a large one.
+    with suppress(RecursionError, PydanticSerializationError):
+        if value is not None and (inline := await _read_inline(backend, value)):
+            return respond(answer.model_copy(update=inline))
+    return respond(answer)
+
+
+async def _read_inline(backend: Backend, value: Value) -> dict[str, object]:
+    """Returns the fields of an answer that contains the value; none if it is too large or no
+    JSON."""
+    if value.encoding == "json" and value.size <= INLINE_RESULT:
+        return {"value": msgspec.json.decode(await read_value(backend, value)), "inline": True}
+    if value.encoding == "notebook":
+        decoded = await asyncio.to_thread(notebook_result, await read_value(backend, value))
+        if len(msgspec.json.encode(decoded)) <= INLINE_RESULT:
+            return {"value": decoded, "inline": True}
+    return {}
 
 
 async def read_value(backend: Backend, value: Value) -> bytes:
