@@ -58,6 +58,7 @@ def test_nothing_is_nothing(tmp_path: Path, blank: bytes) -> None:
         (b'{"a": 1,\n "b" 2}', "line 2: not one JSON object"),
         (b'{"a": 1}\n{"b": 2}', "line 2: not one JSON object"),
         (b'{"a": NaN}', "NaN is not JSON"),
+        (b'{"a": ' + b"9" * 5_000 + b"}", "out of range"),
         (b"a=" + b"x" * SHELL_LIMIT, "may have"),
         (b"\0grampus pickle\ncos\nsystem\n.", "only grampus may write"),
         (b"\0grampus json\n1", "only grampus may write"),

@@ -165,7 +165,7 @@ def _object(text: str) -> bytes:
     """Returns the text of a JSON object, after checking it."""
     data = text.encode()
     try:
-        json.loads(text, parse_constant=_no_constant)
+        json.loads(text, parse_constant=_no_constant, parse_int=str)
         msgspec.json.decode(data, type=dict[str, Any])
     except json.JSONDecodeError as error:
         raise MalformedOutput(
