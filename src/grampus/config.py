@@ -86,7 +86,7 @@ class Config(Struct, frozen=True, kw_only=True):
     containment: str
     #: Time for which finished runs and their logs are kept.
     retention: int
-    #: Time between TERM and KILL when a node stops, for tasks that do not set their own.
+    #: Maximum time between TERM and KILL when a node stops. A shorter `grace` of a task counts.
     kill_grace: int
     #: `[cluster] servers`: where the servers listen. Used by nodes that join, and by clients
     #: without `server`.
