@@ -42,6 +42,7 @@ def assert_it_gives_up(process: Node, kind: str) -> None:
     code, said = process.ended()
     assert code == 4, said
     limit = STOP_TIMEOUT_S + GRACE_S
+    assert "stopped" not in said.splitlines()
     assert f"The {kind} has not stopped within {limit:g} s, because its disk" in said
 
 

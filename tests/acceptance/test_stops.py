@@ -41,7 +41,7 @@ def test_a_stop_in_the_middle_of_many_short_tasks_charges_nobody(ground: Ground)
         run = client.submit("many").id
         until(lambda: place.exists() and len(place.read_text().split()) > 10)
         said = node.stop()
-        assert "not acknowledged" not in said
+        assert "no server has confirmed" not in said
     with ground.up():
         time.sleep(0.1)
     with ground.up(), ground.client() as client:
@@ -191,3 +191,23 @@ def test_a_token_that_a_crash_left_empty_lets_nobody_in(ground: Ground) -> None:
             assert got.status_code == 401
         with ground.client() as client:
             assert list(client.runs()) == []
+
+
+def test_a_node_whose_task_takes_its_time_is_shown_as_stopping(ground: Ground) -> None:
+    began, go = ground.folder / "began", ground.folder / "go"
+    command = f"trap '' TERM; touch {began}; until [ -e {go} ]; do sleep 0.1; done"
+    flow = f'workflow: slow\ntasks: {{a: {{shell: "{command}", grace: 5m}}}}\n'
+    ground.env["GRAMPUS_KILL_GRACE"] = "999999d"  # longer than a thread can wait
+    with ground.up("--name", "n") as node, ground.client() as client:
+        client.apply(ground.write("slow.yaml", flow))
+        client.submit("slow")
+        until(began.exists)
+        node.process.terminate()
+        until(lambda: client.workers()[0].trouble)
+        token = str(ground.data / "token")
+        shown = ground.cli("worker", "list", "--server", node.url, "--token-file", token)
+        go.touch()
+        assert re.search(r"n +STOPPING", shown.stdout), shown
+        assert "cannot start" not in shown.stderr
+        code, said = node.ended()
+        assert (code, said.splitlines()[-1]) == (0, "stopped")

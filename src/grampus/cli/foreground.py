@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
 import signal
 from collections.abc import Coroutine
 from typing import Any
@@ -32,7 +33,8 @@ async def run_until_signal(process: Coroutine[Any, Any, None], *, detach: bool) 
     def stop() -> None:
         nonlocal stopped
         if stopped:
-            note("still stopping: running tasks have their grace period to end")
+            why = "" if detach else ": running tasks have their grace period to end"
+            note(f"still stopping{why}")
             return
         stopped = True
         cancel()
@@ -51,4 +53,10 @@ async def run_until_signal(process: Coroutine[Any, Any, None], *, detach: bool) 
         if not stopped:
             raise
     if stopped:
-        note("stopped")
+        note_stopped()
+
+
+def note_stopped() -> None:
+    """Says that the process has stopped, but only after its threads have ended: one of them may
+    still wait for the disk."""
+    atexit.register(note, "stopped")

@@ -39,7 +39,7 @@ class ExitTimer:
         """`report` gets the reason before `end` ends the process with an exit code. `grace` is the
         time in ms that attempts of this process get to end."""
         self._kind = kind
-        self._timeout_s = STOP_TIMEOUT_S + grace / 1000
+        self._timeout_s = min(STOP_TIMEOUT_S + grace / 1000, threading.TIMEOUT_MAX / 2)
         self._report = report
         self._end = end
         self._timer: threading.Timer | None = None

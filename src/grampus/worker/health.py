@@ -11,6 +11,7 @@ import logging
 from collections.abc import Callable
 
 from grampus.cluster.machine_load import LoadAverage
+from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.protocol import EnvironmentState, Load
 
 log = logging.getLogger("grampus.worker")
@@ -19,7 +20,6 @@ log = logging.getLogger("grampus.worker")
 SAMPLE_INTERVAL_S, SAMPLES_PER_REPORT = 1.0, 3
 #: Maximum length of a reason, in characters.
 MAX_REASON_LENGTH = 300
-STOPPING = "it is being stopped"
 
 
 class WorkerHealth:

@@ -131,7 +131,7 @@ async def _run(config: Config, plan: StartOptions) -> None:
     import signal
     import sys
 
-    from grampus.cli.foreground import print_hints
+    from grampus.cli.foreground import note_stopped, print_hints
     from grampus.cli.output import note
     from grampus.errors import UsageError
     from grampus.processes.exit_timer import ExitTimer
@@ -187,4 +187,4 @@ async def _run(config: Config, plan: StartOptions) -> None:
         if not stopped:
             raise
     if stopped:
-        note("stopped")
+        note_stopped()

@@ -189,9 +189,11 @@ def list_(
 
     BUSY counts slots, ENDPOINTS the replicas of services and the interpreters, which use none.
     SILENT: the worker does not answer. TROUBLED: it cannot start tasks, and the reason is printed
-    below the table. DRAINING and DRAINED: it gets no new tasks. ENDED: it was stopped."""
+    below the table. DRAINING and DRAINED: it gets no new tasks. STOPPING: it ends its tasks.
+    ENDED: it was stopped."""
     from grampus.cli.output import ago, note, print_json, print_table
     from grampus.clock import SystemClock
+    from grampus.domain.cluster.worker_trouble import STOPPING
 
     with connect(ctx, server, token_file) as client:
         workers = client.workers()
@@ -208,7 +210,7 @@ def list_(
         if each.draining and state == "LIVE":
             state = "DRAINING" if each.busy or each.endpoints else "DRAINED"
         if each.trouble:
-            state = "TROUBLED"
+            state = "STOPPING" if each.trouble == STOPPING else "TROUBLED"
         cpu = "" if each.cpu is None else f"{each.cpu}%"
         memory = "" if each.memory is None else f"{each.memory / 2**30:.1f} GiB"
         slots, endpoints = f"{each.busy}/{each.slots}", str(each.endpoints)
@@ -224,7 +226,7 @@ def list_(
                 f"{each.name} last answered {since}: its attempts are UNREACHABLE, and start on"
                 " other workers when their leases end; see: grampus run explain RUN"
             )
-        if each.trouble:
+        if each.trouble and each.trouble != STOPPING:
             note(f"{each.name} cannot start tasks, and retries: {each.trouble}")
         if each.stuck:
             note(
