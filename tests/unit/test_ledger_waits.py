@@ -68,6 +68,17 @@ def test_a_task_waits_until_a_time_without_a_worker() -> None:
     assert world.states == ["SUCCEEDED", "RUNNING"]
 
 
+def test_a_wait_that_a_doubted_clock_holds_back_says_so() -> None:
+    world, doubt = Waiting(), "the clock is suddenly 5h ahead; they wait for 9m more"
+    world.lead()
+    status = world.queries().run_status("r", "night")
+    assert status is not None
+    assert len(explain(world.scheduler, status, world.now, doubt).tasks[0].reasons) == 1
+    _, held = explain(world.scheduler, status, world.now + 5 * HOUR, doubt).tasks[0].reasons
+    assert doubt in held.text
+    assert held.text.endswith("grampus schedule trust-clock")
+
+
 def test_a_condition_is_asked_before_the_wait() -> None:
     world = Waiting(when="{{ params.at == '03:00' }}")
     assert len(open_work(world.queries(), 9)) == 1

@@ -29,6 +29,7 @@ class Waits(Flows):
     def __init__(self, wait: Wait, **options: Any) -> None:
         super().__init__()
         self.driver: WaitDriver | None = None
+        self.is_clock_trusted = True
         #: Happens once, right after the ledger was read.
         self.meanwhile: Callable[[], None] = lambda: None
         tasks = (Task("w", wait, **options), Task("a", Shell("x"), after=("w",)))
@@ -70,7 +71,7 @@ class _Clock:
         return self.world.now
 
     def is_trusted(self) -> bool:
-        return True
+        return self.world.is_clock_trusted
 
 
 class _Log:
@@ -140,6 +141,24 @@ def test_gives_up_after_a_day() -> None:
     assert watch(world, let_pass) == "TIMED_OUT"
     reason = world.ledger.database.value("SELECT reason FROM task_run WHERE state = 'TIMED_OUT'")
     assert reason.startswith("gave up after 1d: for load of 2026-11-21 02:00, which is RUNNING")
+
+
+def test_a_task_goes_on_after_the_other_workflow_while_the_clock_is_in_doubt() -> None:
+    world = Waits(Wait(after="load"))
+    world.is_clock_trusted = False
+    assert watch(world, lambda: world.end("load")) == "SUCCEEDED"
+
+
+@pytest.mark.parametrize(
+    ("wait", "end"), [(Wait(after="load"), "TIMED_OUT"), (Wait(until="06:00"), "SUCCEEDED")]
+)
+def test_no_time_ends_a_wait_while_the_clock_is_in_doubt(wait: Wait, end: str) -> None:
+    world = Waits(wait)
+    world.now += 2 * UNITS["d"]
+    world.is_clock_trusted = False
+    assert watch(world) == "WAITING"
+    world.is_clock_trusted = True
+    assert watch(world) == end
 
 
 def test_a_tick_that_never_comes_fails_the_task_or_skips_an_optional_one() -> None:

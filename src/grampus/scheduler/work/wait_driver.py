@@ -68,25 +68,28 @@ class WaitDriver:
                 all_again_at = self._clock.ticks() + ALL_AGAIN_MS
             times = await self._reads.query_with_retries(wait_times, now, MAX_WAITS)
             is_due = bool(times.due) or self._awaited.has_changed()
-            if is_due and self._clock.is_trusted():
-                await self._decide(epoch, times.due, now)
-                continue
             if is_due:
-                left = BUSY_RETRY_S  # The clock is in doubt.
+                is_trusted = self._clock.is_trusted()
+                await self._decide(epoch, times.due, now, is_trusted)
+                if is_trusted:
+                    continue
+                left = BUSY_RETRY_S  # Some waits may still be due.
             elif times.next_due is not None:
                 left = min(left, (times.next_due - now) / 1000)
             await self._changed.wait_at_most(left)
 
-    async def _decide(self, epoch: int, due: Sequence[OpenWait], now: int) -> None:
+    async def _decide(
+        self, epoch: int, due: Sequence[OpenWait], now: int, is_trusted: bool
+    ) -> None:
         """Checks the waits in `due`, and those for workflows with new events, and proposes the
-        decisions."""
-        decisions = [look(wait, now) for wait in due if wait.wait.after is None]
+        decisions. While the clock is not trusted, only those that do not depend on it."""
+        decisions = [look(wait, now) for wait in due if is_trusted and wait.wait.after is None]
         again = self._awaited.begin_look(MAX_WAITS)
         keys = [(wait.run, wait.index, wait.opened) for wait in due if wait.wait.after is not None]
         keys = list(dict.fromkeys([*keys, *again]))
         for found in await self._reads.query_with_retries(look_at_workflows, keys, now):
             decision = found.decision
-            if found.is_new:
+            if found.is_new and (is_trusted or decision.outcome != "expire"):
                 decisions.append(decision)
             key = (decision.run, decision.index, decision.opened)
             self._awaited.watch(key, found.workflow, found.run)

@@ -34,6 +34,8 @@ def explain(
     tasks = []
     for position, task in enumerate(status.tasks):
         reasons = tuple(_explain_task(scheduler, status, task, now, position < MAX_COUNTED_TASKS))
+        if doubt and task.state == TaskState.WAITING and task.due is not None and task.due <= now:
+            reasons += (_held_by_clock(doubt),)
         tasks.append(TaskExplanation(task=task.name, state=task.state, reasons=reasons))
     return Explanation(
         run=run.id,
@@ -180,6 +182,14 @@ def _explain_open_task(
             )
         elif task.state != TaskState.WAITING:
             yield from explain_placement(scheduler, status, task, now, count)
+
+
+def _held_by_clock(doubt: str) -> Reason:
+    text = (
+        f"waits for a time are held back, like schedules: {doubt}. If the clock is right: grampus"
+        " schedule trust-clock"
+    )
+    return Reason(code="looking", text=text)
 
 
 def _elements(found: ElementCounts) -> Reason:
