@@ -26,6 +26,9 @@ MAX_TASKS = 100
 MIN_SLEEP_S, MAX_SLEEP_S = 1.0, 60.0
 #: A task is ended this many ms after its time is over, so that its last attempt can end it first.
 GRACE_MS = 5_000
+#: How long a leader waits after its election, in seconds. Meanwhile workers connect, so a task
+#: whose time has passed during an outage gets its last attempt.
+SETTLE_S = 10.0
 #: How long to wait before the next proposal when the log accepts nothing, in seconds.
 BUSY_RETRY_S = 1.0
 
@@ -50,6 +53,7 @@ class LookDriver:
 
     async def run(self, epoch: int) -> None:
         """Runs until it is cancelled or stopped. Raises LeadershipLost."""
+        await asyncio.sleep(SETTLE_S)
         while not self._stopping:
             self._changed.clear()
             now = self._clock.now()
