@@ -46,7 +46,7 @@ tasks: {{send: {{shell: "echo {{{{ tick.date }}}}"}}}}
 workflow: arrivals
 params: {{at: {{type: datetime}}}}
 tasks:
-  flag: {{shell: "test -e $TMPDIR/go || {{ echo no flag >&2; exit 75; }}", poll: 1s}}
+  flag: {{shell: "test -e $TMPDIR/go || {{ echo no flag >&2; exit 75; }}", poll: 1s, timeout: 3650d}}
   night: {{wait: {{until: "{{{{ params.at }}}}"}}}}
   customers: {{wait: {{after: crm}}, timeout: 3650d}}
 ---

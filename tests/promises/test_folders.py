@@ -47,6 +47,8 @@ def prepare(ground: Ground) -> None:
 
 
 def check_all(release: str, client: Client, ground: Ground) -> None:
+    # Without NTP, a node doubts a clock that is over a day ahead of its folder.
+    client.trust_clock()
     check_what_was_there(client, ground)
     if release not in WITHOUT_SERVICES:
         check_services(client)
@@ -168,10 +170,12 @@ def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Si
     prepare(site)
     for name in "abc":
         site.launch(name)
+    # With the servers, because a task whose time is over gets its last look only if it comes soon.
+    worker = site.launch_worker("w")
     for node in site.servers.values():
         node.ready(pattern=READY)
     site.settled(3)
-    site.worker("w")
+    worker.ready(pattern="ready w\n")
     with site.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         check_all(release, client, site)
