@@ -71,7 +71,8 @@ def test_a_session_lives_as_long_as_it_is_kept(tmp_path: Path) -> None:
                 kept = await node.client.post(f"{SESSIONS}/{session}/keep-alive")
                 assert kept.status_code == 204
                 asked = await node.client.post(LOCK, params={"session": silent})
-                if asked.status_code != 200:
+                # If the session ends during this request, it is told that it has lost the lock.
+                if asked.status_code != 200 and not asked.json()["type"].endswith("lock-lost"):
                     break
                 await asyncio.sleep(0.2)
         problem_of(asked, 409, "session-unknown")
