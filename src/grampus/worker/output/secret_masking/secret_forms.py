@@ -48,7 +48,7 @@ _SAFE_IN_URLS_OF_LINES = (
 #: Matches an escape in the JSON that Python writes, or a character that .NET escapes too.
 _JSON_SPECIAL = re.compile(r"\\u[0-9a-f]{4}|\\.|[<>&'+`]")
 #: JSON of other languages: whether it is ASCII, and what it writes differently from Python.
-_JSON_DIALECTS = (
+_JSON_DIALECTS: tuple[tuple[bool, dict[str, str | int | None]], ...] = (
     (True, {"/": "\\/"}),  # PHP
     (False, {"/": "\\/"}),  # PHP with JSON_UNESCAPED_UNICODE, Swift
     (False, {each: f"\\u{ord(each):04x}" for each in "<>&"}),  # Go, Rails
