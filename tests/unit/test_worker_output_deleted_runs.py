@@ -28,12 +28,15 @@ class Server:
         self.asked: list[list[str]] = []
         self.answers = True
         self.can_be_asked = True
-        #: Set when the worker has asked for the last run.
+        self.has_got_last_run = asyncio.Event()
+        #: Set when the worker has checked whether it can ask.
         self.done = asyncio.Event()
 
     async def request(self, message: Message, timeout_s: float) -> Message:
         assert isinstance(message, FindDeleted)
         self.asked.append(message.runs)
+        if RUNS[-1] in message.runs:
+            self.has_got_last_run.set()
         if not self.answers:
             self.answers = True
             raise NoQuorum("an election is going on")
@@ -73,6 +76,7 @@ async def test_after_each_registration_the_output_of_deleted_runs_is_removed(
     assert server.asked == []  # It has not registered yet.
     removal.on_registered()
     await until_left(attempts, [RUNS[1], RUNS[4], "raw", "slot0.out"])
+    await server.has_got_last_run.wait()
     assert server.asked == [RUNS[:2], RUNS[:2], RUNS[2:4], RUNS[4:]]
     server.known = (RUNS[4],)
     removal.on_registered()
