@@ -27,6 +27,8 @@ def test_a_seed_is_one_history_of_a_cluster() -> None:
     SEEDS.is_one_history(7)
 
 
+# It computes for most of a minute, and ten times as long on a busy machine.
+@pytest.mark.timeout(1200)
 def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
     # The last seeds contain rare events.
     seen = SEEDS.end_well([*range(1, 22), 29, 31, 33, 34])
