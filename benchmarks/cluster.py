@@ -9,7 +9,7 @@
 The worker joins with a token and the addresses of all servers, as for users. All processes share
 this machine.
 
-    python -m benchmarks.cluster [--works chain,failover,start] [--rounds 5] [--failovers 10]
+    python -m benchmarks.cluster [--works chain,failover,start] [--rounds 21] [--failovers 10]
                                  [--starts 5]
 """
 
@@ -224,7 +224,7 @@ def restart(here: Team, times: int) -> None:
 def main(argv: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(description="Workflows on a cluster of three servers.")
     parser.add_argument("--works", default=",".join(WORKS))
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=21)
     parser.add_argument("--failovers", type=int, default=10)
     parser.add_argument("--starts", type=int, default=5)
     options = parser.parse_args(argv)

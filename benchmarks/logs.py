@@ -3,7 +3,7 @@
 Both clusters have three servers and a worker, and run the chain in turns, while the other one is
 idle. In a third variant each task uses a secret, so that its output is masked.
 
-    python -m benchmarks.logs [--rounds 5]
+    python -m benchmarks.logs [--rounds 25]
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ def printing_chain(name: str, env: dict[str, str]) -> Workflow:
 
 def main(argv: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(description="What copies of logs cost.")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=25)
     options = parser.parse_args(argv)
     with ExitStack() as stack:
         teams = [begin(stack, has_copies) for has_copies in (False, True)]
@@ -102,11 +102,16 @@ def main(argv: Sequence[str] = ()) -> None:
                 costs[key].append((processor_seconds(teams[team]) - before) / CHAIN * 1e3)
     for key, name in VARIANTS.items():
         print(f"{name}: {spread(spans[key])} ms a task, {spread(costs[key])} ms of processors")
-    plain, *others = (statistics.median(spans[key]) for key in VARIANTS)
-    for name, median in zip(list(VARIANTS.values())[1:], others, strict=True):
-        cost = median / plain - 1
+    # Each round is compared with itself, because the speed of a machine changes between rounds.
+    plain, *others = (spans[key] for key in VARIANTS)
+    for name, found in zip(list(VARIANTS.values())[1:], others, strict=True):
+        more = [each / without - 1 for each, without in zip(found, plain, strict=True)]
+        low, cost, high = statistics.quantiles(more, n=4)
         holds = "holds" if cost <= MAX_COST else "MISSED"
-        print(f"{name}: costs {cost:.1%}; at most {MAX_COST:.0%}: {holds}")
+        print(
+            f"{name}: costs {cost:.1%}, in half of the rounds {low:.1%} to {high:.1%};"
+            f" at most {MAX_COST:.0%}: {holds}"
+        )
 
 
 def begin(stack: ExitStack, has_copies: bool) -> Team:
