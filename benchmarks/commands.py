@@ -1,4 +1,5 @@
-"""Measures the CPU time of commands, and the delay with which the end of a run is reported.
+"""Measures the CPU time of commands, the delay with which the end of a run is reported, and how
+much longer a run takes while `run wait` watches it.
 
 Commands run in turns, so that other load on the machine affects all of them equally. The result is
 the CPU time that a command needs more than `python -c pass`.
@@ -18,11 +19,14 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from benchmarks.node import Running, running
+from benchmarks.workflows import fan_out
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.sdk.loading.load import Loaded
 
 ROUNDS = 15
 ENDS = 5
+#: Tasks of the run that is watched, and time in s that `run wait` gets to start before it.
+FAN_OUT, START_S = 2_000, 0.7
 #: Arguments that run the program as a module, like the script that pip installs.
 GRAMPUS = ("-m", "grampus.cli.main")
 COMMANDS = {
@@ -53,6 +57,32 @@ def told_after(node: Running, wait: Callable[[str], object]) -> float:
     return (now - ended.timestamp()) * 1e3
 
 
+def fan_out_seconds(node: Running, env: dict[str, str], is_watched: bool) -> float:
+    """Returns how long a fan-out takes according to the ledger, with or without `run wait`."""
+    node.client.pause_workflow("fan_out")
+    run = node.client.submit("fan_out").id
+    arguments = (*GRAMPUS, "run", "wait", run) if is_watched else ("-c", "pass")
+    quiet = subprocess.DEVNULL
+    with subprocess.Popen([sys.executable, *arguments], env=env, stdout=quiet, stderr=quiet):
+        time.sleep(START_S)
+        node.client.resume_workflow("fan_out")
+        ended = node.client.wait(run, timeout=60)
+    assert ended.started is not None
+    assert ended.ended is not None
+    return (ended.ended - ended.started).total_seconds()
+
+
+def watching_costs(node: Running, env: dict[str, str]) -> list[float]:
+    """Returns for each round how much longer the watched run took, as a part of the other one."""
+    node.client.apply_loaded(Loaded(fan_out(FAN_OUT), None, Path(__file__)))
+    costs = []
+    for number in range(ROUNDS):
+        order = sorted((False, True), reverse=bool(number % 2))
+        took = {is_watched: fan_out_seconds(node, env, is_watched) for is_watched in order}
+        costs.append(took[True] / took[False] - 1)
+    return costs
+
+
 def main() -> None:
     workflow = Workflow("short", (Task("t", Shell("sleep 4")),))
     with running() as node:
@@ -70,6 +100,7 @@ def main() -> None:
             ),
         }  # fmt: skip
         told = {name: [told_after(node, wait) for _ in range(ENDS)] for name, wait in ends.items()}
+        low, cost, high = statistics.quantiles(watching_costs(node, env), n=4)
     least = min(times["python -c pass"])
     print(f"CPU time, least and median of {ROUNDS} rounds; beyond `python -c pass` at least")
     for name, each in times.items():
@@ -78,6 +109,10 @@ def main() -> None:
     print("from the end of a run until it is told, median and most")
     for name, each in told.items():
         print(f"{name:26} {statistics.median(each):4.0f} {max(each):4.0f} ms")
+    print(
+        f"`run wait` costs a fan-out of {FAN_OUT} tasks {cost:.1%} of its time, in half of the"
+        f" rounds {low:.1%} to {high:.1%}"
+    )
 
 
 if __name__ == "__main__":
