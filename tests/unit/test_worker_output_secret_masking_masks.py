@@ -64,6 +64,10 @@ def test_json_of_other_languages_is_masked(written: str) -> None:
     value = "k7/X+q<&>='\"ü\\u"
     assert json.loads(f'"{written}"') == value
     assert masked(f'"{written}"', value) == f'"{"*" * len(written.encode())}"'
+    # As the body of an HTTP answer in a result, or in a printed list.
+    for quoted in (json.dumps(written), json.dumps(written, ensure_ascii=False), repr([written])):
+        assert "k7" not in masked(quoted, value)
+        assert Masks({"secrets.s": value}).find_secret([quoted.encode()]) == "secrets.s"
 
 
 @given(st.lists(st.booleans(), min_size=len(TOKEN), max_size=len(TOKEN)))

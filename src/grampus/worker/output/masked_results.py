@@ -13,6 +13,7 @@ import logging
 import threading
 from collections.abc import Iterable, Mapping
 from functools import lru_cache
+from itertools import chain
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -171,8 +172,10 @@ def _without_escapes(pieces: Iterable[bytes]) -> bytes:
     if b"\\" not in data:
         return b""
     try:
-        # Pairs, because a key may be there twice.
-        value = json.loads(data.decode().strip(), parse_int=str, object_pairs_hook=list)
+        # Objects become lists of keys and values, because a key may be there twice.
+        value = json.loads(
+            data.decode().strip(), parse_int=str, object_pairs_hook=lambda pairs: [*chain(*pairs)]
+        )
         return json.dumps(value).encode()
     except (ValueError, RecursionError):
         return b""

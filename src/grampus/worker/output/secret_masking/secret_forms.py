@@ -94,8 +94,8 @@ def _forms(text: str, safe_in_urls: Iterable[str]) -> Iterator[bytes]:
     yield data
     if "\n" in text:
         yield data.replace(b"\r\n", b"\n").replace(b"\n", b"\r\n")  # As a terminal prints it.
-    once = _quoted(text)
-    for written in once.union(*map(_quoted, once - {text}), _foreign_json(text)):
+    once = _quoted(text).union(_foreign_json(text))
+    for written in once.union(*map(_quoted, once - {text})):
         yield written.encode("utf-8", "surrogatepass")
     for safe in safe_in_urls:
         yield quote(data, safe).encode()
