@@ -445,10 +445,36 @@ def test_a_stop_waits_for_a_server_that_is_away(tmp_path: Path, digits: int) -> 
             while scene.worker.registered.is_set() or not has_exited(scene, 1):  # noqa: ASYNC110
                 await asyncio.sleep(0.02)
         asyncio.get_running_loop().call_later(1, setattr, server, "is_away", False)
+        server.loads.clear()
         await scene.worker.stop(60_000)
+        assert server.loads[0].trouble == "it is being stopped"
         assert {each.state for each in server.reports[1:]} == {AttemptState.SUCCEEDED}
 
     play(tmp_path, story)
+
+
+def test_a_stop_does_not_wait_for_reports_after_a_failure(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(entries: object) -> None:
+        raise StorageFailed("the disk is full")
+
+    async def story(scene: Scene) -> None:
+        scene.server.assign(1, Shell("sleep 600"))
+        await scene.server.until(lambda: scene.server.reports)
+        monkeypatch.setattr(scene.worker._journal, "write", fail)
+        # The failure cancels this task, but not the stop.
+        stopping.append(asyncio.ensure_future(scene.worker.stop(3_600_000)))
+        await asyncio.Event().wait()
+
+    async def main() -> None:
+        with pytest.raises(ExceptionGroup):
+            async with scene(tmp_path) as made:
+                await story(made)
+        await asyncio.wait_for(stopping[0], 30)
+
+    stopping: list[asyncio.Future[None]] = []
+    asyncio.run(main())
 
 
 def has_exited(scene: Scene, n: int) -> bool:

@@ -214,7 +214,7 @@ class Worker:
             transfer,
             self._handle_inputs,
             self._reregister,
-            self._deleted_runs.on_registered,
+            self._on_registered,
             folder_id=folder_id,
             leased=leased,
             ticks=self._clock.ticks,
@@ -313,25 +313,28 @@ class Worker:
         await self._wait_until(lambda: not self._core.attempts.live, max(until - loop.time(), 0))
         left_s = max(until - loop.time(), LAST_REPORTS_TIMEOUT_S)
         if not await self._wait_until(lambda: self._core.idle, left_s):
+            is_alone = self._leased and self._failure is None and not self.registered.is_set()
             log.warning(
                 "no server has confirmed the end of %d attempts. They count as lost, and their"
-                " tasks run again even if they have succeeded: stop workers before the servers",
+                " tasks run again even if they have succeeded%s",
                 len(self._core.attempts.outbox) + len(self._core.attempts.live),
+                ": stop workers before the servers" if is_alone else "",
             )
         await self._log_sender.finish(LAST_LOGS_TIMEOUT_S)
         await self._end_session()
         self._stopped.set()
 
     async def _wait_until(self, is_done: Callable[[], bool], timeout_s: float) -> bool:
-        """Waits until messages of a server have this effect. Returns False after a timeout."""
+        """Waits until messages of a server have this effect. Returns False after a timeout, or
+        if the worker has failed."""
         try:
             async with asyncio.timeout(timeout_s):
-                while not is_done():
+                while not (is_done() or self._stopped.is_set()):
                     self._registration.changed.clear()
                     await self._registration.changed.wait()
         except TimeoutError:
             return False
-        return True
+        return is_done()
 
     async def _end_session(self) -> None:
         """Informs the server that the worker has stopped. Without this message it would treat
@@ -373,6 +376,7 @@ class Worker:
             # Nothing may happen that is not in the journal. The warden continues the attempts.
             self._failure = error
             self._stopped.set()
+            self._registration.changed.set()
         finally:
             self._is_stepping = False
 
@@ -416,6 +420,12 @@ class Worker:
         """Sends a message, which is lost if no server is connected."""
         if self._link is not None:
             self._link.send(message)
+
+    def _on_registered(self) -> None:
+        self._deleted_runs.on_registered()
+        if self._is_stopping:
+            # A new leader would assign the attempts that this worker returns again and again.
+            self._send_health()
 
     def _reregister(self, reason: str) -> None:
         if self._link is not None:
