@@ -70,6 +70,9 @@ def test_a_task_waits_until_a_time_without_a_worker() -> None:
 
 def test_a_wait_that_a_doubted_clock_holds_back_says_so() -> None:
     world, doubt = Waiting(), "the clock is suddenly 5h ahead; they wait for 9m more"
+    new = world.queries().run_status("r", "night")
+    assert new is not None
+    assert doubt in explain(world.scheduler, new, world.now, doubt).tasks[0].reasons[-1].text
     world.lead()
     status = world.queries().run_status("r", "night")
     assert status is not None

@@ -161,6 +161,21 @@ def test_no_time_ends_a_wait_while_the_clock_is_in_doubt(wait: Wait, end: str) -
     assert watch(world) == end
 
 
+def test_a_wait_is_still_watched_after_a_clock_that_was_ahead_is_corrected() -> None:
+    world = Waits(Wait(after="load"))
+    watch(world)
+    right = world.now
+    world.now, world.is_clock_trusted = right + 2 * UNITS["d"], False
+
+    def correct_and_end() -> None:
+        world.now, world.is_clock_trusted = right, True
+        world.end("load")
+        assert world.driver is not None
+        world.driver._changed.set()  # in place of its pause of a second
+
+    assert watch(world, correct_and_end) == "SUCCEEDED"
+
+
 def test_a_tick_that_never_comes_fails_the_task_or_skips_an_optional_one() -> None:
     for options, state in (({}, "FAILED"), ({"optional": True}, "SKIPPED")):
         world = Waits(Wait(after="crm", tick="1d"), **options)

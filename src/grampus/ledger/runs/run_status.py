@@ -107,7 +107,7 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     #: The run for which it waits, or has waited.
     sub_run: SubRunView | None = None
     #: The end of a wait without an attempt, such as "until 06:00"; "" for other tasks. `due` is
-    #: then the time at which the leader checks it.
+    #: then the time at which the leader checks it, or None before its first check.
     waits_for: str = ""
     flow: FlowStatus = FlowStatus()
     pool: PoolClaim | None = None

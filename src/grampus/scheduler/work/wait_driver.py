@@ -17,7 +17,7 @@ from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.flow_commands import DecideWaits, WaitDecision
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.queries.work.waits import OpenWait, wait_times, waits_for_workflows
-from grampus.scheduler.core.starts.awaited import AwaitedTicks
+from grampus.scheduler.core.starts.awaited import AwaitedTicks, WaitKey
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse
 from grampus.scheduler.starts.tick_calendar import has_time_zone
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -86,14 +86,18 @@ class WaitDriver:
         decisions = [look(wait, now) for wait in due if is_trusted and wait.wait.after is None]
         again = self._awaited.begin_look(MAX_WAITS)
         keys = [(wait.run, wait.index, wait.opened) for wait in due if wait.wait.after is not None]
-        keys = list(dict.fromkeys([*keys, *again]))
+        keys, held = list(dict.fromkeys([*keys, *again])), list[WaitKey]()
         for found in await self._reads.query_with_retries(look_at_workflows, keys, now):
             decision = found.decision
-            if found.is_new and (is_trusted or decision.outcome != "expire"):
-                decisions.append(decision)
             key = (decision.run, decision.index, decision.opened)
+            if not is_trusted and decision.outcome == "expire":
+                held.append(key)
+            elif found.is_new:
+                decisions.append(decision)
             self._awaited.watch(key, found.workflow, found.run)
         self._awaited.end_look()
+        # They are not watched, and are no longer due if the clock is set back.
+        self._awaited.look_again(held)
         if not decisions or self._stopping:
             return
         command = DecideWaits(now, epoch, tuple(decisions))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.definition.polling import describe_wait
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
 from grampus.ledger.runs.graph import Graph
@@ -150,8 +151,8 @@ def _read_task(
             "SELECT due, reason FROM work WHERE run = ? AND idx = ? AND kind = 'wait'",
             (view.id, index),
         )
-        if waiting is not None and waiting[0] is not None:
-            due, waits_for = waiting
+        if waiting is not None:
+            due, waits_for = waiting[0], waiting[1] or describe_wait(task)
     return TaskStatus(
         name=graph.label(index), index=index, state=TaskState(state), reason=reason,
         attempt=attempt + 1, due=due, started=started, ended=ended, group=task.group,

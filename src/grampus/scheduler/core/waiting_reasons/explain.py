@@ -34,7 +34,8 @@ def explain(
     tasks = []
     for position, task in enumerate(status.tasks):
         reasons = tuple(_explain_task(scheduler, status, task, now, position < MAX_COUNTED_TASKS))
-        if doubt and task.state == TaskState.WAITING and task.due is not None and task.due <= now:
+        # A wait has no `due` before the leader has looked at it.
+        if doubt and task.waits_for and (task.due or 0) <= now:
             reasons += (_held_by_clock(doubt),)
         tasks.append(TaskExplanation(task=task.name, state=task.state, reasons=reasons))
     return Explanation(
