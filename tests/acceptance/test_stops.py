@@ -206,7 +206,9 @@ def test_a_node_whose_task_takes_its_time_is_shown_as_stopping(ground: Ground) -
         until(lambda: client.workers()[0].trouble)
         token = str(ground.data / "token")
         shown = ground.cli("worker", "list", "--server", node.url, "--token-file", token)
+        readiness = httpx.get(f"{node.url}/readyz", timeout=30).text
         go.touch()
+        assert "cannot start" not in readiness
         assert re.search(r"n +STOPPING", shown.stdout), shown
         assert "cannot start" not in shown.stderr
         code, said = node.ended()

@@ -22,6 +22,7 @@ from grampus.api.schemas.workers import (
     WorkerAttemptsAnswer,
     WorkerList,
 )
+from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.errors import NotFound
 from grampus.ledger.runs.commands import DrainWorker
 from grampus.ledger.runs.queries.measures import read_measures
@@ -166,7 +167,8 @@ async def is_ready(
     status = backend.status
     alarms = [f"schedules are held back: {held}"] if (held := backend.clock.doubt) else []
     loads = backend.status.connected().values()
-    alarms += [f"a worker cannot start tasks: {load.trouble}" for load in loads if load.trouble]
+    troubles = [load.trouble for load in loads if load.trouble not in ("", STOPPING)]
+    alarms += [f"a worker cannot start tasks: {trouble}" for trouble in troubles]
     if stuck := sum(load.stuck for load in loads):
         alarms.append(f"{stuck} attempts cannot be killed, and keep their slots")
     if (
