@@ -43,7 +43,7 @@ def assert_it_gives_up(process: Node, kind: str) -> None:
     assert code == 4, said
     limit = STOP_TIMEOUT_S + GRACE_S
     assert "stopped" not in said.splitlines()
-    assert f"The {kind} has not stopped within {limit:g} s, because its disk" in said
+    assert f"The {kind} has not stopped within {limit:g} s, probably because its disk" in said
 
 
 def test_a_node_whose_disk_hangs_ends_and_keeps_what_it_has_confirmed(tmp_path: Path) -> None:

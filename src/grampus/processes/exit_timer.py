@@ -10,7 +10,8 @@ from typing import Literal
 from grampus.errors import Refused
 
 #: Maximum time in seconds from the beginning of a stop to the end of the process, without the grace
-#: period of its attempts. It is above the sum of the timeouts of all steps of a stop.
+#: period of its attempts. It is above the sum of the timeouts of all steps of a stop. Work on
+#: threads has none: it may wait for the disk, or copy a large model.
 STOP_TIMEOUT_S = 30.0
 
 ProcessKind = Literal["server", "node", "worker"]
@@ -57,7 +58,7 @@ class ExitTimer:
     def _exit(self, cause: str) -> None:
         begin = f"{cause}. " if cause else ""
         self._report(
-            f"{begin}The {self._kind} has not stopped within {self._timeout_s:g} s, because its"
-            f" disk does not respond. It exits now; {_CONSEQUENCES[self._kind]}"
+            f"{begin}The {self._kind} has not stopped within {self._timeout_s:g} s, probably"
+            f" because its disk does not respond. It exits now; {_CONSEQUENCES[self._kind]}"
         )
         self._end(Refused.exit_code)
