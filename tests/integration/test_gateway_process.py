@@ -17,7 +17,7 @@ import pytest
 from grampus.auth.login import LoginChecker, make_code
 from grampus.clock import SystemClock
 from grampus.config import load_config
-from grampus.gateway.messages import MAX_FRAME_BYTES, Ports
+from grampus.gateway.messages import MAX_FRAME_BYTES, Endpoints, Ports, ToGateway
 from grampus.gateway.supervision.supervisor import _Link, _listen
 from grampus.ledger.runs.events import EndpointChanged
 from grampus.ledger.services.queries.views import EndpointView
@@ -103,6 +103,25 @@ async def running(node: Node) -> AsyncIterator[Service]:
 def is_free(port: int) -> bool:
     with socket.socket() as probe:
         return probe.connect_ex(("127.0.0.1", port)) != 0
+
+
+@looped_within(60)
+async def test_a_new_gateway_answers_only_when_it_has_its_table(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    send, loop = _Link.send, asyncio.get_running_loop()
+
+    def send_table_late(link: _Link, message: ToGateway) -> None:
+        if isinstance(message, Endpoints):
+            loop.call_later(2, send, link, message)
+        else:
+            send(link, message)
+
+    monkeypatch.setattr(_Link, "send", send_table_late)
+    node = Node(tmp_path, free_port())
+    async with running(node) as service:
+        node.set(service.view())
+        assert (await node.ask(f"GET /services/one/\n{bearer('one')}")).status == 200
 
 
 @looped_within(60)

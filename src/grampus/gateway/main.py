@@ -110,6 +110,8 @@ class GatewayProcess(asyncio.Protocol):
         self._proxy: Proxy | None = None
         self._running: list[asyncio.Task[None]] = []
         self._counts_anew = False
+        #: Set when the first table of endpoints or ports has arrived.
+        self._has_table = asyncio.Event()
         #: Results of `UseCode` that have not arrived yet, by the id of the message.
         self._codes: dict[int, asyncio.Future[str]] = {}
         self._last_code = 0
@@ -136,8 +138,10 @@ class GatewayProcess(asyncio.Protocol):
                         self._counts_anew = False
                         self._router.endpoints.count_anew()
                     self._router.replace(views, wanted)
+                    self._has_table.set()
                 case Ports(ports) if isinstance(self._router, RelayRouter):
                     self._router.replace(ports)
+                    self._has_table.set()
                 case Renewed(certificates) if self._certificates is not None:
                     self._certificates.replace(certificates)
                 case CodeUsed(id, refusal) if id in self._codes:
@@ -180,6 +184,9 @@ class GatewayProcess(asyncio.Protocol):
         self._running.append(self._tasks.create_task(self._listen(self._proxy)))
 
     async def _listen(self, proxy: Proxy) -> None:
+        # The table follows `Start`, but maybe not in the same read. Without it, the clients in the
+        # queue of the socket would be told that their service has no replica.
+        await self._has_table.wait()
         tls = None if self._certificates is None else self._certificates.context
         server = await proxy.listen(self._clients, tls)
         self._send(Listening(os.getpid()))
