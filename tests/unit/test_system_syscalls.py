@@ -91,3 +91,16 @@ def test_makes_a_file_in_memory(build: str) -> None:
         file.write(b"text")
         file.seek(0)
         assert file.read() == b"text"
+
+
+def test_spawners_leave_no_memory_of_the_c_library(build: str) -> None:
+    """A shim makes a new one whenever attempts with and without secrets alternate."""
+
+    def resident_after(count: int) -> int:
+        for _ in range(count):
+            with pytest.raises(OSError, match="too long"):
+                SessionSpawner([(1, "x" * 1_000_000, os.O_WRONLY)], ()).spawn("/bin/sh", ["sh"], {})
+        return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+    before = resident_after(5)
+    assert resident_after(100) - before < 50_000_000

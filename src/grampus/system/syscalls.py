@@ -65,6 +65,11 @@ class SessionSpawner:
                 self._native = self._make_native_arguments()
         return self._spawn_native(program, argv, env)
 
+    def __del__(self) -> None:
+        # The C library has allocated the file actions.
+        if self._native is not None:
+            _libc().posix_spawn_file_actions_destroy(self._native[1])
+
     def _make_native_arguments(
         self,
     ) -> tuple[ctypes.Array[ctypes.c_char], ctypes.Array[ctypes.c_char]]:
