@@ -85,6 +85,31 @@ def test_a_secret_is_on_no_disk_after_a_run(tmp_path: Path) -> None:
     assert holders(tmp_path) == []
 
 
+def test_the_next_attempt_after_a_change_gets_the_new_value(tmp_path: Path) -> None:
+    """The leader keeps decrypted values between attempts."""
+    ground = Ground(tmp_path)
+    command = 'echo "n=$(printf %s "$T" | wc -c)" > "$GRAMPUS_OUTPUT"'
+    task = json.dumps({"shell": command, "env": {"T": "{{ secrets.key }}"}})
+    ground.write("counts.yaml", f"workflow: counts\ntasks:\n  a: {task}\n")
+    with ground.up(), ground.client() as client:
+
+        def length() -> str:
+            run = client.wait(client.start("counts").id, timeout=60)
+            return client.result(run.id, "a")["n"] if run.state == "SUCCEEDED" else run.state
+
+        client.secrets.put("key", "x" * 20)
+        assert ground.cli("workflow", "apply", str(tmp_path / "counts.yaml")).returncode == 0
+        assert length() == "20"
+        client.secrets.put("key", "y" * 21)
+        assert length() == "21"
+        client.secrets.put("key", "z" * 22, workflows="counts")
+        assert length() == "22"
+        client.secrets.delete("key", workflows="counts")
+        assert length() == "21"
+        client.secrets.delete("key")
+        assert length() == "FAILED"
+
+
 LONG = """
 workflow: talks
 defaults: {max_lost: 1000, env: {T: "{{ secrets.crm_token }}"}}

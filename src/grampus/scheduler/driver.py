@@ -87,6 +87,7 @@ class SchedulerDriver:
         if found:
             self.add_inputs(found)  # type: ignore[arg-type]
             if any(isinstance(fact, VaultChanged) for fact in found):
+                self._assignments.forget_secrets()
                 self._check_secrets()
 
     def _check_secrets(self) -> None:

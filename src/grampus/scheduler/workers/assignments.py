@@ -49,6 +49,8 @@ from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
 MAX_INLINE_INPUT_BYTES = 64 * 1024
 _MAX_CACHED = 4096
+#: Maximum number of sets of secrets that are kept decrypted.
+_MAX_CACHED_SECRETS = 64
 #: Minimum timeout in ms of the last attempt of a task that polls.
 MIN_LOOK_MS = 10_000
 
@@ -110,6 +112,8 @@ class AssignmentBuilder:
         self._runs: OrderedDict[str, RunContext] = OrderedDict()
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks, bool]]
         self._specs = OrderedDict()
+        #: Values that were read since the last change of the vault, by workflow and names.
+        self._secrets: dict[tuple[str, SecretNames], dict[str, str]] = {}
 
     def build(self, order: SendAssign) -> Assign | None:
         """Returns the assignment of an attempt, or None if it cannot be sent.
@@ -123,7 +127,7 @@ class AssignmentBuilder:
         secrets, refusal = dict[str, str](), ""
         if (used := run.graph.secrets_of(order.index)).names:
             try:
-                secrets = self._read_secrets(run.workflow, used)
+                secrets = self._secrets_for(run.workflow, used)
             except VaultLocked:
                 return None
             except (SecretMissing, TooLarge) as error:
@@ -185,8 +189,21 @@ class AssignmentBuilder:
         """Returns True if there are secrets that this server cannot decrypt."""
         return self._vault is not None and self._vault.is_locked()
 
+    def forget_secrets(self) -> None:
+        """Call it after each change of the vault, before the next assignment is built."""
+        self._secrets.clear()
+
+    def _secrets_for(self, workflow: str, used: SecretNames) -> dict[str, str]:
+        """Returns the values of the secrets that a task uses, and no others. They are kept for the
+        next attempt, because reading and decrypting takes longer than all the rest of `build`."""
+        values = self._secrets.get((workflow, used))
+        if values is None:
+            if len(self._secrets) >= _MAX_CACHED_SECRETS:
+                del self._secrets[next(iter(self._secrets))]
+            values = self._secrets[workflow, used] = self._read_secrets(workflow, used)
+        return values
+
     def _read_secrets(self, workflow: str, used: SecretNames) -> dict[str, str]:
-        """Returns the values of the secrets that a task uses, and no others."""
         if self._vault is None:
             raise SecretMissing(used.names[0])
         names = [*used.names]
