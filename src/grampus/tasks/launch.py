@@ -127,6 +127,8 @@ class Plan(Struct, frozen=True):
     needs_scope: bool
     #: Names of the secrets that the task wants as files.
     secret_files: tuple[str, ...] = ()
+    #: Whether a template may use `tick`, which takes longer to compute than the rest of the scope.
+    needs_tick: bool = True
 
     @property
     def is_shell(self) -> bool:
@@ -160,6 +162,7 @@ def plan(spec: bytes) -> Plan:
         {name: text for name, text in env.items() if is_template(text)},
         any(map(is_template, texts)),
         secret_names(task).files,
+        any("tick" in text for text in texts),
     )
 
 
@@ -195,7 +198,7 @@ def prepare(
             params=_PARAMS.decode(invocation.params),
             after=task.after,
             outputs=outputs,
-            tick=invocation.tick,
+            tick=invocation.tick if task_plan.needs_tick else None,
             tz=invocation.tz,
             tick_start=invocation.tick_start,
             states=invocation.states,
