@@ -7,6 +7,7 @@ import asyncio
 import base64
 import json
 import os
+import shutil
 import signal
 import zipfile
 from collections.abc import Iterable
@@ -14,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from worker_ground import RUN, Scene, play
+from worker_ground import Scene, play
 
 from grampus.domain.run import SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Http, Notebook, Python, Shell, Sql
@@ -244,8 +245,8 @@ def test_the_next_worker_masks_what_an_earlier_one_has_launched(tmp_path: Path) 
             cwd=str(tmp_path),
         )  # fmt: skip
         await printed(scene, 1)
-        # Not in the files of the slot: for a moment they are read as those of its last attempt.
-        assert holders(scene.folder) == [f"worker/attempts/raw/{RUN}.t1.1.live.out"]
+        # Not in the shared files: for a moment they are read as those of the slot's last attempt.
+        assert holders(scene.folder) == ["worker/attempts/slot0.private.out"]
         await scene.restart()
         assert await printed(scene, 1) == b"*" * 19 + b"\n"
         (tmp_path / "go").touch()
@@ -307,6 +308,32 @@ def test_servers_get_masked_output_only(tmp_path: Path) -> None:
     play(tmp_path, story)
 
 
+def test_attempts_with_different_secrets_follow_each_other_in_one_slot(tmp_path: Path) -> None:
+    """With and without a value in their logs, and with the folder of all output removed between."""
+
+    async def story(scene: Scene) -> None:
+        server, env = scene.server, {"T": "{{ secrets.crm_token }}"}
+        for n in range(1, 10):
+            values = {"secrets.crm_token": f"{TOKEN}-{n}"}
+            if n == 5:
+                shutil.rmtree(scene.folder / "worker" / "attempts")
+            wait = f"until test -e {tmp_path}/go{n}; do sleep 0.01; done"
+            shown = ("plain", "$T", "clean")[n % 3]
+            command = Shell(f'echo "{shown}"; {wait}')
+            if shown == "plain":
+                server.assign(n, command)
+            else:
+                server.assign(n, command, env=env, values=values)
+            wanted = shown.replace("$T", "*" * 21).encode() + b"\n"
+            assert await printed(scene, n) == wanted
+            (tmp_path / f"go{n}").touch()
+            assert (await server.final(n)).state == AttemptState.SUCCEEDED
+            assert (await server.log(n)).data == wanted
+            assert holders(scene.folder) == []
+
+    play(tmp_path, story, slots=1)
+
+
 def test_an_end_before_the_masks_is_no_gap(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The worker is gone after the warden has reported the end, and before anything is masked."""
 
@@ -345,7 +372,9 @@ def test_nothing_stays_if_the_warden_or_the_shim_is_killed(
     async def story(scene: Scene) -> None:
         server = scene.server
         env = {"T": "{{ secrets.crm_token }}", "F": "{{ secrets.crm_token | file }}"}
-        server.assign(1, Shell('echo "$T"; sleep 60'), env=env, values=VALUES)
+        server.assign(
+            1, Shell('echo "k=$T" >"$GRAMPUS_OUTPUT"; echo "$T"; sleep 60'), env=env, values=VALUES
+        )
         await printed(scene, 1)
         folder = folder_of(server.registrations[-1].instance, 1)
         assert folder in folders()

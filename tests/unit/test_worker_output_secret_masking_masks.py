@@ -21,7 +21,9 @@ from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking import finished_files as masked_files
 from grampus.worker.output.secret_masking.finished_files import mask_file, raw_stem, remove_unknown
 from grampus.worker.output.secret_masking.masks import Masks
-from grampus.worker.process.output.files import OutputStream, head_size
+from grampus.worker.process.output.files import OutputStream, SlotFiles, head_size
+from grampus.worker.process.output.interrupted_output import clear_slots
+from grampus.worker.process.output.reading import StreamWindow, read_window
 from grampus.worker.process.warden_messages import Ended
 
 RUN = "aaaaaaaaaaaa"
@@ -229,9 +231,8 @@ def test_no_repr_shows_a_value() -> None:
 
 def live(folder: Path, suffix: str = "out") -> Path:
     """Returns the file that a running attempt with secrets writes."""
-    path = folder / f"{raw_stem(STEM)}.live.{suffix}"
-    path.parent.mkdir(exist_ok=True)
-    return path
+    (folder / "slot0.private.stem").write_text(f"{raw_stem(STEM)}\n")
+    return folder / f"slot0.private.{suffix}"
 
 
 VALUES = st.text("ab", min_size=8, max_size=12)
@@ -335,6 +336,42 @@ def test_a_value_in_the_cut_of_a_long_log_is_masked(tmp_path: Path, shift: int) 
     assert set(kept.replace(line, b"")) <= set(b".*\n")
 
 
+@pytest.mark.parametrize("when", ["before", "while reading"])
+def test_the_output_of_the_next_attempt_in_the_slot_is_not_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, when: str
+) -> None:
+    """That attempt has other secrets."""
+    path, logs = live(tmp_path), AttemptLogs(tmp_path)
+    logs.add_masks(STEM, Masks({"secrets.s": TOKEN}))
+
+    def start_next() -> None:
+        SlotFiles(str(tmp_path), 0, CAP).for_secrets().prepare(None, raw_stem(f"{RUN}/t.11"))
+        path.write_text("another secret\n")
+
+    def read_late(*arguments: Any) -> StreamWindow:
+        start_next()
+        return read_window(*arguments)
+
+    if when == "before":
+        start_next()
+    else:
+        monkeypatch.setattr("grampus.worker.output.logs.read_window", read_late)
+    assert logs.read(ReadLog(1, 1, RUN, "t", 1, "stdout", 0, 100), 0) == LogChunk(0, b"", False)
+
+
+def test_the_live_files_of_an_earlier_warden_are_read_and_removed(tmp_path: Path) -> None:
+    (tmp_path / "raw").mkdir()
+    for end in ("out", "err", "output", "spec"):
+        (tmp_path / f"{raw_stem(STEM)}.live.{end}").write_text(f"{TOKEN}\n")
+    logs = AttemptLogs(tmp_path)
+    logs.add_masks(STEM, Masks({"secrets.s": TOKEN}))
+    chunk = logs.read(ReadLog(1, 1, RUN, "t", 1, "stdout", 0, 100), 0)
+    assert chunk.data == b"*" * len(TOKEN.encode()) + b"\n"
+    assert masked_files.has_raw(str(tmp_path), STEM)
+    masked_files.remove_raw(str(tmp_path), STEM)
+    assert not list((tmp_path / "raw").iterdir())
+
+
 def test_files_are_hidden_until_they_are_masked(tmp_path: Path) -> None:
     raw = tmp_path / f"{raw_stem(STEM)}.err"
     raw.parent.mkdir()
@@ -366,6 +403,7 @@ def test_a_log_says_that_its_values_are_lost(tmp_path: Path) -> None:
     live(tmp_path).write_text(TOKEN)
     live(tmp_path, "err").write_text("")
     live(tmp_path, "output").write_text(TOKEN)
+    clear_slots(str(tmp_path), CAP)
     remove_unknown(str(tmp_path), ())
     files = {path.name: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
     assert list(files) == [f"{STEM.partition('/')[2]}.out"]

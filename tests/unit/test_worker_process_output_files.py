@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from grampus.worker.process.output.files import OutputStream, SlotFiles, head_size
 from grampus.worker.process.output.reading import position_after_cut, read_stream
 from grampus.worker.process.slot import Slot
-from grampus.worker.process.warden_messages import Launch, LaunchSecrets
+from grampus.worker.process.warden_messages import CleanOutput, Launch, LaunchSecrets
 
 CAP = 64 * 1024
 NOBODY = 65534
@@ -259,14 +259,71 @@ def test_the_folder_of_all_output_may_be_removed(tmp_path: Path) -> None:
         assert files.collect("r/t.1").stdout == 3
 
 
-def test_the_warden_survives_output_that_it_cannot_collect(tmp_path: Path) -> None:
+@pytest.mark.parametrize("attempts", ["", "raw"])
+def test_the_warden_survives_output_that_it_cannot_collect(tmp_path: Path, attempts: str) -> None:
     """The shim of an attempt with secrets was killed, and the disk is full or damaged."""
     (tmp_path / "raw").touch()
+    (tmp_path / "slot0.private.out").write_text("value")
     secrets = LaunchSecrets({"secrets.a": "value"})
     launch = Launch(1, ["true"], {}, "/", None, 0, "raw/r.t.1", secrets=secrets)
-    kept = Slot(0, str(tmp_path), CAP, "mark").collect_output(launch)
+    kept = Slot(0, str(tmp_path / attempts), CAP, "mark").collect_output(launch)
     assert (kept.stdout, kept.output) == (0, False)
-    assert "File exists" in kept.error
+    assert "Not a directory" in kept.error
+
+
+@pytest.mark.parametrize(
+    ("out", "err", "is_clean"),
+    [
+        (b"", b"", True),
+        (b"valu", b"e", True),
+        (b"x" * 16_384, b"x" * 16_384, True),
+        (b"x" * 16_385, b"", False),
+        (b"", b"x" * 16_385, False),
+        (b"x" * 16_379 + b"value", b"fine", False),
+        (b"fine", b"a dmFsdWU=", False),
+    ],
+    ids=lambda given: len(given) if isinstance(given, bytes) else None,
+)
+def test_only_short_streams_without_a_form_get_their_final_names(
+    tmp_path: Path, out: bytes, err: bytes, is_clean: bool
+) -> None:
+    files = SlotFiles(str(tmp_path), 0, CAP).for_secrets()
+    files.prepare(None, "raw/r.t.1")
+    append(Path(files.stdout), out)
+    append(Path(files.stderr), err)
+    append(Path(files.output), b"value" * 1000)
+    kept = files.collect("raw/r.t.1", CleanOutput("r/t.1", (b"value", b"dmFsdWU")))
+    assert (kept.is_clean, kept.stdout, kept.stderr) == (is_clean, len(out), len(err))
+    stem = "r/t.1" if is_clean else "raw/r.t.1"
+    wanted = {f"{stem}.out": out, f"{stem}.err": err, "raw/r.t.1.output": b"value" * 1000}
+    found = {str(path.relative_to(tmp_path)): path.read_bytes() for path in tmp_path.glob("*/*")}
+    assert found == {name: data for name, data in wanted.items() if data}
+
+
+def test_a_stream_that_cannot_be_collected_does_not_stay(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def fail(_: OutputStream) -> bool:
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    files = SlotFiles(str(tmp_path), 0, CAP).for_secrets()
+    files.prepare(None, "raw/r.t.1")
+    append(Path(files.stdout), b"value")
+    monkeypatch.setattr(OutputStream, "enforce_cap", fail)
+    assert "Input/output error" in files.collect("raw/r.t.1").error
+    assert not any(b"value" in path.read_bytes() for path in tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("change", ["replaced", "cut"])
+def test_a_stream_that_was_replaced_or_cut_is_not_clean(tmp_path: Path, change: str) -> None:
+    """The open file is not the one that would get the name, or a value may have been cut in two."""
+    files = SlotFiles(str(tmp_path), 0, 100).for_secrets()
+    files.prepare(None, "raw/r.t.1")
+    if change == "replaced":
+        os.unlink(files.stdout)
+    append(Path(files.stdout), b"value" if change == "replaced" else b"x" * 101)
+    assert not files.collect("raw/r.t.1", CleanOutput("r/t.1", (b"value",))).is_clean
+    assert not (tmp_path / "r").exists()
 
 
 @given(written=st.integers(0, 10 * CAP), data=st.data())

@@ -48,11 +48,12 @@ def test_what_an_attempt_with_secrets_has_written_is_not_kept_under_its_name(
 ) -> None:
     slot = SlotFiles(str(tmp_path), 0, CAP)
     slot.prepare(None, f"{RUN}/t.1")
-    files = slot.for_secrets("raw/x.t.2")
-    files.prepare()
+    files = slot.for_secrets()
+    files.prepare(None, "raw/x.t.2")
     append(files.stdout, b"a secret")
+    append(files.output, b"a secret")
     clear_slots(str(tmp_path), CAP)
-    assert [name for name in names(tmp_path) if not name.startswith("raw/")] == []
+    assert names(tmp_path) == ["raw/x.t.2.out"]
 
 
 @pytest.mark.parametrize(

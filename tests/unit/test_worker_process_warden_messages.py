@@ -55,7 +55,7 @@ LAUNCH = Launch(
                 b"spec",
                 5,
                 None,
-                [{"secrets.s": "v"}, {}, ""],
+                [{"secrets.s": "v"}, {}, "", None],
             ],
         ),
         (End(1), ["end", 1]),
@@ -71,8 +71,9 @@ LAUNCH = Launch(
         (KeptSecrets(1, {"secrets.s": "v"}), ["secrets", 1, {"secrets.s": "v"}]),
         (Started(1, 0, 5, 6, 7), ["started", 1, 0, 5, 6, 7]),
         (
-            Ended(1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7),
-            ["ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7],
+            Ended(1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True),
+            # Earlier releases do not read the last item.
+            ["ended", 1, 5, "exit", 0, "", 8, 9, True, b"x", 6, 7, True],
         ),
         (Stuck(1, [10]), ["stuck", 1, [10]]),
         (Trouble("why"), ["trouble", "why"]),

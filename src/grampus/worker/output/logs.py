@@ -2,7 +2,7 @@
 
 Names in requests come from the network and are checked before they become paths. Offsets count the
 bytes that the attempt wrote, even if the middle of a finished file was cut out
-(`process/output_files`).
+(`process.output.files`).
 
 The output of an attempt with secrets is masked before it is returned. While such an attempt runs,
 the newest bytes are held back as long as they may begin a value. After its end nothing is returned
@@ -25,9 +25,10 @@ from grampus.errors import UsageError
 from grampus.ids import is_run_id
 from grampus.protocol import LogChunk, ReadLog
 from grampus.worker.output.log_times import LogTimes
-from grampus.worker.output.secret_masking.finished_files import raw_stem
+from grampus.worker.output.secret_masking.finished_files import LIVE, raw_stem
 from grampus.worker.output.secret_masking.masks import Masks
-from grampus.worker.process.output.files import DEFAULT_CAP, LIVE, head_size
+from grampus.worker.process.output.files import DEFAULT_CAP, STEM, head_size, private_base
+from grampus.worker.process.output.interrupted_output import read_stem
 from grampus.worker.process.output.reading import (
     position_after_cut,
     read_around_holes,
@@ -136,7 +137,7 @@ class AttemptLogs:
             if slot is None:
                 return self._finished(f"{stem}.{suffix}", request.offset, limit)
             if is_masked:
-                return self._live_masked(stem, suffix, request.offset, limit)
+                return self._live_private(stem, slot, suffix, request.offset, limit)
             chunk = self._live(f"slot{slot}.{suffix}", request.offset, limit)
             if self._is_of_next(f"{stem}.{suffix}", f"slot{slot}.{suffix}", chunk.size):
                 return LogChunk(request.offset, b"", False)
@@ -190,8 +191,18 @@ class AttemptLogs:
         begin, data, skipped = read_stream(str(path), offset, limit)
         return LogChunk(begin, data, False, skipped, path.stat().st_size)
 
-    def _live_masked(self, stem: str, suffix: str, offset: int, limit: int) -> LogChunk:
-        masks, path = self._masks.get(stem), f"{self._attempts}/{raw_stem(stem)}.{LIVE}.{suffix}"
+    def _live_private(self, stem: str, slot: int, suffix: str, offset: int, limit: int) -> LogChunk:
+        """Reads the output of a running attempt with secrets. The masks only fit if the files of
+        the slot belong to this attempt both before and after reading."""
+        base, owner = private_base(str(self._attempts), slot), raw_stem(stem)
+        if read_stem(base + STEM) != owner:
+            path = f"{self._attempts}/{owner}.{LIVE}.{suffix}"  # Of an earlier warden, or none.
+            return self._live_masked(stem, path, offset, limit)
+        chunk = self._live_masked(stem, f"{base}.{suffix}", offset, limit)
+        return chunk if read_stem(base + STEM) == owner else LogChunk(offset, b"", False)
+
+    def _live_masked(self, stem: str, path: str, offset: int, limit: int) -> LogChunk:
+        masks = self._masks.get(stem)
         if masks is None:
             return LogChunk(offset, b"", False)
         if not limit:

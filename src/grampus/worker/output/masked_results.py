@@ -32,7 +32,7 @@ from grampus.worker.output.secret_masking.finished_files import (
     remove_unknown,
 )
 from grampus.worker.output.secret_masking.masks import Masks
-from grampus.worker.process.warden_messages import Ended
+from grampus.worker.process.warden_messages import CleanOutput, Ended
 
 #: Output of at most this size is masked on the event loop, because a thread would take longer.
 MAX_INLINE_MASK_BYTES = 64 * 1024
@@ -159,6 +159,14 @@ class MaskedResults:
         return (
             f"its {what} contains the value of {found}, and {what}s are stored and shown: {advice}"
         )
+
+
+def clean_output(stem: str, masks: Masks | None) -> CleanOutput | None:
+    """Returns what the shim needs to recognise output without a value. Returns None for long
+    values, whose forms must not be computed on the event loop."""
+    if masks is None or masks.size > MAX_INLINE_SECRET_BYTES:
+        return None
+    return CleanOutput(stem, masks.forms)
 
 
 def _without_escapes(pieces: Iterable[bytes]) -> bytes:

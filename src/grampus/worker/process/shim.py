@@ -153,8 +153,9 @@ class Shim:
         self._containment = containment
         self._sock = sock
         self._mark = mark
-        #: Files of the slot, which one attempt after another uses.
-        self._slot_files = files
+        #: Files of the slot for attempts without secrets, and for those with secrets.
+        self._shared_files, self._private_files = files, files.for_secrets()
+        self._files = self._private_files
         self._use_files(files)
         self._clock = SystemClock()
         self._frames = FrameReader(FRAME_LIMIT)
@@ -168,6 +169,8 @@ class Shim:
 
     def _use_files(self, files: SlotFiles) -> None:
         """Makes these the files of the next attempt."""
+        if files is self._files:
+            return
         self._files = files
         self._base_env = {"GRAMPUS_OUTPUT": files.output, MARK: self._mark}
         self._extra_env_with_spec = {**self._base_env, "GRAMPUS_SPEC": files.spec}
@@ -233,11 +236,8 @@ class Shim:
 
     def _launch(self, launch: Launch) -> None:
         try:
-            if launch.secrets is not None:
-                self._use_files(self._slot_files.for_secrets(launch.stem))
-            # If an attempt with secrets is interrupted, its output cannot be masked any more, so
-            # the next warden must not keep it.
-            self._files.prepare(launch.spec, launch.stem if launch.secrets is None else "")
+            self._use_files(self._shared_files if launch.secrets is None else self._private_files)
+            self._files.prepare(launch.spec, launch.stem)
         except OSError as error:
             self._refuse(launch, f"cannot make its files: {error}", ours=True)
             return
@@ -299,10 +299,9 @@ class Shim:
         return pid
 
     def _remove_secrets(self) -> None:
-        """Removes the files of an attempt with secrets that is over."""
-        if self._files is not self._slot_files:
-            self._files.remove()
-            self._use_files(self._slot_files)
+        """Removes the result and the files with values of an attempt with secrets that is over."""
+        if self._files is self._private_files:
+            self._files.discard_output()
         if not self._secret_folder:
             return
         from grampus.worker.process.secret_files import remove_files
@@ -410,7 +409,8 @@ class Shim:
     def _report(self, attempt: RunningAttempt) -> None:
         self._attempt = None
         os.chdir("/")  # Leave its folder, which may be removed or unmounted now.
-        kept = self._files.collect(attempt.launch.stem)
+        secrets = attempt.launch.secrets
+        kept = self._files.collect(attempt.launch.stem, None if secrets is None else secrets.clean)
         self._remove_secrets()
         n, cause, code = attempt.launch.n, attempt.cause, attempt.exit
         self._send(make_ended(n, self._clock, attempt.began, cause, code, kept))
@@ -438,7 +438,7 @@ def make_ended(
     took = None if began is None else ticks - began
     return Ended(
         n, clock.now(), cause, code, kept.error, kept.stdout, kept.stderr, kept.output, kept.small,
-        ticks, took,
+        ticks, took, kept.is_clean,
     )  # fmt: skip
 
 

@@ -118,9 +118,9 @@ class Slot:
         if launch.secrets is None:
             return files.collect(launch.stem)
         try:
-            files = files.for_secrets(launch.stem)
+            files = files.for_secrets()
             kept = files.collect(launch.stem)
-            files.remove()
+            files.discard_output()
         except OSError as error:  # It must not end the warden, and with it all other attempts.
             return CollectedOutput(0, 0, False, None, f"could not keep its output files: {error}")
         return kept

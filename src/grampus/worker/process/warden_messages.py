@@ -9,7 +9,7 @@ While an attempt runs, its stdout, stderr and output file are the reused files `
 and `.output` of its slot, and `slot<K>.spec` holds its spec. At the end the first three are renamed
 to `<stem>.out`, `.err` and `.output` if something was written to them; else they stay with the
 slot, and the attempt has no file of that kind. A small output becomes no file but part of `Ended`.
-An attempt with secrets has files of its own instead, `<stem>.live.out` and so on.
+An attempt with secrets uses `slot<K>.private.out` and so on instead.
 
 A worker and a warden of different releases may be connected, so tags and the order of fields must
 not change.
@@ -30,6 +30,18 @@ class WarmModule(Struct, frozen=True, array_like=True):
     bundle: str
 
 
+class CleanOutput(Struct, frozen=True, array_like=True):
+    """Lets the shim give short streams their final names if there is nothing to mask in them. That
+    is the usual case, and the worker can then report the attempt without reading them."""
+
+    #: Used for stdout and stderr in place of `Launch.stem`, if neither contains one of `forms`.
+    stem: str
+    forms: tuple[bytes, ...]
+
+    def __repr__(self) -> str:
+        return f"CleanOutput({self.stem})"
+
+
 class LaunchSecrets(Struct, frozen=True, array_like=True):
     """Values of secrets for one attempt. Warden and shim keep them in memory only."""
 
@@ -39,6 +51,7 @@ class LaunchSecrets(Struct, frozen=True, array_like=True):
     files: dict[str, str] = {}
     #: The folder of these files, which the shim makes and removes; "" without files.
     folder: str = ""
+    clean: CleanOutput | None = None
 
     def __repr__(self) -> str:
         return f"LaunchSecrets({', '.join(self.values)})"
@@ -202,6 +215,8 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     #: `at` in ms since boot, and the duration of the attempt in ms, None if it was not started.
     ticks: int = 0
     took: int | None = None
+    #: Whether stdout and stderr have got the stem of `LaunchSecrets.clean`.
+    is_clean: bool = False
 
 
 class Stuck(Struct, frozen=True, array_like=True, tag="stuck"):

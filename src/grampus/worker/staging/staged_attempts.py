@@ -21,6 +21,7 @@ from grampus.system.core_dumps import CORE_DUMPS
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.core.inputs import PreparationDelayed, Prepared, PrepareFailed, WorkerInput
 from grampus.worker.core.journal_state import EndpointRecord, Launched
+from grampus.worker.output.masked_results import clean_output
 from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets, WarmModule
 from grampus.worker.staging.output_reader import OutputReader
@@ -152,7 +153,8 @@ class StagedAttempts:
         secrets = None
         if staged.has_secrets:
             folder = next((os.path.dirname(path) for path in staged.secret_files.values()), "")
-            secrets = LaunchSecrets(staged.invocation.secrets, staged.secret_files, folder)
+            clean = clean_output(staged.stem, staged.masks)
+            secrets = LaunchSecrets(staged.invocation.secrets, staged.secret_files, folder, clean)
         return Launch(
             n,
             process.argv,

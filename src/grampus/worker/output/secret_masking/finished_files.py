@@ -1,9 +1,10 @@
 """Masks the finished output files of an attempt with secrets.
 
-The warden moves them to the folder `attempts/raw`, from which no request is answered. After they
-are masked, they get the names that the files of other attempts have from the beginning. If this
-process is killed before, the next one begins again, with the values that the warden has kept. Files
-in that folder whose values no process knows any more are removed (`remove_unknown`).
+Unless they are short and contain no value (`CleanOutput`), the warden moves them to the folder
+`attempts/raw`, from which no request is answered. After they are masked, they get the names that
+the files of other attempts have from the beginning. If this process is killed before, the next one
+begins again, with the values that the warden has kept. Files in that folder whose values no process
+knows any more are removed (`remove_unknown`).
 """
 
 from __future__ import annotations
@@ -15,17 +16,21 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from grampus.worker.output.secret_masking.masks import Masks
-from grampus.worker.process.output.files import LIVE, head_size, remove_path
+from grampus.worker.process.output.files import head_size, move_file, remove_path
 
 _RAW = "raw"
+#: Wardens of earlier releases let an attempt with secrets write to `<raw stem>.live.out` and so on.
+LIVE = "live"
 #: How the names of files in it end: those of an ended attempt, and of one whose warden has died.
-_ENDINGS = ("out", "err", "output", *(f"{LIVE}.{end}" for end in ("out", "err", "output", "spec")))
+_ENDINGS = ("out", "err", "output", f"{LIVE}.out", f"{LIVE}.err")
+#: Files that are never left without one of the others.
+_OTHER_ENDINGS = (f"{LIVE}.output", f"{LIVE}.spec")
 #: Added to the name of a file while a masked copy of it is written.
 _COPY = ".masked"
 #: How much is masked at a time. A search holds the lock of the interpreter, for which the event
 #: loop of the worker has to wait.
 _PIECE_BYTES = 256 * 1024
-#: The line in place of the bytes that were left out (`process.output_files`).
+#: The line in place of the bytes that were left out (`process.output.files`).
 _OMISSION = re.compile("\\n?… [0-9]+ bytes left out …\\n".encode())
 _MAX_OMISSION_BYTES = 80
 #: The line in place of a log that cannot be masked any more.
@@ -79,45 +84,50 @@ def _note_removal(attempts: str, file: os.DirEntry[str]) -> None:
 
 def has_raw(attempts: str, stem: str) -> bool:
     """Returns True if an attempt has files that are not masked."""
-    return any(os.path.lexists(f"{attempts}/{raw_stem(stem)}.{end}") for end in _ENDINGS)
+    base = f"{attempts}/{raw_stem(stem)}."
+    return any(os.access(base + end, os.F_OK, follow_symlinks=False) for end in _ENDINGS)
 
 
 def remove_raw(attempts: str, stem: str, *endings: str) -> None:
     """Removes the files of an attempt that are not masked: those with these endings, or all."""
-    for end in endings or _ENDINGS:
+    for end in endings or (*_ENDINGS, *_OTHER_ENDINGS):
         remove_path(f"{attempts}/{raw_stem(stem)}.{end}")
         remove_path(f"{attempts}/{raw_stem(stem)}.{end}{_COPY}")
 
 
 def mask_file(attempts: str, stem: str, suffix: str, masks: Masks, cap: int) -> None:
-    """Masks a finished file and gives it its final name. Does nothing if there is no such file.
-
-    Masks are written to a copy, so that an interruption cannot leave a part of a value. Only if
-    there is no room for a copy, they are written to the file itself."""
+    """Masks a finished file and gives it its final name. Does nothing if there is no such file."""
     source, target = f"{attempts}/{raw_stem(stem)}.{suffix}", f"{attempts}/{stem}.{suffix}"
     try:
         fd = os.open(source, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC)
     except FileNotFoundError:
         return
-    copy, before = source + _COPY, os.fstat(fd)
     try:
-        extents = list(_extents(fd, cap))
-        if any(_is_needed(fd, extent, masks) for extent in extents):
-            try:
-                _write_copy(fd, copy, extents, masks)
-            except OSError:
-                with suppress(FileNotFoundError):
-                    os.unlink(copy)
-                for extent in extents:
-                    _mask_extent(fd, fd, extent, masks)
-            else:
-                os.rename(copy, source)
+        _mask_open_file(fd, source, masks, cap)
     finally:
         os.close(fd)
+    move_file(source, target)
+
+
+def _mask_open_file(fd: int, path: str, masks: Masks, cap: int) -> None:
+    """Masks the file at `path`, which `fd` refers to. Masks are written to a copy, so that an
+    interruption cannot leave a part of a value. Only if there is no room for a copy, they are
+    written to the file itself."""
+    extents = list(_extents(fd, cap))
+    if not any(_is_needed(fd, extent, masks) for extent in extents):
+        return
+    copy, before = path + _COPY, os.fstat(fd)
+    try:
+        _write_copy(fd, copy, extents, masks)
+    except OSError:
+        with suppress(FileNotFoundError):
+            os.unlink(copy)
+        for extent in extents:
+            _mask_extent(fd, fd, extent, masks)
+    else:
+        os.rename(copy, path)
     # The modification time is that of the newest lines, so it must not change.
-    os.utime(source, ns=(before.st_atime_ns, before.st_mtime_ns))
-    os.makedirs(os.path.dirname(target), 0o700, exist_ok=True)
-    os.rename(source, target)
+    os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
 def pieces_of(path: str) -> Iterator[bytes]:

@@ -73,6 +73,11 @@ class Masks:
         return sum(len(text) for _, text in self._texts)
 
     @property
+    def forms(self) -> tuple[bytes, ...]:
+        """All byte sequences that are masked."""
+        return self._index.forms
+
+    @property
     def reach(self) -> int:
         """Maximum distance between a byte and another one that decides whether it is masked, in
         bytes."""

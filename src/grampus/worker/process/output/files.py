@@ -8,13 +8,15 @@ never blocked. If the machine stops before, the next warden finds the name of th
 
 stdout and stderr have a cap. While a stream grows, a hole is punched between its first half cap and
 its newest half cap, so that it occupies no more disk space than the cap. Its size continues
-growing, so that the offsets of a reader stay valid (`output_reading` skips the hole). At the end
+growing, so that the offsets of a reader stay valid (`reading` skips the hole). At the end
 the file is rewritten as head, one line with the number of omitted bytes, and tail;
 `position_after_cut` translates the offsets. On a file system without holes, all that is beyond the
 head is truncated again and again: then offsets of readers jump back, and only the newest part of
 the tail is left.
 
-An attempt with secrets has files of its own, `<stem>.live.*`, which are removed after it.
+Attempts with secrets use a second set of files, `slot<K>.private.*`. A reader of the first set may
+get the output of the next attempt, and could not mask it without its secrets. A reader of the
+second set checks in `.stem` whose output it has read.
 """
 
 from __future__ import annotations
@@ -29,15 +31,16 @@ from contextlib import suppress
 from msgspec import Struct
 
 from grampus.worker.process.stderr_log import write_line
+from grampus.worker.process.warden_messages import CleanOutput
 
 #: Default cap of a stream, in bytes.
 DEFAULT_CAP = 64 << 20
 #: An output of at most this many bytes is sent in `Ended` and makes no file. The warden keeps at
 #: most some thousands of them.
 SMALL_OUTPUT = 4096
+#: Maximum length of a stream that is searched for secrets here.
+_MAX_SEARCHED_BYTES = 16 * 1024
 _BLOCK = 4096
-#: Part of the names of the files that an attempt with secrets writes, such as `<stem>.live.out`.
-LIVE = "live"
 #: Suffix of the file that contains the stem of the slot's newest attempt.
 STEM = ".stem"
 #: FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE
@@ -56,11 +59,18 @@ class CollectedOutput(Struct, frozen=True):
     small: bytes | None
     #: Errors while the files were collected; empty if there were none.
     error: str
+    #: Whether the streams have got the stem for clean output.
+    is_clean: bool = False
 
 
 def head_size(cap: int) -> int:
     """Returns how many bytes of the beginning of a stream the cap keeps."""
     return cap // 2
+
+
+def private_base(attempts: str, slot: int) -> str:
+    """Returns the path, without suffix, of a slot's files for attempts with secrets."""
+    return f"{attempts}/slot{slot}.private"
 
 
 def punch_hole(fd: int, start: int, stop: int) -> None:
@@ -175,6 +185,19 @@ class OutputStream:
             self._free_middle(size)
         return grown > self._cap // 2
 
+    def is_free_of(self, forms: tuple[bytes, ...]) -> bool:
+        """Returns True if the stream is short, nothing was cut out, and it contains no form."""
+        size = self._file.current_size()
+        if size is None or size > min(self._head, _MAX_SEARCHED_BYTES) or self._truncated:
+            return False
+        if not size:
+            return True
+        try:
+            data = os.pread(self._file.fd, size + 1, 0)
+        except OSError:
+            return False
+        return len(data) == size and not self._hole_end and not any(f in data for f in forms)
+
     def move_to(self, target: str) -> int:
         """Moves the file to `target` if anything was written. Returns the number of bytes
         written."""
@@ -242,10 +265,10 @@ class OutputStream:
 class SlotFiles:
     """The files of one slot in the folder `attempts`, an absolute path."""
 
-    def __init__(self, attempts: str, slot: int, cap: int, base: str = "") -> None:
-        """`base` is how the names of the files begin, if it is not the number of the slot."""
-        self._attempts, self._cap = attempts, cap
-        base = f"{attempts}/{base or f'slot{slot}'}"
+    def __init__(self, attempts: str, slot: int, cap: int, *, is_private: bool = False) -> None:
+        """`is_private` selects the files for attempts with secrets."""
+        self._attempts, self._slot, self._cap = attempts, slot, cap
+        base = private_base(attempts, slot) if is_private else f"{attempts}/slot{slot}"
         self._streams = (OutputStream(base + ".out", cap), OutputStream(base + ".err", cap))
         self.stdout, self.stderr = (stream.path for stream in self._streams)
         self._output = SlotFile(base + ".output")
@@ -254,28 +277,28 @@ class SlotFiles:
         self.spec = self._spec.path
         self._stem = SlotFile(base + STEM)
 
-    def for_secrets(self, stem: str) -> SlotFiles:
-        """Returns files that only one attempt uses. A reader of a slot's files may get the output
-        of the next attempt, and could not mask it without its secrets."""
-        os.makedirs(os.path.dirname(f"{self._attempts}/{stem}"), 0o700, exist_ok=True)
-        return SlotFiles(self._attempts, 0, self._cap, f"{stem}.{LIVE}")
-
-    def remove(self) -> None:
-        """Removes the files."""
-        for stream in self._streams:
-            stream.close()
-        for file in (self._output, self._spec, self._stem):
-            file.close()
-        for path in (self.stdout, self.stderr, self.output, self.spec, self._stem.path):
-            remove_path(path)
+    def for_secrets(self) -> SlotFiles:
+        """Returns the files of this slot for attempts with secrets."""
+        return SlotFiles(self._attempts, self._slot, self._cap, is_private=True)
 
     def prepare(self, spec: bytes | None = None, stem: str = "") -> None:
         """Makes the files that the attempt writes, or empties them, and writes `spec` to its file.
-        With a `stem`, the next warden keeps what an interrupted attempt has written."""
+        `stem` is recorded after the streams are empty, and before the attempt can write to them."""
         if spec is not None:
             self._write_spec(spec)
         for stream in self._streams:
             stream.open(fresh=True)
+        if not self.discard_output():
+            self._output.open()
+        if stem:
+            if self._stem.current_size() is None:
+                self._stem.open()
+            # The rest of a longer name follows after the line feed.
+            os.pwrite(self._stem.fd, f"{stem}\n".encode(), 0)
+
+    def discard_output(self) -> bool:
+        """Empties the output file and returns True. If it is not open or was replaced, removes what
+        has its path and returns False."""
         size = self._output.current_size()
         if size:
             try:
@@ -284,12 +307,7 @@ class SlotFiles:
                 size = None
         if size is None:
             remove_path(self.output)
-            self._output.open()
-        if stem:
-            if self._stem.fd < 0:
-                self._stem.open()
-            # The rest of a longer name follows after the line feed.
-            os.pwrite(self._stem.fd, f"{stem}\n".encode(), 0)
+        return size is not None
 
     def _write_spec(self, spec: bytes) -> None:
         # Overwritten in place: making and removing files is what costs most on a file system.
@@ -313,9 +331,11 @@ class SlotFiles:
                 write_line(f"{stream.path}: its cap cannot be enforced: {error}")
         return fast
 
-    def collect(self, stem: str) -> CollectedOutput:
+    def collect(self, stem: str, clean: CleanOutput | None = None) -> CollectedOutput:
         """Renames the files that the attempt wrote to `<stem>.*`. Errors are part of the result."""
-        target = f"{self._attempts}/{stem}"
+        if clean is not None and not all(each.is_free_of(clean.forms) for each in self._streams):
+            clean = None
+        target = f"{self._attempts}/{stem if clean is None else clean.stem}"
         errors: list[str] = []
         written = [0, 0]
         for i, (stream, suffix) in enumerate(zip(self._streams, (".out", ".err"), strict=True)):
@@ -323,9 +343,11 @@ class SlotFiles:
                 written[i] = stream.move_to(target + suffix)
             except OSError as error:
                 errors.append(f"{suffix[1:]}: {error}")
+                with suppress(OSError):  # It may contain secrets, which nobody would mask.
+                    remove_path(stream.path)
         output, small = False, None
         try:
-            output, small = self._collect_output(target + ".output")
+            output, small = self._collect_output(f"{self._attempts}/{stem}.output")
         except FileNotFoundError:
             pass  # The attempt removed the file, so it has no output.
         except OSError as error:
@@ -333,7 +355,7 @@ class SlotFiles:
             output = True
             errors.append(f"output: {error}")
         problem = "could not keep its output files: " + "; ".join(errors) if errors else ""
-        return CollectedOutput(written[0], written[1], output, small, problem)
+        return CollectedOutput(written[0], written[1], output, small, problem, clean is not None)
 
     def _collect_output(self, target: str) -> tuple[bool, bytes | None]:
         # Found by its path, because an attempt may have replaced the file atomically.

@@ -1,8 +1,8 @@
 """Keeps the output of attempts that ended together with their warden, as in a power cut.
 
 Their files still have the names of the slot. The next warden gives them the names of the attempt,
-so that `run logs` finds them. Attempts with secrets write to files of their own. These cannot be
-masked any more, so the worker removes them.
+so that `run logs` finds them. The name of an attempt with secrets is in the folder `raw`, where the
+worker masks its files, or removes them if the values are lost.
 
 The name of the attempt is not synced. After a power cut the output may therefore get the name of an
 earlier attempt in the slot, or be removed if that one has output already.
@@ -30,7 +30,7 @@ def clear_slots(attempts: str, cap: int) -> None:
         names = [entry.name for entry in entries]
     names = [name for name in names if name.startswith("slot") and "." in name]
     for name in names:
-        if name.endswith(STEM) and (stem := _read_stem(f"{attempts}/{name}")):
+        if name.endswith(STEM) and (stem := read_stem(f"{attempts}/{name}")):
             for suffix in (".out", ".err"):
                 path = f"{attempts}/{name.removesuffix(STEM)}{suffix}"
                 try:
@@ -62,7 +62,7 @@ def _keep(path: str, target: str, cap: int) -> None:
         stream.close()
 
 
-def _read_stem(path: str) -> str:
+def read_stem(path: str) -> str:
     """Returns `<run>/<task>.<attempt>`, or "" if the file does not have such a name."""
     with suppress(OSError, UnicodeDecodeError):
         fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_CLOEXEC)

@@ -1,4 +1,4 @@
-"""Reads the output files of attempts, also while they are written (`output_files`)."""
+"""Reads the output files of attempts, also while they are written (`files`)."""
 
 from __future__ import annotations
 
