@@ -204,6 +204,32 @@ def test_reports_an_output_that_it_could_not_keep(tmp_path: Path) -> None:
     assert "output: " in kept.error
 
 
+@pytest.mark.parametrize("name", ["stdout", "stderr", "output", "spec"])
+@pytest.mark.parametrize("mode", [0o400, 0o200, 0])
+def test_permissions_that_an_attempt_has_changed_do_not_reach_the_next(
+    tmp_path: Path, name: str, mode: int
+) -> None:
+    files = SlotFiles(str(tmp_path), 0, CAP)
+    files.prepare(b"spec")
+    path = Path(getattr(files, name))
+    path.chmod(mode)
+    files.collect("kept")
+    files.prepare(b"spec")
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+
+
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_discarded_output_is_in_no_open_file(tmp_path: Path, is_removed: bool) -> None:
+    files = SlotFiles(str(tmp_path), 0, CAP).for_secrets()
+    files.prepare()
+    append(Path(files.output), b"value")
+    if is_removed:
+        os.unlink(files.output)
+    files.discard_output()
+    opened = [fd for fd in Path("/proc/self/fd").iterdir() if tmp_path in fd.resolve().parents]
+    assert {fd.read_bytes() for fd in opened} == {b""}
+
+
 def test_a_read_only_folder_in_place_of_the_output_does_not_block_the_slot(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

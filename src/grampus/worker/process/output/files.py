@@ -94,14 +94,18 @@ class SlotFile:
 
     def current_size(self) -> int | None:
         """Returns the size with one system call. Returns None if no file is open, or if another
-        file or none has its path."""
+        file or none has its path. Restores permissions that an attempt has changed."""
         if self.fd < 0:
             return None
         try:
             found = os.lstat(self.path)
         except FileNotFoundError:
             return None
-        return found.st_size if (found.st_ino, found.st_dev) == self._identity else None
+        if (found.st_ino, found.st_dev) != self._identity:
+            return None
+        if found.st_mode & 0o600 != 0o600:
+            os.fchmod(self.fd, 0o600)
+        return found.st_size
 
     def open(self) -> int:
         """Opens the file, makes it if necessary, and returns its size. If an attempt has put
@@ -306,6 +310,7 @@ class SlotFiles:
             except OSError:
                 size = None
         if size is None:
+            self._output.close()  # A deleted file keeps its content while it is open.
             remove_path(self.output)
         return size is not None
 
