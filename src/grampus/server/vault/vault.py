@@ -1,7 +1,7 @@
 """Stores and reads the secrets and connections of a cluster.
 
 Reading needs only the ledger of this server. Values are encrypted before they are proposed, and
-decrypted each time they are used. Only vault keys stay in memory.
+decrypted each time they are read. This module keeps only vault keys in memory.
 """
 
 from __future__ import annotations
