@@ -5,12 +5,15 @@ from __future__ import annotations
 import json
 import os
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
+from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.errors import (
     GrampusError,
     InvalidInput,
@@ -26,6 +29,7 @@ from grampus.errors import (
 from grampus.sdk.client import Client
 from grampus.sdk.http import transport
 from grampus.sdk.http.discovery import publish
+from grampus.sdk.loading.load import Loaded
 from tests.integration.scripted_server import (
     RUN,
     Request,
@@ -296,3 +300,23 @@ def test_a_value_of_a_key_that_is_no_text_is_named(client: Client) -> None:
         client.kv.put("/count", 5)  # type: ignore[arg-type]
     with pytest.raises(TypeError, match="a value is a str or bytes, not int"):
         client.kv.txn([], [{"put": {"key": "/count", "value": 5}}])
+
+
+@pytest.mark.parametrize("how", ["apply_loaded", "submit_trial"])
+def test_a_server_has_more_time_to_check_a_large_workflow(
+    script: Script, client: Client, how: str
+) -> None:
+    def check_slowly(request: Request) -> None:
+        time.sleep(0.3)
+        request.json(200, {"id": RUN, "name": "w", "version": 1, "created": True})
+
+    def send(count: int) -> Any:
+        tasks = tuple(Task(f"t{n}", Shell("true")) for n in range(count))
+        with Client(script.url, token="t", timeout=0.1) as hasty:
+            return getattr(hasty, how)(Loaded(Workflow("w", tasks), None, Path("w")))
+
+    script.answer = check_slowly
+    assert send(5000).created
+    assert len(script.asked) == 1
+    with pytest.raises((ServerUnreachable, OutcomeUnknown), match="no answer in time"):
+        send(1)

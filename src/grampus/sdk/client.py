@@ -66,7 +66,8 @@ class Client(
         """`server`: one URL, or several to try in turn.
         `token`: the API token. By default it is read from GRAMPUS_TOKEN, or from what the node of
             this user has written to the state folder.
-        `timeout`: seconds for the response to a request, over all servers. Default: 5.
+        `timeout`: seconds for the response to a request, over all servers. Default: 5. To check
+            a workflow, each server gets one more second for each 5 kB of it, up to a minute.
         `config`: settings to use instead of the user's configuration file and environment.
         `stale`: let reads return the state of the server that answers, which may be behind the
             leader. They succeed without a majority of the servers too.

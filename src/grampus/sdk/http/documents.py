@@ -61,13 +61,14 @@ class Documents:
         headers: Mapping[str, str] | None = None,
         idempotent: bool = True,
         is_start: bool = False,
+        work: int = 0,
     ) -> T:
         """Sends `body` as JSON, and returns the response as a value of type `answer`.
 
-        `idempotent`, `is_start`: see `Transport.request`."""
+        `idempotent`, `is_start`, `work`: see `Transport.request`."""
         return self._ask(
             "POST", path, answer, query=query, body=body, headers=headers, idempotent=idempotent,
-            is_start=is_start,
+            is_start=is_start, work=work,
         )  # fmt: skip
 
     def put(self, path: str, answer: type[T], body: object) -> T:

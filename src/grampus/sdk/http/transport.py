@@ -59,6 +59,8 @@ MAX_RETRY_AFTER_S = 10
 #: A request with a larger body gets UPLOAD_TIMEOUT_S, because sending it takes long.
 LARGE_UPLOAD_BYTES = 1 << 20
 UPLOAD_TIMEOUT_S = 60.0
+#: Speed at which a busy server checks a definition. An idle one is more than ten times as fast.
+CHECKED_BYTES_PER_S = 5_000
 #: Seconds without a byte after which a download fails.
 DOWNLOAD_TIMEOUT_S = 60.0
 #: Timeout in seconds for a connection to one address while there are further ones.
@@ -164,6 +166,7 @@ class Transport:
         retry_overloaded: bool = True,
         wait: int = 0,
         is_start: bool = False,
+        work: int = 0,
     ) -> Response:
         """Returns the response if its status is 2xx, else raises GrampusError.
 
@@ -175,6 +178,7 @@ class Transport:
             happened (`Prefer: wait`). They are not part of the timeout.
         `is_start`: raise OutcomeUnknown if no server answers, but one may have received the
             request. The same command of a user would send another one, and start something twice.
+        `work`: seconds that the server may need for this request beyond the timeout.
         """
         sent = {"Accept": "application/json", **(headers or {})}
         if wait:
@@ -187,7 +191,7 @@ class Transport:
         while True:
             parameters = self._parameters(method, path, query)
             response = self._send(
-                method, path, parameters, content, sent, idempotent, wait, is_start
+                method, path, parameters, content, sent, idempotent, wait + work, is_start
             )
             if response.status_code == 401 and self._refresh_token():
                 continue
@@ -410,6 +414,11 @@ class Transport:
         if self._addresses[0] != address:
             self._addresses.remove(address)
             self._addresses.insert(0, address)
+
+
+def time_to_check(definition: bytes) -> int:
+    """Returns the seconds that a busy server may need to check and store a definition."""
+    return min(len(definition) // CHECKED_BYTES_PER_S, round(UPLOAD_TIMEOUT_S))
 
 
 def encode_json(value: object) -> bytes:

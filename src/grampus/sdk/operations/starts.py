@@ -18,6 +18,7 @@ from grampus import ids
 from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, UsageError, VersionMismatch
 from grampus.sdk.answers import Run, Started, Submitted
 from grampus.sdk.http.naming import AnyRun, idempotency_key
+from grampus.sdk.http.transport import time_to_check
 from grampus.sdk.loading.definition import check_params, load_one
 from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.runs import RunOperations
@@ -186,29 +187,31 @@ class StartOperations(WorkflowOperations, RunOperations):
 
         Raises VersionMismatch while a server of the cluster has a version without trials."""
         self._store_bundle(loaded)
-        definition = msgspec.Raw(loaded.workflow.content())
+        definition = loaded.workflow.content()
         body = {
-            "definition": definition,
+            "definition": msgspec.Raw(definition),
             "params": dict(params or {}),
             "priority": priority,
             "tick": _text(tick),
         }
         try:
-            return self._submit("/runs:trial", body, key)
+            return self._submit("/runs:trial", body, key, time_to_check(definition))
         except NotFound as error:
             raise VersionMismatch(
                 "the server that answered does not support trials: install the newest Grampus on"
                 " every server, and try again"
             ) from error
 
-    def _submit(self, path: str, body: dict[str, Any], key: str | None) -> Started:
+    def _submit(self, path: str, body: dict[str, Any], key: str | None, work: int = 0) -> Started:
         id = ids.run_id(os.urandom(8)) if key is None else ids.run_id_of_key(key)
         if key is None:
             body["id"] = id
         body = {name: value for name, value in body.items() if value is not None}
         headers = {} if key is None else {"Idempotency-Key": idempotency_key(key)}
         try:
-            started = self._api.post(path, Started, body=body, headers=headers, is_start=True)
+            started = self._api.post(
+                path, Started, body=body, headers=headers, is_start=True, work=work
+            )
         except OutcomeUnknown as error:
             raise OutcomeUnknown(f"{error}: grampus run show {id}") from error
         self._started.record(self._transport.cluster, started.id)

@@ -14,6 +14,7 @@ from grampus.sdk.answers import Applied, ClusterInfo, WorkflowInfo, WorkflowVers
 from grampus.sdk.http.author import author_header
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import segment
+from grampus.sdk.http.transport import time_to_check
 from grampus.sdk.operations.base import Operations
 
 if TYPE_CHECKING:
@@ -46,11 +47,14 @@ class WorkflowOperations(Operations):
         files first."""
         self._store_bundle(loaded)
         path = "/workflows"
-        body: dict[str, Any] = {"definition": msgspec.Raw(loaded.workflow.content())}
+        definition = loaded.workflow.content()
+        body: dict[str, Any] = {"definition": msgspec.Raw(definition)}
         if loaded.workflow.service is not None:
             path, body["replicas"] = "/services", loaded.replicas
         try:
-            return self._api.post(path, Applied, body=body, headers=author_header())
+            return self._api.post(
+                path, Applied, body=body, headers=author_header(), work=time_to_check(definition)
+            )
         except NotFound as error:
             raise VersionMismatch(
                 "the server that answered does not support services: install the newest Grampus on"
