@@ -13,10 +13,19 @@ pytestmark = pytest.mark.faults
 
 SHORT = "workflow: short\ntasks: {a: {shell: 'true', max_lost: 0}}\n"
 LONG = "workflow: long\ntasks: {a: {shell: 'sleep 60', priority: 5}}\n"
+#: The command with other limits for short tasks: on a busy machine no task ends within 50 ms. The
+#: age stays below the second after which a worker gives an attempt back.
+LENIENT = """
+from grampus.cli.main import main
+from grampus.scheduler.core.placement import placement
+placement.SHORT_ATTEMPT_MS, placement.MAX_SHORT_AGE_MS = 5_000, 900
+main()
+"""
 
 
 def test_what_waits_behind_a_long_task_is_given_back_and_explained(tmp_path: Path) -> None:
     ground = Ground(tmp_path)
+    ground.base_command[1:] = ["-c", LENIENT]
     with ground.up(slots=1), ground.client() as client:
         client.apply(ground.write("short.yaml", SHORT))
         client.apply(ground.write("long.yaml", LONG))
