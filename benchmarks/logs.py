@@ -9,6 +9,7 @@ idle. In a third variant each task uses a secret, so that its output is masked.
 from __future__ import annotations
 
 import argparse
+import math
 import statistics
 import sys
 import tempfile
@@ -17,6 +18,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from contextlib import ExitStack
 from functools import partial
+from itertools import accumulate
 from pathlib import Path
 
 from benchmarks.cluster import SERVERS, Team, run_to_end
@@ -106,12 +108,24 @@ def main(argv: Sequence[str] = ()) -> None:
     plain, *others = (spans[key] for key in VARIANTS)
     for name, found in zip(list(VARIANTS.values())[1:], others, strict=True):
         more = [each / without - 1 for each, without in zip(found, plain, strict=True)]
-        low, cost, high = statistics.quantiles(more, n=4)
-        holds = "holds" if cost <= MAX_COST else "MISSED"
+        low, high = median_interval(more)
+        verdict = "MISSED" if low > MAX_COST else "undecided, run more --rounds"
         print(
-            f"{name}: costs {cost:.1%}, in half of the rounds {low:.1%} to {high:.1%};"
-            f" at most {MAX_COST:.0%}: {holds}"
+            f"{name}: costs {statistics.median(more):.1%}, with 95 % confidence {low:.1%} to"
+            f" {high:.1%}; at most {MAX_COST:.0%}: {'holds' if high <= MAX_COST else verdict}"
         )
+
+
+def median_interval(samples: Sequence[float]) -> tuple[float, float]:
+    """Returns the 95 % confidence interval of the median, for any distribution (sign test).
+
+    Fewer than six samples give no such interval; the result is then unbounded.
+    """
+    count = len(samples)
+    ordered = [-math.inf, *sorted(samples), math.inf]
+    tails = accumulate(math.comb(count, below) / 2**count for below in range(count + 1))
+    rank = sum(tail <= 0.025 for tail in tails)
+    return ordered[rank], ordered[-1 - rank]
 
 
 def begin(stack: ExitStack, has_copies: bool) -> Team:
