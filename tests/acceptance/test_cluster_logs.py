@@ -10,6 +10,7 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
+from datetime import UTC, datetime
 from pathlib import Path
 
 import httpx
@@ -211,6 +212,30 @@ def test_logs_stay_when_the_machine_of_the_worker_is_gone(tmp_path: Path) -> Non
         assert read(client, last, "both", "stderr") == "bad\n"
         (task,) = client.tasks(run)
         assert next(attempt.state for attempt in task.attempts) is AttemptState.LOST
+
+
+def test_lines_keep_their_times_when_the_leader_dies(tmp_path: Path) -> None:
+    go = tmp_path / "go"
+    command = f"echo before; until [ -e {go} ]; do sleep 0.1; done; echo after"
+    with a_site(tmp_path) as (site, client):
+        site.worker("w1")
+        client.apply(site.write("two.yaml", f"workflow: two\ntasks:\n  say:\n    shell: {command}"))
+        run = client.submit("two").id
+        until_copied(site, run, "before\n")
+        until(lambda: any(path.stat().st_size for path in site.folder_of("w1").rglob("*.times")))
+        leader, killed_at = site.leader(), datetime.now(UTC)
+        site.processes()
+        site.kill(leader)
+        site.leader(among=site.others(leader))
+        go.touch()
+        # One of the two other servers had no copy, and gets the first line only now.
+        until_copied(site, run, "before\nafter\n")
+        site.lose_machine("w1")
+        for server in site.others(leader):
+            with site.client(servers=server) as single:
+                pieces = single.logs(run, "say", attempt=1, stream="stdout", timestamps=True)
+                is_early = {piece.text: piece.at <= killed_at for piece in pieces if piece.text}
+            assert is_early == {"before\n": True, "after\n": False}
 
 
 def test_a_log_whose_copies_cannot_be_asked_does_not_look_empty(tmp_path: Path) -> None:

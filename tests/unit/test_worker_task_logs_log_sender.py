@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from grampus.worker.staging.staged_attempts import RunningAttempt
 from grampus.worker.task_logs import log_sender
 from grampus.worker.task_logs.log_sender import MAX_LIVE_BYTES, MAX_RETURNS, LogSender
 from grampus.worker.task_logs.time_recorder import TimeRecorder
+from grampus.worker.task_logs.timed_parts import MAX_PARTS
 from grampus.worker.task_logs.unsent_logs import UnsentLogs, UnsentStream
 from tests.looped import looped
 
@@ -45,8 +47,9 @@ class Machine:
     def begin(self) -> None:
         """Starts the process of the worker, which finds what an earlier one has left."""
         self.sender = LogSender(
-            AttemptLogs(self.folder, self.cap), lambda: self.running, lambda: self.session,
-            lambda: self.is_wanted, self.request, self, UnsentLogs(self.folder / "unsent"),
+            AttemptLogs(self.folder, self.cap), self.times, lambda: self.running,
+            lambda: self.session, lambda: self.is_wanted, self.request, self,
+            UnsentLogs(self.folder / "unsent"),
         )  # fmt: skip
 
     def now(self) -> int:
@@ -119,6 +122,42 @@ async def test_output_is_sent_while_it_is_written_and_after_the_end(machine: Mac
     sent = len(machine.parts)
     await machine.sender._send_new()
     assert len(machine.parts) == sent
+
+
+@pytest.mark.parametrize("count", [5, 2 * MAX_PARTS + 1])
+@pytest.mark.parametrize("has_ended", [False, True])
+@pytest.mark.parametrize("cause", ["new leader", "no answer", "no room"])
+@looped
+async def test_output_that_is_sent_late_has_the_times_at_which_it_was_written(
+    machine: Machine, cause: str, has_ended: bool, count: int
+) -> None:
+    recorder = TimeRecorder(machine.sender._logs, machine.times, list, machine.now)
+    machine.start()
+    machine.answers, machine.has_room = cause != "no answer", cause != "no room"
+    written = {}
+    for number in range(count):
+        machine.clock += 1_000
+        machine.write(f"{number}\n")
+        written[f"{number}\n".encode()] = machine.clock
+        recorder.record(machine.running)
+        if number >= count - 5:
+            with suppress(ServerUnreachable):
+                await machine.sender._send_new()
+    machine.stored.clear()
+    machine.parts.clear()
+    machine.answers = machine.has_room = True
+    machine.clock += 500
+    machine.write("last\n")
+    written[b"last\n"] = machine.clock
+    if has_ended:
+        machine.end()
+    for _ in range(4):
+        await machine.sender._send_new()
+    assert machine.stored == {(1, "stdout"): b"".join(written)}
+    assert {part.data: part.at for part in machine.parts} == written
+    assert {part.data for part in machine.parts if part.end} == (
+        {b"last\n"} if has_ended else set()
+    )
 
 
 @looped

@@ -29,7 +29,7 @@ class LogPart(Struct, frozen=True, array_like=True):
     stream: Stream
     offset: Count
     data: bytes
-    #: When the worker read the bytes, in ms.
+    #: When the bytes were written, to about a second, in ms.
     at: Count
     #: Number of bytes before `data` that are left out, because the stream is too long.
     skipped: Count = 0

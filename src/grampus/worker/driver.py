@@ -177,6 +177,7 @@ class Worker:
         self._unsent_logs = UnsentLogs(folder / "unsent-logs")
         self._log_sender = LogSender(
             self._logs,
+            times,
             self._staged.running,
             lambda: self._core.session,
             lambda: None if self._link is None else self._link.keeps_logs,

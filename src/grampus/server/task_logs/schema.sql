@@ -6,7 +6,7 @@ CREATE TABLE IF NOT EXISTS stream (
 );
 CREATE UNIQUE INDEX IF NOT EXISTS stream_by_name ON stream (run, task, attempt, name);
 
--- Pieces do not overlap. at: when the worker has read them, in ms.
+-- Pieces do not overlap. at: when they were written, to about a second, in ms.
 CREATE TABLE IF NOT EXISTS piece (
     id INTEGER PRIMARY KEY, stream INTEGER NOT NULL, offset INTEGER NOT NULL,
     length INTEGER NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL

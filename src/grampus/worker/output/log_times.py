@@ -58,6 +58,18 @@ class LogTimes:
                     return replace(chunk, times=times)
         return replace(chunk, times=[*times, (stop, self._last_change(stem, request.stream, now))])
 
+    def recorded(self, stem: str, stream: str, start: int, stop: int) -> list[tuple[int, int]]:
+        """Returns the recorded times of the bytes from `start` to `stop`: for each section its end
+        and its time in ms. The last bytes may have no entry. Raises OSError."""
+        found = []
+        for size, at in self._entries(stem, stream):
+            if size > start:
+                start = min(size, stop)
+                found.append((start, at))
+                if start == stop:
+                    break
+        return found
+
     def _entries(self, stem: str, stream: str) -> Iterator[tuple[int, int]]:
         try:
             data = (self._attempts / f"{stem}.times").read_bytes()

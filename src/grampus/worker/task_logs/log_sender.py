@@ -10,7 +10,7 @@ delay the others.
 Of long streams only the beginning and the end are sent. While an attempt writes faster than
 `MAX_LIVE_BYTES` a second, the newest bytes are sent, with gaps before them: if its machine is lost,
 its last lines are the most useful ones. Output is read through `AttemptLogs`, so values of secrets
-are masked.
+are masked. Output that is sent late has the times that the worker recorded (`timed_parts`).
 """
 
 from __future__ import annotations
@@ -20,15 +20,18 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import accumulate
 from typing import Literal
 
 from grampus.clock import Clock
 from grampus.errors import GrampusError
 from grampus.protocol import LogChunk, LogPart, LogsStored, Message, PutLogs, ReadLog
 from grampus.protocol.logs import HEAD_BYTES, MAX_MESSAGE_BYTES, MAX_PART_BYTES, TAIL_BYTES
+from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.staged_attempts import RunningAttempt, split_stem
+from grampus.worker.task_logs.timed_parts import divide
 from grampus.worker.task_logs.unsent_logs import UnsentLogs, UnsentStream
 
 log = logging.getLogger("grampus.worker")
@@ -54,6 +57,10 @@ MAX_STREAMS = 500
 MAX_RETURNS = 10
 #: How many bytes of a running attempt's stream are sent in one pass.
 MAX_LIVE_BYTES = MAX_MESSAGE_BYTES
+#: Output that may be older than this when it is read gets its recorded times, in ms.
+LATE_MS = 2000
+#: A part takes at least this much of the room of a message, in bytes. This limits their number.
+_MIN_PART_BYTES = 256
 
 
 @dataclass(slots=True, eq=False)
@@ -80,12 +87,16 @@ class _Stream:
     #: often they have asked since.
     returned_to: int = -1
     returns: int = 0
+    #: How far it was written when it was last read to its end, and when that was, in ms.
+    seen_size: int = 0
+    seen_at: int = 0
 
 
 class LogSender:
     def __init__(
         self,
         logs: AttemptLogs,
+        times: LogTimes,
         running: Callable[[], Iterable[RunningAttempt]],
         session: Callable[[], int | None],
         is_wanted: Callable[[], bool | None],
@@ -98,6 +109,7 @@ class LogSender:
         a request to the leader and waits this many seconds for the answer. `unsent` has what an
         earlier process of this worker did not send."""
         self._logs = logs
+        self._times = times
         self._running = running
         self._current_session = session
         self._request = request
@@ -191,18 +203,20 @@ class LogSender:
             # The files of a slot belong to another attempt when this one has ended.
             slots = {attempt.n: attempt.slot for attempt in self._running()}
             found = [
-                (stream, part)
-                for stream, slot, part in parts
+                (stream, divided)
+                for stream, slot, divided in parts
                 if slot == (None if stream.slot is None else slots.get(stream.n))
             ]
             if not found:
                 continue
-            message = PutLogs(self._session or 0, [part for _, part in found])
+            message = PutLogs(self._session or 0, [part for _, each in found for part in each])
             answer = await self._request(message, STORE_TIMEOUT_S)
             if not isinstance(answer, LogsStored) or not answer.stored:
                 return False
-            for (stream, part), position in zip(found, answer.next, strict=True):
-                self._on_stored(stream, part, position)
+            # Of a divided part only the last answer counts, because it includes the others.
+            ends = accumulate(len(divided) for _, divided in found)
+            for (stream, divided), end in zip(found, ends, strict=True):
+                self._on_stored(stream, divided[-1], answer.next[end - 1])
         return True
 
     def _update_streams(self) -> None:
@@ -234,7 +248,7 @@ class LogSender:
         for stream in (*self._ended.values(), *self._streams.values()):
             stream.is_done = False
 
-    def _read(self, streams: list[_Stream]) -> list[tuple[_Stream, int | None, LogPart]]:
+    def _read(self, streams: list[_Stream]) -> list[tuple[_Stream, int | None, list[LogPart]]]:
         """Reads from each stream, with the slot in which its attempt runs, until the message is
         full. Runs on a thread."""
         found, room = [], MAX_MESSAGE_BYTES
@@ -243,9 +257,24 @@ class LogSender:
                 break
             slot = stream.slot
             for part in self._parts_of(stream, slot, room):
-                found.append((stream, slot, part))
-                room -= len(part.data)
+                divided = self._divide(stream, part)
+                found.append((stream, slot, divided))
+                room -= sum(max(len(each.data), _MIN_PART_BYTES) for each in divided)
+                if sum(len(each.data) for each in divided) < len(part.data):
+                    break
         return found
+
+    def _divide(self, stream: _Stream, part: LogPart) -> list[LogPart]:
+        """Returns the part, divided by its recorded times unless all of it is new."""
+        is_new = part.offset >= stream.seen_size and part.at - stream.seen_at <= LATE_MS
+        if is_new or not part.data:
+            return [part]
+        stop = part.offset + len(part.data)
+        try:
+            return divide(part, self._times.recorded(stream.stem, stream.name, part.offset, stop))
+        except OSError as error:
+            log.info("the times of %s cannot be read: %s", stream.stem, error)
+            return [part]
 
     def _parts_of(self, stream: _Stream, slot: int | None, room: int) -> Iterator[LogPart]:
         """Yields the next parts of a stream: a single one after the end of its attempt; before, all
@@ -266,6 +295,8 @@ class LogSender:
             )  # fmt: skip
             offset = chunk.offset + len(chunk.data)
             left -= len(chunk.data)
+            if offset >= chunk.size:
+                stream.seen_size, stream.seen_at = offset, now
             if left <= 0 or len(chunk.data) < MAX_PART_BYTES:
                 return
             chunk = self._read_from(session, stream, slot, offset, min(left, MAX_PART_BYTES))
