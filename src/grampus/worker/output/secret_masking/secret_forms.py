@@ -1,9 +1,9 @@
 """The forms in which the value of a secret can appear in the output of a task.
 
 These are the text itself, each of its lines, all lines joined, and each of them as it is written in
-JSON, in Python's `repr`, in URLs and in base64. JSON and `repr` are also combined: the reason of a
-failure and the cells of a notebook are JSON, and may quote the `repr` of a value. JSON allows
-several escapes for one character; the forms are those of the common libraries.
+JSON, in Python's `repr` of text and of bytes, in URLs and in base64. JSON and `repr` are also
+combined: the reason of a failure and the cells of a notebook are JSON, and may quote the `repr` of
+a value. JSON allows several escapes for one character; the forms are those of the common libraries.
 
 The base64 form of a text depends on how many bytes come before it, so there are three
 (*alignments*). Their first and last characters also depend on the neighbours of the text, and are
@@ -111,9 +111,15 @@ def _quoted(text: str) -> set[str]:
     Python chooses the quotes, and the characters that it escapes, by the quotes in the whole
     text."""
     found = {json.dumps(text)[1:-1], json.dumps(text, ensure_ascii=False)[1:-1]}
-    found.add(repr(text)[1:-1])
-    found.add(repr(f"\"'{text}")[4:-1])  # Between single quotes, with `\\'`.
+    for write in (repr, ascii, _as_bytes):
+        found.add(write(text)[1:-1])
+        found.add(write(f"\"'{text}")[4:-1])  # Between single quotes, with `\\'`.
     return found
+
+
+def _as_bytes(text: str) -> str:
+    """Returns the `repr` of the text in UTF-8, without the `b`."""
+    return repr(text.encode("utf-8", "surrogatepass"))[1:]
 
 
 def _foreign_json(text: str) -> Iterator[str]:
