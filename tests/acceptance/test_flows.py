@@ -128,6 +128,10 @@ def test_an_element_has_a_log_of_its_own(ground: Ground, client: Client) -> None
     run = client.start("said", wait=True).id
     assert printed(client, run, "say.1") == "b\n"
     assert f"grampus run logs {run} say.0" in ground.cli("run", "logs", run).stderr
+    for task in ((), ("say",)):
+        searched = ground.cli("run", "logs", run, *task, "--grep", "b").stderr
+        assert "say ran for 2 elements, whose logs were not searched" in searched
+    assert "say.0 to say.1" in ground.cli("run", "logs", run, "say.7").stderr
 
 
 def test_a_workflow_runs_for_each_table(client: Client) -> None:

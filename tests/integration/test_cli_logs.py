@@ -200,6 +200,21 @@ def test_a_terminal_shows_where_the_next_attempt_begins(
         assert capsys.readouterr().out == expected
 
 
+@pytest.mark.parametrize(
+    ("named", "expected"), [(False, "1\n2\n9\n"), (True, "a | 1\na | 2\na | 9\n")]
+)
+def test_the_two_sides_of_a_gap_do_not_form_a_line(
+    capsys: pytest.CaptureFixture[str], named: bool, expected: str
+) -> None:
+    printer = LinePrinter(named=named)
+    printer.add(LogPiece(task="a", attempt=1, text="1\n2"))
+    printer.add(LogPiece(task="a", attempt=1, text="9\n", skipped=500))
+    printer.end()
+    out, err = capsys.readouterr()
+    assert out == expected
+    assert "500 bytes are missing" in err
+
+
 def test_attempts_that_start_later_are_followed_from_their_first_line() -> None:
     def piece(attempt: int, text: str) -> LogPiece:
         return LogPiece(task="a", attempt=attempt, text=text)

@@ -128,10 +128,9 @@ def logs(
         if not told:
             what = "nothing was written" if grep is None else f"no line contains {grep}"
             note(what if view.final or follow else f"{what} yet")
-            if grep is None:
-                _name_sub_runs(client, view.id, task)
-        if grep is None and output is Format.text:
-            _name_elements(client, view.id, task)
+            _name_sub_runs(client, view.id, task)
+        if output is Format.text or not told:
+            _name_elements(client, view.id, task, is_search=grep is not None)
         if output is Format.text:
             lines.end()
         for each in left_out.find():
@@ -166,7 +165,7 @@ def _name_sub_runs(client: Client, run: str, task: str | None) -> None:
         note(f"  {len(found) - MAX_SUB_RUNS} more:  grampus run list --parent {run}")
 
 
-def _name_elements(client: Client, run: str, task: str | None) -> None:
+def _name_elements(client: Client, run: str, task: str | None, *, is_search: bool) -> None:
     """Prints how to read the output of the elements of a `map`. It is not printed here, because
     there may be 100,000 elements."""
     for each in client.tasks(run):
@@ -174,7 +173,8 @@ def _name_elements(client: Client, run: str, task: str | None) -> None:
             continue
         failed = next(client.elements(run, each.name, state=FAILED), None)
         name = f"{each.name}.0" if failed is None else failed.name
-        note(f"{each.name} ran for {each.elements.total} elements, with a log for each:")
+        which = "whose logs were not searched" if is_search else "with a log for each"
+        note(f"{each.name} ran for {each.elements.total} elements, {which}:")
         note(f"  grampus run logs {run} {name}")
 
 
@@ -222,9 +222,14 @@ def _with_task_name(client: Client, run: str, task: str | None, error: NotFound)
     """Returns `error`, or one that suggests a similar name if the run has no such task."""
     from grampus.domain.scalars.suggestions import did_you_mean
 
-    names = [] if task is None else [each.name for each in client.tasks(run)]
-    if task is None or task in names:
+    tasks = {} if task is None else {each.name: each for each in client.tasks(run)}
+    if task is None or task in tasks:
         return error
+    owner = tasks.get(task.partition(".")[0])
+    if owner is not None and owner.elements is not None and owner.elements.total:
+        first, last = f"{owner.name}.0", f"{owner.name}.{owner.elements.total - 1}"
+        return NotFound(f"run {run} has no log of `{task}`: the elements are {first} to {last}")
+    names = list(tasks)
     return NotFound(f"run {run} has no task `{task}`{did_you_mean(task, names)}")
 
 
@@ -329,6 +334,7 @@ class LinePrinter:
             note(f"{piece.task} attempt {piece.attempt} {piece.stream}: {piece.note}")
         key = _stream_of(piece)
         if piece.skipped:
+            self._end_line(key)
             note(
                 f"{piece.task} attempt {piece.attempt}: {piece.skipped} bytes are missing, because"
                 " the log was too long"
@@ -356,6 +362,15 @@ class LinePrinter:
     def end(self) -> None:
         for key, rest in self._rest.items():
             self._print(key, [rest])
+        sys.stdout.flush()
+
+    def _end_line(self, key: tuple[str, int, str]) -> None:
+        """Ends the line before a gap, so that it does not form one with the text after it."""
+        if key in self._rest:
+            self._print(key, [self._rest.pop(key)])
+        elif not self._ends_line:
+            sys.stdout.write("\n")
+            self._ends_line = True
         sys.stdout.flush()
 
     def _mark_attempt(self, attempt: int) -> None:
