@@ -70,3 +70,21 @@ def test_an_answer_that_is_sent_back_does_not_replace_the_secret(
     check_fields(kind, fields)
     with pytest.raises(InvalidInput, match=r"hidden by `\*\*\*`"):
         check_fields(kind, shown_fields(kind, fields))
+
+
+@pytest.mark.parametrize("field", ["from", "to"])
+@pytest.mark.parametrize(
+    ("addresses", "advice"),
+    [
+        ("jörg@example.org", "ASCII"),
+        ("a@example.org, b@bücher.example", "xn--"),
+        ("a@example.org;b@example.org", "commas"),
+    ],
+)
+def test_addresses_that_no_mail_could_reach_are_refused(
+    field: str, addresses: str, advice: str
+) -> None:
+    fields = {"url": "smtp://mail.example.org", "from": "a@example.org", "to": "b@example.org"}
+    check_fields(ConnectionKind.MAIL, fields)
+    with pytest.raises(InvalidInput, match=f"{field}.*{advice}"):
+        check_fields(ConnectionKind.MAIL, fields | {field: addresses})

@@ -131,11 +131,9 @@ def check_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> None:
         problems.append(Problem(text, field="header"))
     if kind is ConnectionKind.MAIL:
         problems += [
-            Problem("give at least one address, as `ops@example.org`", field=name)
+            Problem(found, field=name)
             for name in ("from", "to")
-            if not re.fullmatch(
-                r"[^\s@,]+@[^\s@,]+(\s*,\s*[^\s@,]+@[^\s@,]+)*", fields.get(name, "")
-            )
+            if (found := _find_address_problem(fields.get(name, "")))
         ]
     problems += [] if problems else [
         Problem(f"its secret is hidden by `{_HIDDEN}`, as in answers: write it", field=name)
@@ -143,6 +141,15 @@ def check_fields(kind: ConnectionKind, fields: Mapping[str, str]) -> None:
     ]  # fmt: skip
     if problems:
         raise InvalidInput(problems)
+
+
+def _find_address_problem(addresses: str) -> str:
+    """Returns why mail cannot be sent from or to these addresses, or ""."""
+    if not re.fullmatch(r"[^\s@,]+@[^\s@,]+(\s*,\s*[^\s@,]+@[^\s@,]+)*", addresses):
+        return "give at least one address, as `ops@example.org`; put commas between several"
+    if not all(address.strip().isascii() for address in addresses.split(",")):
+        return "an address has to be ASCII: use another one, or the `xn--` form of its domain"
+    return ""
 
 
 def _is_hidden(field: str, value: str) -> bool:
@@ -162,7 +169,10 @@ def find_url_problem(kind: ConnectionKind, url: str) -> str:
         parts = urlsplit(url)
         _ = parts.port
     except ValueError:
-        return "it is not a URL: is there a special character in it that has to be written as %XX?"
+        return (
+            "it is not a URL: is its port a number up to 65535, and is each special character"
+            " written as %XX?"
+        )
     schemes = {
         ConnectionKind.SQL: (),
         ConnectionKind.MAIL: ("smtp", "smtps"),
