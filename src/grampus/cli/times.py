@@ -47,7 +47,8 @@ def parse_duration_option(option: str, text: str) -> float:
         is_seconds = number.isascii() and number.isdigit()
         return parse_duration(float(text) if is_seconds else text) / 1000
     except ValueError:
-        problem = Problem("not a duration", None, None, option, repr(text[:60]), DURATION_FORMATS)
+        what = "not a duration of up to ten years"
+        problem = Problem(what, None, None, option, repr(text[:60]), DURATION_FORMATS)
         raise InvalidInput([problem]) from None
 
 
