@@ -269,6 +269,33 @@ def test_commands_without_endpoints_do_what_they_did_before_there_were_services(
     assert statements(3) == statements(2)
 
 
+def test_queries_for_copies_of_logs_take_as_many_steps_after_a_long_history() -> None:
+    """A plan can use an index and still read all attempts of a session, so steps are counted."""
+    world = World(slots=2)
+    connection = world.ledger.database._connection
+    flow = Workflow("w", (Task("a", Shell("x")),))
+    world.propose(ApplyWorkflow(1, "w", pack_definition(flow.content())))
+
+    def steps_after(runs: range) -> int:
+        for number in runs:
+            world.propose(SubmitRun(world.now, f"run{number}", "w", 1, b"{}", "r", 0, world.now))
+            world.turn()
+            world.report(*next(iter(world.attempts)), AttemptState.SUCCEEDED)
+        queries, steps = world.queries(), list[None]()
+        queries.attempt_names(world.session, [1])  # Reads the workflow.
+        connection.set_progress_handler(lambda: bool(steps.append(None)), 1)
+        names = queries.attempt_names(world.session, [2, 3, 1000])
+        existing = queries.existing_runs(["run1", "none"])
+        connection.set_progress_handler(None)
+        assert {n: name.run for n, name in names.items()} == {2: "run1", 3: "run2"}
+        assert existing == {"run1"}
+        return len(steps)
+
+    early = steps_after(range(5))
+    assert 0 < steps_after(range(5, 100)) <= early + 10
+    world.ledger.close()
+
+
 def test_the_runs_of_one_workflow_are_found_without_those_of_others(
     world: tuple[Database, list[str]],
 ) -> None:

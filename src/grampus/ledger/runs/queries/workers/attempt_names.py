@@ -10,9 +10,12 @@ import msgspec
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.storage.sqlite import Database
 
+#: CROSS JOIN fixes the order. Otherwise SQLite reads all attempts of the session, and compares each
+#: with all numbers.
 _NAMES = """
 SELECT a.n, a.run, r.workflow, r.version, a.task, a.attempt, r.created
-FROM json_each(?) j JOIN attempt a ON a.session = ? AND a.n = j.value JOIN run r ON r.id = a.run
+FROM json_each(?) j CROSS JOIN attempt a ON a.session = ? AND a.n = j.value
+CROSS JOIN run r ON r.id = a.run
 """
 
 
