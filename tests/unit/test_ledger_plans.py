@@ -72,6 +72,8 @@ ORDERED = ("run_by_seq", "run_by_end")
 OWNED = "id IN (SELECT run FROM origin WHERE owner = ? AND owner != '')"
 #: Indexes that contain only live attempts, active backfills and messages that are under way.
 LIVE = {"attempt_live", "backfill_open", "notification_open"}
+#: Reads all attempts that a worker has ever run in its session, although it uses a key.
+WHOLE_SESSION = re.compile(r"SEARCH (a|attempt) USING PRIMARY KEY \(session=\?\)")
 
 
 @pytest.fixture(scope="module")
@@ -159,6 +161,8 @@ def test_every_statement_is_planned_by_an_index(world: tuple[Database, list[str]
     wrong = []
     for sql in statements:
         for *_, step in db.query("EXPLAIN QUERY PLAN " + sql, (0,) * sql.count("?")):
+            if WHOLE_SESSION.match(step):
+                wrong.append((sql, step))
             words = step.split()
             scanned = words[1] if words[0] == "SCAN" else ""
             if scanned.startswith("(subquery") or not LIVE.isdisjoint(words):
@@ -199,7 +203,8 @@ def scans_nothing_large(db: Database, *small: str) -> Iterator[None]:
         for *_, step in db.query("EXPLAIN QUERY PLAN " + sql, values):
             words = step.split()
             allowed = (*SMALL, *small, "CONSTANT")
-            if words[0] == "SCAN" and words[1] not in allowed and LIVE.isdisjoint(words):
+            is_scan = words[0] == "SCAN" and words[1] not in allowed and LIVE.isdisjoint(words)
+            if is_scan or WHOLE_SESSION.match(step):
                 wrong.append((sql, step))
     assert not wrong, wrong
 

@@ -121,7 +121,8 @@ def mark_worker_silent(tx: RunTransaction, command: MarkWorkerSilent) -> str | R
     answer = worker_sessions.mark_worker_silent(tx, command)
     if not isinstance(answer, Refusal) and _runs_endpoints(tx, command.session):
         for (run,) in tx.db.query(
-            "SELECT DISTINCT a.run FROM attempt a JOIN run r ON r.id = a.run"
+            "SELECT DISTINCT a.run FROM attempt a INDEXED BY attempt_live"
+            " JOIN run r ON r.id = a.run"
             " WHERE a.session = ? AND a.ended IS NULL AND r.state = 'CANCELLING' ORDER BY a.run",
             (command.session,),
         ):
@@ -175,8 +176,8 @@ def _mark_services(tx: RunTransaction, session: int) -> None:
     if not _runs_endpoints(tx, session):
         return
     for (name,) in tx.db.query(
-        "SELECT DISTINCT p.service FROM replica p JOIN attempt a ON a.run = p.run"
-        " WHERE a.session = ? AND a.ended IS NULL ORDER BY p.service",
+        "SELECT DISTINCT p.service FROM replica p JOIN attempt a INDEXED BY attempt_live"
+        " ON a.run = p.run WHERE a.session = ? AND a.ended IS NULL ORDER BY p.service",
         (session,),
     ):
         tx.changed_services[name] = None

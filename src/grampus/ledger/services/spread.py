@@ -86,7 +86,8 @@ def spread_replicas(tx: RunTransaction, command: SpreadReplicas) -> int:
     moves = find_moves(tx.db, tx.find_graph, command.at)
     for service, session, worker, other in moves:
         run = tx.db.value(
-            "SELECT p.run FROM replica p JOIN attempt a ON a.run = p.run AND a.ended IS NULL"
+            "SELECT p.run FROM replica p JOIN attempt a INDEXED BY attempt_live"
+            " ON a.run = p.run AND a.ended IS NULL"
             " WHERE p.service = ? AND a.session = ? ORDER BY a.started, p.run LIMIT 1",
             (service, session),
         )

@@ -191,7 +191,8 @@ def lose_attempts(tx: RunTransaction, command: LoseAttempts) -> int | Refusal:
     if len(command.numbers) > MAX_LOST_ATTEMPTS:
         return Refusal("conflict", f"more than {MAX_LOST_ATTEMPTS} attempts are lost at once")
     without_lease = db.query(
-        "SELECT n FROM attempt WHERE session = ? AND ended IS NULL AND lease = ?",
+        "SELECT n FROM attempt INDEXED BY attempt_live"
+        " WHERE session = ? AND ended IS NULL AND lease = ?",
         (command.session, KEEP),
     )
     expired = set(command.numbers) - {n for (n,) in without_lease}
@@ -247,8 +248,8 @@ def _lose_attempts(
     count = 0
     room: int = tx.db.value("SELECT slots FROM session WHERE id = ?", (session,))
     live = tx.db.query(
-        "SELECT n, slots, state FROM attempt WHERE session = ? AND ended IS NULL"
-        " ORDER BY state = 'RUNNING' DESC, n",
+        "SELECT n, slots, state FROM attempt INDEXED BY attempt_live"
+        " WHERE session = ? AND ended IS NULL ORDER BY state = 'RUNNING' DESC, n",
         (session,),
     )
     for n, slots, before in list(live):
