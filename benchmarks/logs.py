@@ -20,26 +20,30 @@ from contextlib import ExitStack
 from functools import partial
 from itertools import accumulate
 from pathlib import Path
+from typing import NamedTuple
 
 from benchmarks.cluster import SERVERS, Team, run_to_end
 from benchmarks.kv_grampus import Cluster
 from benchmarks.node import cpu_seconds
 from benchmarks.workflows import spread, timed
+from grampus import Client
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.sdk.loading.load import Loaded
+from grampus.worker.task_logs.log_sender import INTERVAL_S
 
 #: Tasks of the chain, and lines that each prints.
-CHAIN, LINES = 100, 50
-#: Variants by (number of the cluster, workflow). Only the second cluster keeps copies.
-VARIANTS = {
-    (0, "open"): "output stays with the worker",
-    (1, "open"): "copies",
-    (1, "masked"): "copies, and each task has a secret",
-}
+CHAIN, LINES = 200, 50
+#: Titles of the workflows that run on the cluster with copies.
+VARIANTS = {"open": "copies", "masked": "copies, and each task has a secret"}
 #: Limit of the additional time per task for copies and masks, as a part of the time without them.
 MAX_COST = 0.05
-#: Time in s after which the last output has been copied.
-REST_S = 2.0
+
+
+class Turn(NamedTuple):
+    """Wall time, and processor time of all servers and the worker, for each task in ms."""
+
+    ms: float
+    processor_ms: float
 
 
 class PlainCluster(Cluster):
@@ -77,6 +81,25 @@ def printing_chain(name: str, env: dict[str, str]) -> Workflow:
     return Workflow(name, tuple(tasks))
 
 
+def take_turn(team: Team, client: Client, workflow: str) -> Turn:
+    """Measures a chain in the steady state.
+
+    Output is copied up to `INTERVAL_S` after it was written, so a single chain would end before
+    much of that work. Therefore unmeasured chains run for that long first: their copies fall into
+    the measured time, and those of the other cluster are done."""
+    steady_at = time.monotonic() + INTERVAL_S
+    while time.monotonic() < steady_at:
+        run_to_end(client, workflow)
+    before = processor_seconds(team)
+    took = timed(partial(run_to_end, client, workflow))
+    return Turn(took / CHAIN * 1e3, (processor_seconds(team) - before) / CHAIN * 1e3)
+
+
+def describe(turns: Sequence[Turn]) -> str:
+    wall, processor = [each.ms for each in turns], [each.processor_ms for each in turns]
+    return f"{spread(wall)} ms a task, {spread(processor)} ms of processors"
+
+
 def main(argv: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(description="What copies of logs cost.")
     parser.add_argument("--rounds", type=int, default=25)
@@ -92,26 +115,27 @@ def main(argv: Sequence[str] = ()) -> None:
             ):
                 client.apply_loaded(Loaded(workflow, None, Path(__file__)))
                 run_to_end(client, workflow.name)
-        spans: dict[tuple[int, str], list[float]] = defaultdict(list)
-        costs: dict[tuple[int, str], list[float]] = defaultdict(list)
-        for number in range(options.rounds):
-            for key in sorted(VARIANTS, reverse=bool(number % 2)):
-                team, workflow_name = key
-                before = processor_seconds(teams[team])
-                took = timed(partial(run_to_end, clients[team], workflow_name))
-                spans[key].append(took / CHAIN * 1e3)
-                time.sleep(REST_S)
-                costs[key].append((processor_seconds(teams[team]) - before) / CHAIN * 1e3)
-    for key, name in VARIANTS.items():
-        print(f"{name}: {spread(spans[key])} ms a task, {spread(costs[key])} ms of processors")
-    # Each round is compared with itself, because the speed of a machine changes between rounds.
-    plain, *others = (spans[key] for key in VARIANTS)
-    for name, found in zip(list(VARIANTS.values())[1:], others, strict=True):
-        more = [each / without - 1 for each, without in zip(found, plain, strict=True)]
+        turns = {name: partial(take_turn, teams[1], clients[1], name) for name in VARIANTS}
+        plain_turn = partial(take_turn, teams[0], clients[0], "open")
+        plain = [plain_turn()]
+        measured: dict[str, list[Turn]] = defaultdict(list)
+        costs: dict[str, list[float]] = defaultdict(list)
+        for _ in range(options.rounds):
+            for name, turn in turns.items():
+                measured[name].append(turn())
+                plain.append(plain_turn())
+                # The speed of a machine drifts, so a turn is compared with its two neighbours.
+                without = statistics.mean(each.ms for each in plain[-2:])
+                costs[name].append(measured[name][-1].ms / without - 1)
+    print(f"output stays with the worker: {describe(plain)}")
+    for name, title in VARIANTS.items():
+        print(f"{title}: {describe(measured[name])}")
+    for name, title in VARIANTS.items():
+        more = costs[name]
         low, high = median_interval(more)
         verdict = "MISSED" if low > MAX_COST else "undecided, run more --rounds"
         print(
-            f"{name}: costs {statistics.median(more):.1%}, with 95 % confidence {low:.1%} to"
+            f"{title}: costs {statistics.median(more):.1%}, with 95 % confidence {low:.1%} to"
             f" {high:.1%}; at most {MAX_COST:.0%}: {'holds' if high <= MAX_COST else verdict}"
         )
 
