@@ -50,13 +50,10 @@ class LogTimes:
             return chunk
         stem = f"{request.run}/{request.task}.{request.attempt}"
         stop = chunk.offset + len(chunk.data)
-        times = []
-        for size, at in self._entries(stem, request.stream):
-            if size > chunk.offset:
-                times.append((size, at))
-                if size >= stop:
-                    return replace(chunk, times=times)
-        return replace(chunk, times=[*times, (stop, self._last_change(stem, request.stream, now))])
+        times = self.recorded(stem, request.stream, chunk.offset, stop)
+        if not times or times[-1][0] < stop:
+            times.append((stop, self._last_change(stem, request.stream, now)))
+        return replace(chunk, times=times)
 
     def recorded(self, stem: str, stream: str, start: int, stop: int) -> list[tuple[int, int]]:
         """Returns the recorded times of the bytes from `start` to `stop`: for each section its end
