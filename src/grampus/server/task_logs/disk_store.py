@@ -148,12 +148,13 @@ class DiskLogStore:
         if end < stream.size or (end == stream.size and not completes):
             return stream.size
         new = part.data[max(0, stream.size - part.offset) :]
-        row = stream.rows.get(file.number)
-        if row is None:
+        piece = Piece(end - len(new), part.at, new)
+        if (row := stream.rows.get(file.number)) is not None:
+            file.add_piece(row, piece, part.end)
+        else:
             if not stream.rows and name.attempt > MAX_ATTEMPTS:
                 self._remove_old_attempts(name)
-            row = stream.rows[file.number] = file.add_stream(name)
-        file.add_piece(row, Piece(end - len(new), part.at, new), part.end)
+            stream.rows[file.number] = file.add_stream(name, piece, part.end)
         stream.size, stream.is_complete = end, part.end
         self._runs[named.run] += len(new)
         if end >= stream.shortened_at + _REMOVE_AFTER_BYTES or (part.end and end > HEAD_BYTES):

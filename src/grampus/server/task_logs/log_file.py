@@ -82,28 +82,33 @@ class LogFile:
         found: int | None = self.db.value("SELECT sum(bytes) FROM stream WHERE run = ?", (run,))
         return found or 0
 
-    def add_stream(self, name: StreamName) -> int:
-        """Returns the id of a new stream."""
+    def add_stream(self, name: StreamName, first: Piece, is_complete: bool) -> int:
+        """Adds a stream with its first piece in this file, and returns the id of the stream."""
+        length = len(first.data)
         self.db.execute(
             "INSERT INTO stream (run, task, attempt, name, size, complete, bytes)"
-            " VALUES (?, ?, ?, ?, 0, 0, 0)",
-            name,
+            " VALUES (?, ?, ?, ?, ?, ?, ?)",
+            (*name, first.offset + length, is_complete, length),
         )
-        id: int = self.db.value("SELECT last_insert_rowid()")
-        return id
+        stream = self.db.last_rowid()
+        self._insert_piece(stream, first)
+        return stream
 
     def add_piece(self, stream: int, piece: Piece, is_complete: bool) -> None:
         """Adds a piece at the end of a stream. Its data may be empty."""
+        self._insert_piece(stream, piece)
+        self.db.execute(
+            "UPDATE stream SET size = ?, complete = ?, bytes = bytes + ? WHERE id = ?",
+            (piece.offset + len(piece.data), is_complete, len(piece.data), stream),
+        )
+
+    def _insert_piece(self, stream: int, piece: Piece) -> None:
         offset, at, data = piece
         if data:
             self.db.execute(
                 "INSERT INTO piece (stream, offset, length, at, data) VALUES (?, ?, ?, ?, ?)",
                 (stream, offset, len(data), at, data),
             )
-        self.db.execute(
-            "UPDATE stream SET size = ?, complete = ?, bytes = bytes + ? WHERE id = ?",
-            (offset + len(data), is_complete, len(data), stream),
-        )
 
     def remove_middle(self, stream: int, start: int, stop: int) -> int:
         """Removes the pieces between two positions. Returns how many bytes they had."""

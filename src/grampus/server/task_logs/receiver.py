@@ -118,8 +118,9 @@ class LogReceiver:
         ]
         if not able:
             return reached
+        second = {run: second_server(run, able) for run in {part.run for part in parts}}
         for index, part in enumerate(parts):
-            groups[second_server(part.run, able)].append(index)
+            groups[second[part.run]].append(index)
 
         async def copy(to: int, indexes: list[int]) -> None:
             answer = await self._copy_to(to, [parts[index] for index in indexes])

@@ -185,6 +185,10 @@ class Database:
         """Returns how many rows the last INSERT, UPDATE or DELETE has changed."""
         return self._connection.changes()
 
+    def last_rowid(self) -> int:
+        """Returns the rowid of the row that the last INSERT has added."""
+        return self._connection.last_insert_rowid()
+
     @contextmanager
     def transaction(self) -> Iterator[None]:
         """Commits at the end, or rolls back if an exception is raised. Cannot be nested.
