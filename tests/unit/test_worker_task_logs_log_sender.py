@@ -40,7 +40,7 @@ class Machine:
         self.stored: dict[tuple[int, str], bytearray] = {}
         self.has_room = self.answers = True
         self.has_stored = asyncio.Event()
-        self.clock = 1_000
+        self.clock = self.started_at = 1_000
         self.times = LogTimes(folder)
         self.begin()
 
@@ -83,7 +83,7 @@ class Machine:
             file.write(text)
 
     def start(self, n: int = 1, stem: str = STEM) -> None:
-        self.running = [RunningAttempt(n, stem, 0)]
+        self.running, self.started_at = [RunningAttempt(n, stem, 0)], self.clock
 
     def end(self, exit: int = 0) -> None:
         ((n, stem, _),) = self.running
@@ -94,7 +94,8 @@ class Machine:
             sizes.append(path.stat().st_size if path.exists() else 0)
             if sizes[-1]:
                 OutputStream(str(path), self.cap).move_to(f"{self.folder}/{stem}.{suffix}")
-        self.sender.on_ended(stem, Ended(n, self.clock, "exit", exit, "", *sizes, False))
+        took = self.clock - self.started_at
+        self.sender.on_ended(stem, Ended(n, self.clock, "exit", exit, "", *sizes, False, took=took))
 
 
 @pytest.fixture
@@ -158,6 +159,24 @@ async def test_output_that_is_sent_late_has_the_times_at_which_it_was_written(
     assert {part.data for part in machine.parts if part.end} == (
         {b"last\n"} if has_ended else set()
     )
+
+
+@pytest.mark.parametrize(("took", "times"), [(100, [10_100]), (1_500, [10_000, 11_500])])
+@looped
+async def test_only_the_output_of_a_short_attempt_gets_the_time_of_its_end(
+    machine: Machine, took: int, times: list[int]
+) -> None:
+    machine.clock = 10_000
+    machine.start()
+    machine.write("first\n")
+    TimeRecorder(machine.sender._logs, machine.times, list, machine.now).record(machine.running)
+    machine.clock += took
+    machine.write("last\n")
+    machine.end()
+    machine.clock += 60_000
+    await machine.sender._send_new()
+    assert machine.stored == {(1, "stdout"): b"first\nlast\n"}
+    assert [part.at for part in machine.parts] == times
 
 
 @looped

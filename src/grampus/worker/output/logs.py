@@ -222,7 +222,7 @@ class AttemptLogs:
     def _finished(self, name: str, offset: int, limit: int) -> LogChunk:
         """Reads from a finished file. If its middle was cut out, offsets in the file and in the
         log differ by `shift` after the cut. That of an interrupted attempt may have a hole."""
-        fd = os.open(self._attempts / name, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
+        fd = os.open(f"{self._attempts}/{name}", os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
         try:
             size = os.fstat(fd).st_size
             written, head = self._cuts.get(name, size), head_size(self._cap)

@@ -59,6 +59,8 @@ MAX_RETURNS = 10
 MAX_LIVE_BYTES = MAX_MESSAGE_BYTES
 #: Output that may be older than this when it is read gets its recorded times, in ms.
 LATE_MS = 2000
+#: All output of a shorter attempt gets the time of its end, so no times have to be read; in ms.
+_SHORT_ATTEMPT_MS = 500
 #: A part takes at least this much of the room of a message, in bytes. This limits their number.
 _MIN_PART_BYTES = 256
 
@@ -136,6 +138,8 @@ class LogSender:
             if stream is None or stream.stem != stem:
                 stream = _Stream(notice.n, stem, name, None)
             if written[name] and self._is_wanted() is not False:
+                if notice.took is not None and notice.took < _SHORT_ATTEMPT_MS:
+                    stream.seen_at = max(stream.seen_at, notice.at - notice.took)
                 stream.slot, stream.ended_at, stream.failed = None, notice.at, has_failed
                 stream.written, stream.session = written[name], session
                 # The next pass sends all ended streams together, instead of one message for each
