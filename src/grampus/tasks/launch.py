@@ -240,7 +240,7 @@ def prepare(
     command = action.command
     if scope is not None:
         command = render_simple(command, scope, quote=True)
-        shell.check_variables(env)
+        shell.check_variables({name: env[name] for name in task.env})
     argv = shell.argv(command)
     if argv is None:
         return _with_runner(
