@@ -1,28 +1,42 @@
-"""Tests which results are read on the event loop. A blob must not be made there: it waits for the
-disk, and has to be uploaded before it is reported."""
+"""Tests which results are read on the event loop, and that no unmasked file outlives its attempt.
+
+A blob must not be made on the event loop: it waits for the disk, and has to be uploaded before it
+is reported."""
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from grampus.clock import SystemClock
 from grampus.domain.run import INLINE_LIMIT
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.tasks.output import write_value
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.logs import AttemptLogs
-from grampus.worker.output.masked_results import MaskedResults
+from grampus.worker.output.masked_results import MaskedResults, clean_output
 from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking.finished_files import raw_stem
-from grampus.worker.process.output.files import SMALL_OUTPUT
+from grampus.worker.process.output.files import SMALL_OUTPUT, SlotFiles
+from grampus.worker.process.shim import make_ended
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import StagedAttempt
 
 STEM = "run/task.1"
+VALUE = "correct horse battery"
 SIZES = [10, 2_700, 2_800, SMALL_OUTPUT - 2, INLINE_LIMIT - 50, INLINE_LIMIT + 1, 40_000, 70_000]
+
+
+def make_reader(folder: Path) -> OutputReader:
+    attempts = folder / "attempts"
+    logs = AttemptLogs(attempts)
+    results = Results(attempts, logs, LocalBlobStore(folder / "blobs"))
+    transfer: Any = None
+    return OutputReader(results, MaskedResults(attempts, logs, results), transfer)
 
 
 def read_now(folder: Path, kind: str, size: int, has_secrets: bool) -> ResultRead | None:
@@ -36,13 +50,10 @@ def read_now(folder: Path, kind: str, size: int, has_secrets: bool) -> ResultRea
         path.write_bytes(b"a=" + (b"x" if kind == "letters" else b"\x1b") * size)
     data = path.read_bytes()
     small = data if len(data) <= SMALL_OUTPUT else None
-    logs = AttemptLogs(attempts)
-    results = Results(attempts, logs, LocalBlobStore(folder / "blobs"))
-    transfer: Any = None
-    reader = OutputReader(results, MaskedResults(attempts, logs, results), transfer)
+    reader = make_reader(folder)
     staged = StagedAttempt(1, None, STEM, shell=kind != "python")
     if has_secrets:
-        reader.mask(staged, {"secrets.s": "correct horse battery"})
+        reader.mask(staged, {"secrets.s": VALUE})
     return reader.read_now(staged, Ended(1, 0, "exit", 0, "", 0, 0, True, small))
 
 
@@ -53,3 +64,30 @@ def test_no_blob_is_made_on_the_event_loop(tmp_path: Path, kind: str, has_secret
     assert [path for path in tmp_path.glob("*/blobs/**/*") if path.is_file()] == []
     assert reads[0] is not None, "a short output needs no thread"
     assert all(read.output is not None for read in reads if read is not None)
+
+
+@pytest.mark.parametrize("size", [0, 100_000])
+@pytest.mark.parametrize("place", ["stdout", "stderr", "output", None])
+def test_no_file_has_a_value_after_an_unread_attempt_is_released(
+    tmp_path: Path, place: str | None, size: int
+) -> None:
+    attempts = tmp_path / "attempts"
+    reader, staged = make_reader(tmp_path), StagedAttempt(1, None, STEM, shell=True)
+    reader.mask(staged, {"secrets.s": VALUE})
+    files = SlotFiles(str(attempts), 0, 1 << 20).for_secrets()
+    files.prepare(None, raw_stem(STEM))
+    Path(files.stdout).write_text("harmless\n")
+    if place is not None:
+        Path(getattr(files, place)).write_text("x" * size + VALUE)
+    kept = files.collect(raw_stem(STEM), clean_output(STEM, staged.masks))
+    files.discard_output()
+    staged.is_clean = make_ended(1, SystemClock(), None, "end", 0, kept).is_all_clean
+    assert staged.is_clean == (place is None)
+
+    async def release() -> None:
+        reader.release(staged)
+
+    asyncio.run(release())  # This waits for the thread that masks.
+    left = [path for path in attempts.rglob("*") if path.is_file()]
+    assert [path for path in left if VALUE in path.read_text()] == []
+    assert (attempts / f"{STEM}.out").stat().st_size

@@ -58,6 +58,7 @@ class NoticeReader:
                 staged = self._staged.get(notice.n)
                 if staged is not None:
                     staged.slot = None
+                    staged.is_clean = notice.is_all_clean
                     if staged.masks is not None and notice.error:
                         notice = replace(notice, error=staged.masks.mask_text(notice.error))
                     self._logs.on_ended(staged.stem, notice)

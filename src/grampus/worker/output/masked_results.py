@@ -113,10 +113,11 @@ class MaskedResults:
             exception=tuple(map(masks.mask_text, read.exception)),
         )
 
-    def release(self, stem: str, masks: Masks | None) -> None:
+    def release(self, stem: str, masks: Masks | None, *, is_clean: bool) -> None:
         """Forgets the masks of an attempt that is over. If its files were not masked, because the
-        ledger has ended it or its warden died, that is done in a thread."""
-        if has_raw(self._attempts, stem):
+        ledger has ended it or its warden died, that is done in a thread. `is_clean`: the shim has
+        reported that it left no such file."""
+        if not is_clean and has_raw(self._attempts, stem):
             loop = asyncio.get_running_loop()
             loop.run_in_executor(None, self._finish, stem, masks)
         else:

@@ -218,6 +218,11 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     #: Whether stdout and stderr have got the stem of `LaunchSecrets.clean`.
     is_clean: bool = False
 
+    @property
+    def is_all_clean(self) -> bool:
+        """True if an attempt with secrets has left no file that has to be masked."""
+        return self.is_clean and not self.output
+
 
 class Stuck(Struct, frozen=True, array_like=True, tag="stuck"):
     """Processes of attempt `n` still exist after KILL, so its slot stays occupied. Repeated every

@@ -87,4 +87,4 @@ class OutputReader:
     def release(self, staged: StagedAttempt) -> None:
         """Forgets the secrets of an attempt."""
         if staged.has_secrets:
-            self._masked.release(staged.stem, staged.masks)
+            self._masked.release(staged.stem, staged.masks, is_clean=staged.is_clean)

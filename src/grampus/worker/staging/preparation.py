@@ -94,6 +94,8 @@ class StagedAttempt(Struct):
     #: if an earlier process has launched the attempt.
     has_secrets: bool = False
     masks: Masks | None = None
+    #: True if it has ended and left no file that has to be masked.
+    is_clean: bool = False
     #: Files with secrets, by the names of these in templates.
     secret_files: dict[str, str] = {}
 
