@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import signal
@@ -260,6 +261,12 @@ def test_a_log_whose_copies_cannot_be_asked_does_not_look_empty(tmp_path: Path) 
         assert read(client, run, "both", "stdout") == "good\n"
 
 
+def count_log_holders(client: Client) -> list[int]:
+    """Returns for each server among how many servers it knows its logs to have two copies."""
+    keys, _ = client.kv.snapshot("/servers/")
+    return [len(json.loads(key.value).get("log_holders", ())) for key in keys]
+
+
 def test_logs_outlive_all_servers_that_had_them_at_first(tmp_path: Path) -> None:
     with a_site(tmp_path) as (site, client):
         site.worker("w1")
@@ -269,10 +276,13 @@ def test_logs_outlive_all_servers_that_had_them_at_first(tmp_path: Path) -> None
         until(lambda: sum(has_copy(site.folder_of(server), run) for server in "abc") == 2)
         site.lose_machine("w1")
         for lost in [name for name in "abc" if has_copy(site.folder_of(name), run)]:
+            until(lambda: count_log_holders(client) == [3, 3, 3])
             site.processes()
             site.kill(lost)
             shutil.rmtree(site.folder_of(lost))
             assert site.cli("cluster", "replace", lost, "--yes").returncode == 0
+            # A script that replaces one server after another must not find a moment without it.
+            assert "only one copy" in " ".join(client.cluster().advice)
             joins = ["--join", site.address(site.leader(among=site.others(lost)))]
             site.launch(lost, *joins, "--token-file", site.token()).ready()
             site.settled(3)

@@ -71,6 +71,8 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     refuses_logs: bool = False
     #: For a server: True while it copies logs again that were on a removed server, or waits for it.
     copies_logs: bool = False
+    #: For a server: ids of the servers among which all of its logs had two copies the last time.
+    log_holders: tuple[str, ...] = ()
 
 
 def is_significant(published: About, now: About) -> bool:

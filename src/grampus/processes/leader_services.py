@@ -316,12 +316,17 @@ class LeaderServices:
             finally:
                 store.close()
 
-    def log_problems(self) -> dict[str, bool]:
+    def log_problems(self) -> dict[str, object]:
         """Returns the fields of `monitor.About` about copies of logs on this server."""
         return {
             "refuses_logs": self._log_store is not None and not self._log_store.has_room,
             "copies_logs": self._log_repair is not None and self._log_repair.is_pending,
+            "log_holders": () if self._log_repair is None else tuple(self._log_repair.holders),
         }
+
+    def is_log_repair_due(self, holders: Sequence[str]) -> bool:
+        """Returns True if a server that has published these `log_holders` has to copy logs."""
+        return self._log_repair is not None and self._log_repair.is_due_after(holders)
 
     def leave_gateway_behind(self) -> None:
         self._gateway.leave_behind()

@@ -329,9 +329,8 @@ class ClusterNode:
             about = msgspec.json.decode(found.value, type=About)
         except msgspec.MsgspecError:
             return None  # any user may write this key
-        return MemberLoad(
-            about.cpu, about.memory, about.lacks, about.refuses_logs, about.copies_logs
-        )
+        copies_logs = about.copies_logs or self._services.is_log_repair_due(about.log_holders)
+        return MemberLoad(about.cpu, about.memory, about.lacks, about.refuses_logs, copies_logs)
 
     def _find_cause(self, error: Exception) -> Exception:
         """Returns the error that made the replica end, if `error` is only a consequence of it.

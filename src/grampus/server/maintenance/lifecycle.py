@@ -74,7 +74,7 @@ class ServerLifecycle:
             await asyncio.sleep(1.0)
 
     async def keep_registered(
-        self, blob_repair: BlobRepair, log_problems: Callable[[], dict[str, bool]]
+        self, blob_repair: BlobRepair, log_problems: Callable[[], dict[str, object]]
     ) -> None:
         """Keeps this server in the list of servers that clients see, by an ephemeral key. It also
         publishes the number of missing blobs, whether this server leads, and problems with copies

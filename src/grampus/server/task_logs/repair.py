@@ -62,8 +62,18 @@ class LogRepair:
     def is_pending(self) -> bool:
         """True from the removal of a server until its logs have been copied again, if there are
         others that can have them."""
-        members = self._peers.members()
-        return not self._members <= members and len(members) > 1
+        return self.is_due_after(self.holders)
+
+    @property
+    def holders(self) -> list[str]:
+        """Ids of the servers among which all logs of this server had two copies the last time."""
+        return sorted(f"{id:x}" for id in self._members)
+
+    def is_due_after(self, holders: Sequence[str]) -> bool:
+        """Returns `is_pending` of a server that has published these `holders`. This is right as
+        soon as a member is removed, seconds before that server publishes again."""
+        members = {f"{id:x}" for id in self._peers.members()}
+        return not members.issuperset(holders) and len(members) > 1
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
