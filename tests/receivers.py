@@ -137,6 +137,11 @@ class MailReceiver:
                 answer(word, "220 go on")
                 link = opened.enter_context(tls.wrap_socket(link, server_side=True))
                 lines = _lines(link)
+            elif command == "AUTH LOGIN":
+                for question in ("VXNlcm5hbWU6", "UGFzc3dvcmQ6"):
+                    answer("LOGIN", f"334 {question}")
+                    self.logins.append(next(lines).decode())
+                answer(word, "235 welcome")
             elif word == "AUTH":
                 self.logins.append(command.split()[-1])
                 answer(word, "235 welcome")

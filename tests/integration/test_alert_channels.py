@@ -4,8 +4,10 @@ wrongly, slowly, or not at all."""
 from __future__ import annotations
 
 import asyncio
+import base64
 import socket
 import ssl
+from contextlib import closing
 from email.utils import formatdate
 from pathlib import Path
 
@@ -130,6 +132,20 @@ def test_a_password_is_sent_only_to_a_server_with_a_valid_certificate(
     assert deliver("mail", fields) == TryResult()
     assert (len(server.logins), server.over_tls) == (1, [True, True])
     server.close()
+
+
+@pytest.mark.parametrize(
+    ("method", "sent"), [("PLAIN", ["\0jörg\0pässword"]), ("LOGIN", ["jörg", "pässword"])]
+)
+@pytest.mark.parametrize(("answer", "error"), [("235 welcome", ""), ("535 wrong", "535 wrong")])
+def test_a_login_may_have_any_character(
+    method: str, sent: list[str], answer: str, error: str
+) -> None:
+    with closing(MailReceiver(EHLO=f"250-test\r\n250 AUTH {method}", AUTH=answer)) as server:
+        result = deliver("mail", mail_fields(server, "j%C3%B6rg:p%C3%A4ssword@"))
+    assert [base64.b64decode(line).decode() for line in server.logins] == sent
+    assert result.error.partition(": ")[2] == error
+    assert len(server.mails) == (not error)
 
 
 def test_a_mail_server_with_tls_from_the_beginning(

@@ -7,6 +7,7 @@ thread waits for the mail server. After that, the mail cannot be sent any more.
 from __future__ import annotations
 
 import asyncio
+import base64
 import os
 import smtplib
 import socket
@@ -168,7 +169,10 @@ class _Session:
             return
         if not isinstance(smtp.sock, ssl.SSLSocket) and not is_local_host(self._host):
             raise ValueError("it offers no TLS, so the password is not sent: use smtps://")
-        smtp.login(self._user, self._password)
+        if (self._user + self._password).isascii():
+            smtp.login(self._user, self._password)
+        else:
+            _log_in_with_utf8(smtp, self._user, self._password)
 
     def _submit(self) -> TryResult:
         """Sends the mail to all addresses that the server accepts, at least one."""
@@ -194,6 +198,28 @@ class _Session:
     def _check_time(self) -> None:
         if self._is_aborted:
             raise TimeoutError("the time is over")
+
+
+def _log_in_with_utf8(smtp: smtplib.SMTP, user: str, password: str) -> None:
+    """Logs in like `SMTP.login`, which takes only ASCII. PLAIN is defined for UTF-8 (RFC 4616);
+    LOGIN is for servers without it."""
+
+    def encode(text: str) -> str:
+        return base64.b64encode(text.encode()).decode()
+
+    offered = smtp.esmtp_features.get("auth", "").upper().split()
+    if "PLAIN" in offered:
+        lines = ["AUTH PLAIN " + encode(f"\0{user}\0{password}")]
+    elif "LOGIN" in offered:
+        lines = ["AUTH LOGIN", encode(user), encode(password)]
+    else:
+        raise ValueError("it offers neither AUTH PLAIN nor LOGIN: use a password in ASCII")
+    for line in lines:
+        code, answer = smtp.docmd(line)
+        if code != 334:
+            break
+    if code != 235:
+        raise smtplib.SMTPAuthenticationError(code, answer)
 
 
 def _describe(error: Exception) -> str:
