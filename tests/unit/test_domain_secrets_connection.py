@@ -79,6 +79,10 @@ def test_an_answer_that_is_sent_back_does_not_replace_the_secret(
         ("jörg@example.org", "ASCII"),
         ("a@example.org, b@bücher.example", "xn--"),
         ("a@example.org;b@example.org", "commas"),
+        *(
+            (f"a@example.org, {wrong}", "misplaced")
+            for wrong in ("a@[x", "a:b@x.org", "a(b@x.org", "a..b@x.org", "a@x..org", "<a@x.org")
+        ),
     ],
 )
 def test_addresses_that_no_mail_could_reach_are_refused(
@@ -88,3 +92,19 @@ def test_addresses_that_no_mail_could_reach_are_refused(
     check_fields(ConnectionKind.MAIL, fields)
     with pytest.raises(InvalidInput, match=f"{field}.*{advice}"):
         check_fields(ConnectionKind.MAIL, fields | {field: addresses})
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        "o'neil+etl@mail-1.example.org",
+        "root@localhost",
+        "a@[127.0.0.1]",
+        "<a@x.org>",
+        '"a:b"@x.org',
+    ],
+)
+def test_unusual_addresses_are_accepted(address: str) -> None:
+    fields = {"url": "smtp://mail.example.org", "from": address, "to": f"{address}, b@x.org"}
+    check_fields(ConnectionKind.MAIL, fields)
+    assert shown_fields(ConnectionKind.MAIL, fields)["from"] == address

@@ -63,6 +63,10 @@ _FOREIGN_SCHEMES = frozenset(
 #: A parameter of a URL, or of an ODBC connection string, where braces may enclose a value.
 _PARAMETER = re.compile(r"([?&;])([^=&;#]*)=(\{[^}]*\}|[^&;#]*)")
 _HIDDEN = "***"
+#: Words with single dots between them, and a mailbox of RFC 5321, which may be in angle brackets.
+_WORDS = r"[\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*"
+_MAILBOX = rf'(?:{_WORDS}|"[^"\\]+")@(?:[\w-]+(?:\.[\w-]+)*|\[[\w:.]+\])'
+_ADDRESS = re.compile(rf"{_MAILBOX}|(?:{_WORDS})?<{_MAILBOX}>")
 
 
 class Connection(Struct, frozen=True):
@@ -149,6 +153,8 @@ def _find_address_problem(addresses: str) -> str:
         return "give at least one address, as `ops@example.org`; put commas between several"
     if not all(address.strip().isascii() for address in addresses.split(",")):
         return "an address has to be ASCII: use another one, or the `xn--` form of its domain"
+    if not all(_ADDRESS.fullmatch(address.strip()) for address in addresses.split(",")):
+        return "an address has a misplaced dot, or a character such as : ; ( [ in a wrong place"
     return ""
 
 
