@@ -55,6 +55,36 @@ def test_a_pattern_without_a_workflow_is_noticed(
     assert errors.splitlines()[1:] == [message] * bool(message)
 
 
+@pytest.mark.parametrize(
+    ("ended", "other", "overlaps"),
+    [
+        ("etl_a", "*", True),
+        ("etl_*", "etl_a", True),
+        ("etl_*", "e*", True),
+        ("etl", "etl_*", False),
+    ],
+)
+def test_the_end_of_a_mute_names_those_that_still_apply(
+    grampus: Call, ended: str, other: str, overlaps: bool
+) -> None:
+    for pattern in (ended, other):
+        grampus("alert", "mute", pattern, "--for", "1h")
+    code, _, errors = grampus("alert", "mute", ended, "--for", "0")
+    assert code == 0
+    assert (f"{other} is still muted" in errors) == overlaps
+    assert ("is not muted any more" in errors) != overlaps
+
+
+@pytest.mark.parametrize(("pattern", "is_noted"), [("etl_*", True), ("*", False)])
+def test_a_pattern_of_a_channel_is_said_to_select_no_alerts(
+    grampus: Call, pattern: str, is_noted: bool
+) -> None:
+    addresses = "--from", "a@example.org", "--to", "b@example.org"
+    code, _, errors = grampus("connection", "put", "m", "smtp://mail", *addresses, "--for", pattern)
+    assert code == 0
+    assert ("--for does not select its alerts" in errors) == is_noted
+
+
 def test_who_deletes_a_connection_hears_of_its_rules(grampus: Call) -> None:
     grampus("alert", "add", "--on", "failed", "--to", "team")
     code, _, errors = grampus("connection", "delete", "team", "--yes")

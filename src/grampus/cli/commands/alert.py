@@ -3,6 +3,7 @@ that were sent."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Annotated
 
@@ -11,11 +12,12 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.options import Format, Output, Server, TokenFile, connect
 from grampus.cli.output import ago, escape, note, print_json, print_table
-from grampus.domain.definition.workflow_pattern import matches_workflow
+from grampus.domain.definition.workflow_pattern import matches_workflow, patterns_overlap
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import UsageError
 
 if TYPE_CHECKING:
+    from grampus.sdk.answers.alerts import Mute
     from grampus.sdk.client import Client
 
 app = CommandGroup("alert")
@@ -189,14 +191,24 @@ def mute(
     with connect(ctx, server, token_file) as client:
         found = client.alerts.mute(workflows, seconds)
         unused = _describe_unused(client, workflows) if seconds else ""
+        others = [] if seconds else client.alerts.muted()
     if output is Format.json:
         print_json(found)
     elif found.until is None:
-        note(f"{workflows} is not muted any more")
+        _note_unmuted(workflows, others)
     else:
         note(f"{workflows} is muted until {found.until.astimezone():%Y-%m-%d %H:%M:%S}")
         if unused:
             note(unused)
+
+
+def _note_unmuted(pattern: str, others: Iterable[Mute]) -> None:
+    """Prints that a mute has ended, and which other ones still cover some of its workflows."""
+    left = [each for each in others if patterns_overlap(each.workflows, pattern)]
+    note(f"the mute of {pattern} has ended" if left else f"{pattern} is not muted any more")
+    for each in left:
+        command = f"grampus alert mute '{each.workflows}' --for 0"
+        note(f"{each.workflows} is still muted; to end that, too: {command}")
 
 
 @app.command()

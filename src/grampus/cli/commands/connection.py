@@ -21,6 +21,7 @@ from grampus.cli.output import ago, escape, note, print_json
 from grampus.cli.secret_input import AS_ARGUMENT, read_lines
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.secrets.connection import (
+    CHANNEL_KINDS,
     TASK_KINDS,
     ConnectionKind,
     find_url_problem,
@@ -98,6 +99,12 @@ def put(
         note(
             f"{scheme}:// is not a database, so that no task can name it as its `connection`. A"
             f' task gets it by `env: {{URL: "{{{{ connections.{name}.url }}}}"}}`'
+        )
+    if kind in CHANNEL_KINDS and workflows != "*":
+        note(
+            "--for does not select its alerts: all alerts to this name go to one receiver, that for"
+            " `*` if there are several. Give each receiver a name of its own, and a rule: grampus"
+            f" alert add --on failed --to {name} --for '{workflows}'"
         )
     if kind in TASK_KINDS:
         hidden = *mask_field("url", url), *(mask_field("header", header) if header else ())

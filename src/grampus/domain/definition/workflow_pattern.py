@@ -25,6 +25,11 @@ def matches_workflow(pattern: str, workflow: str) -> bool:
     return workflow == pattern
 
 
+def patterns_overlap(one: str, other: str) -> bool:
+    """Returns True if a workflow can match both patterns."""
+    return matches_workflow(one, other.rstrip("*")) or matches_workflow(other, one.rstrip("*"))
+
+
 def best_pattern(patterns: Iterable[str], workflow: str) -> str | None:
     """Returns the longest pattern that matches the workflow, or None. The exact name of the
     workflow is preferred to a pattern of the same length."""
