@@ -17,6 +17,7 @@ from grampus.ledger.alerts.commands import RUN_CHANNEL
 from grampus.ledger.alerts.views import AlertView, NotificationView
 from grampus.scheduler.core.notifications import TryResult
 from grampus.server.alerts.message import Message, compose
+from grampus.server.alerts.receiver_pauses import ReceiverPauses
 
 _AUTHORITY = (
     "an authority of your own has to be among those of the servers' machines, or in a file that"
@@ -49,6 +50,7 @@ class Delivery:
         self._connections = connections
         self._clock = clock
         self._console = console
+        self._pauses = ReceiverPauses()
 
     async def deliver(
         self, view: NotificationView, alerts: list[AlertView], deadline: int
@@ -66,6 +68,8 @@ class Delivery:
             return TryResult(
                 f"{view.channel} is of the kind {connection.kind}; alerts need {kinds}"
             )
+        if refusal := self._pauses.refusal(view, connection, self._clock.ticks()):
+            return refusal
         is_mail = connection.kind is ConnectionKind.MAIL
         # The first import takes long, and most servers send no alerts.
         name = f"grampus.server.alerts.{'mail' if is_mail else 'webhooks'}"
@@ -76,6 +80,7 @@ class Delivery:
             return TryResult("this server stood still, and had no time left to send")
         send = module.send_mail if is_mail else module.post
         result: TryResult = await send(connection, message, left_s, self._clock.now())
+        self._pauses.on_result(view, connection, result, self._clock.ticks())
         if "CERTIFICATE_VERIFY_FAILED" in result.error:
             return replace(result, error=f"{result.error}; {_AUTHORITY}")
         return result
