@@ -9,12 +9,15 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Action, Notebook, Python, Resources, Serve, Shell, Task
 from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, Process, PythonEnvironment, TaskFailure, prepare
 from grampus.tasks.spec import decode_spec
 
 OWN = PythonEnvironment("/envs/a/bin/python", "/envs/packages")
+VALUE = "it's {{ run.id }} $HOME\n"
+SECRETS = {"secrets.token": VALUE, "connections.db.user": "etl"}
 
 
 def process(
@@ -24,6 +27,7 @@ def process(
     invocation = Invocation(
         run="r", workflow="w", version=1, task="t", attempt=1, fencing_token=1,
         spec=msgspec.json.encode(task), params=b"{}", tick=0, tz="UTC", bundle="b", inputs={},
+        secrets=SECRETS,
     )  # fmt: skip
     settings = LaunchSettings({"PATH": "/usr/bin"})
     return prepare(invocation, settings, "/bundle", str, "/work", environment=environment)
@@ -36,6 +40,32 @@ def test_a_task_with_an_environment_uses_its_programs_first() -> None:
     python = process(Python("m:f"), OWN, requires=("six",))
     assert (python.argv[0], python.argv[-1]) == (OWN.python, OWN.packages)
     assert python.warm == ("m", "/bundle")
+
+
+@pytest.mark.parametrize(
+    ("command", "rendered"), [("true", "true"), ("echo {{ run.id }}", "echo r")]
+)
+@pytest.mark.parametrize(
+    ("template", "value"),
+    [
+        ("{{ secrets.token }}", VALUE),
+        ("{{secrets['token']}}", VALUE),
+        ("{{ connections.db.user }}", "etl"),
+        (" {{ secrets.token }}", f" {VALUE}"),
+        ("{{ secrets.token }}{{ run.id }}", f"{VALUE}r"),
+    ],
+)
+def test_a_variable_gets_a_secret_unchanged(
+    command: str, rendered: str, template: str, value: str
+) -> None:
+    shell = process(Shell(command), env={"A": template, "B": "{{ secrets.token }}"})
+    assert (shell.env["A"], shell.env["B"]) == (value, VALUE)
+    assert shell.argv[2].replace("'", "") == rendered
+
+
+def test_a_variable_with_a_secret_that_was_not_sent_is_an_error() -> None:
+    with pytest.raises(TemplateError, match="has no `other`"):
+        process(Shell("true"), env={"A": "{{ secrets.other }}"})
 
 
 def test_only_the_kernel_of_a_notebook_is_in_its_environment() -> None:

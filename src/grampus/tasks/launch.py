@@ -20,8 +20,14 @@ from msgspec import Struct
 
 from grampus.domain.run import Value
 from grampus.domain.secrets.secret_names import secret_names
-from grampus.domain.templates.references import TemplateError
-from grampus.domain.templates.template import is_simple, is_template, render_simple, tick_scope
+from grampus.domain.templates.references import SECRET_ROOTS, TemplateError
+from grampus.domain.templates.template import (
+    is_simple,
+    is_template,
+    render_simple,
+    sole_reference,
+    tick_scope,
+)
 from grampus.domain.workflow import Notebook, Python, Serve, Shell, Sleep, Task, Wait
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.kinds import shell, sleep, wait
@@ -123,12 +129,15 @@ class Plan(Struct, frozen=True):
     plain_env: dict[str, str]
     #: The variables of `env` with templates.
     templated_env: dict[str, str]
-    #: Whether any template has to be rendered.
+    #: Whether there are other templates than those of `secret_env`.
     needs_scope: bool
     #: Names of the secrets that the task wants as files.
     secret_files: tuple[str, ...] = ()
     #: Whether a template may use `tick`, which takes longer to compute than the rest of the scope.
     needs_tick: bool = True
+    #: The variables of `templated_env` whose whole value is a secret, with its name. This is
+    #: the usual form, and a copy takes a fraction of the time to render it.
+    secret_env: dict[str, str] = {}
 
     @property
     def is_shell(self) -> bool:
@@ -149,7 +158,12 @@ def plan(spec: bytes) -> Plan:
     except msgspec.DecodeError as error:
         raise TaskFailure(f"this worker cannot read the task's declaration: {error}") from None
     env = task.env
-    texts = [*env.values(), task.cwd or ""]
+    secret_env = {
+        name: ".".join(map(str, path))
+        for name, text in env.items()
+        if (path := sole_reference(text)) and path[0] in SECRET_ROOTS
+    }
+    texts = [*(text for name, text in env.items() if name not in secret_env), task.cwd or ""]
     if isinstance(task.action, Shell):
         texts.append(task.action.command)
     if isinstance(task.action, Wait):
@@ -163,6 +177,7 @@ def plan(spec: bytes) -> Plan:
         any(map(is_template, texts)),
         secret_names(task).files,
         any("tick" in text for text in texts),
+        secret_env,
     )
 
 
@@ -192,7 +207,8 @@ def prepare(
     task = task_plan.task
     direct = task_plan.direct and all(_is_text(value) for value in invocation.inputs.values())
     scope: dict[str, Any] | None = None
-    if direct and task_plan.needs_scope:
+    copied = _copy_secrets(task_plan, invocation.secrets) if task_plan.secret_env else {}
+    if direct and (task_plan.needs_scope or copied is None):
         outputs = {n: msgspec.json.decode(v.data or b"") for n, v in invocation.inputs.items()}
         scope = scope_of(
             params=_PARAMS.decode(invocation.params),
@@ -224,6 +240,8 @@ def prepare(
     if scope is not None:
         for name, text in task_plan.templated_env.items():
             env[name] = render_simple(text, scope, quote=False)
+    elif copied:
+        env |= copied
     action = task.action
     if isinstance(action, Wait):
         path = render_simple(action.file or "", scope or {}, quote=False)
@@ -247,6 +265,15 @@ def prepare(
             invocation, task_plan, import_folder, blob_path, env, cwd, None, environment
         )
     return Process(argv, env, cwd, None)
+
+
+def _copy_secrets(task_plan: Plan, secrets: Mapping[str, str]) -> dict[str, str] | None:
+    """Returns the values of `Plan.secret_env`. Returns None if one is missing, which rendering
+    reports."""
+    try:
+        return {variable: secrets[name] for variable, name in task_plan.secret_env.items()}
+    except KeyError:
+        return None
 
 
 def _is_text(value: Value) -> bool:

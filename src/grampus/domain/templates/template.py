@@ -179,6 +179,14 @@ def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     return jinja.render(text, scope, quote)
 
 
+def sole_reference(text: str) -> Path | None:
+    """Returns the path of the value if `text` inserts one value as text and has nothing else."""
+    match [part for part in parse_simple(text) or () if part != ""]:
+        case [Insertion() as part] if not part.as_file:
+            return part.path
+    return None
+
+
 def render_simple(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     """Renders a simple template like `render`, without Jinja."""
     parts = parse_simple(text)
