@@ -37,6 +37,7 @@ from grampus.worker.process.containment import Containment
 from grampus.worker.process.oom_score import prefer_children
 from grampus.worker.process.output.files import CollectedOutput, SlotFiles
 from grampus.worker.process.process_tree import MARK
+from grampus.worker.process.secret_files import make_files, remove_files, write_values
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets
 
 #: Interval between two reports that an attempt has processes which KILL has not ended.
@@ -282,8 +283,6 @@ class Shim:
             return self._spawn(launch)
 
     def _start_with_secrets(self, launch: Launch, secrets: LaunchSecrets) -> int:
-        from grampus.worker.process.secret_files import make_files, write_values
-
         CORE_DUMPS.forbid()
         self._secret_folder = secrets.folder
         make_files(secrets, self._containment.hide_folder)
@@ -304,8 +303,6 @@ class Shim:
             self._files.discard_output()
         if not self._secret_folder:
             return
-        from grampus.worker.process.secret_files import remove_files
-
         try:
             self._containment.show_folder(self._secret_folder)
         except OSError:

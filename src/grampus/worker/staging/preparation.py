@@ -317,9 +317,8 @@ class Preparation:
         used = staged.dependencies or NONE
         assert staged.invocation is not None
         try:
-            if staged.has_secrets:
+            if staged.has_secrets and (names := plan(staged.invocation.spec).secret_files):
                 folder = self._secret_folder(staged.n)
-                names = plan(staged.invocation.spec).secret_files
                 staged.secret_files = {name: f"{folder}/{name.partition('.')[2]}" for name in names}
             staged.process = prepare(
                 staged.invocation, self._settings, bundle, self._transfer.path, staged.folder,

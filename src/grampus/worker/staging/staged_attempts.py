@@ -152,9 +152,10 @@ class StagedAttempts:
         has_own_python = process.argv[0] != sys.executable
         secrets = None
         if staged.has_secrets:
-            folder = next((os.path.dirname(path) for path in staged.secret_files.values()), "")
+            files = staged.secret_files
+            folder = os.path.dirname(next(iter(files.values()))) if files else ""
             clean = clean_output(staged.stem, staged.masks)
-            secrets = LaunchSecrets(staged.invocation.secrets, staged.secret_files, folder, clean)
+            secrets = LaunchSecrets(staged.invocation.secrets, files, folder, clean)
         return Launch(
             n,
             process.argv,

@@ -62,15 +62,12 @@ class Masks:
     def __init__(self, values: Mapping[str, str]) -> None:
         """`values` are those of `protocol.Invocation.secrets`."""
         self._texts = [(name, text) for name in values for text in masked_texts(name, values[name])]
+        #: Length of all values. The first use of masks for long ones takes up to 0.2 s.
+        self.size = sum(len(text) for _, text in self._texts)
         self._made: _FormIndex | None = None
 
     def __repr__(self) -> str:
         return f"Masks({', '.join(name for name, _ in self._texts)})"
-
-    @property
-    def size(self) -> int:
-        """Length of all values. The first use of masks for long ones takes up to 0.2 s."""
-        return sum(len(text) for _, text in self._texts)
 
     @property
     def forms(self) -> tuple[bytes, ...]:

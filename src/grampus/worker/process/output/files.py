@@ -200,7 +200,7 @@ class OutputStream:
             data = os.pread(self._file.fd, size + 1, 0)
         except OSError:
             return False
-        return len(data) == size and not self._hole_end and not any(f in data for f in forms)
+        return len(data) == size and not self._hole_end and not any(map(data.__contains__, forms))
 
     def move_to(self, target: str) -> int:
         """Moves the file to `target` if anything was written. Returns the number of bytes
@@ -338,7 +338,8 @@ class SlotFiles:
 
     def collect(self, stem: str, clean: CleanOutput | None = None) -> CollectedOutput:
         """Renames the files that the attempt wrote to `<stem>.*`. Errors are part of the result."""
-        if clean is not None and not all(each.is_free_of(clean.forms) for each in self._streams):
+        out, err = self._streams
+        if clean is not None and not (out.is_free_of(clean.forms) and err.is_free_of(clean.forms)):
             clean = None
         target = f"{self._attempts}/{stem if clean is None else clean.stem}"
         errors: list[str] = []
