@@ -1,7 +1,8 @@
-"""Measures the cost of log copies: tasks that print, on clusters with and without copies.
+"""Measures the cost of log copies and masks for a chain of tasks that print.
 
-Both clusters have three servers and a worker, and run the chain in turns, while the other one is
-idle. In a third variant each task uses a secret, so that its output is masked.
+On one cluster the servers keep copies and each task uses a secret, so that its output is masked.
+The other one has neither. Both have three servers and a worker, and run the chain in turns, while
+the other one is idle.
 
     python -m benchmarks.logs [--rounds 25]
 """
@@ -14,11 +15,10 @@ import statistics
 import sys
 import tempfile
 import time
-from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,8 +33,8 @@ from grampus.worker.task_logs.log_sender import INTERVAL_S
 
 #: Tasks of the chain, and lines that each prints.
 CHAIN, LINES = 200, 50
-#: Titles of the workflows that run on the cluster with copies.
-VARIANTS = {"open": "copies", "masked": "copies, and each task has a secret"}
+#: Tasks of the chains before a measured one. Short ones keep the turns close together.
+LEAD_IN_CHAIN = 100
 #: Limit of the additional time per task for copies and masks, as a part of the time without them.
 MAX_COST = 0.05
 
@@ -74,14 +74,14 @@ def processor_seconds(team: Team) -> float:
     return sum(cpu_seconds([team.processes.pid(number)]) for number in range(SERVERS + 1))
 
 
-def printing_chain(name: str, env: dict[str, str]) -> Workflow:
-    command = f"seq {LINES}"
-    tasks = [Task("t0", Shell(command), env=env)]
-    tasks += [Task(f"t{i}", Shell(command), env=env, after=(f"t{i - 1}",)) for i in range(1, CHAIN)]
+def printing_chain(name: str, length: int, env: dict[str, str]) -> Workflow:
+    action = Shell(f"seq {LINES}")
+    tasks = [Task("t0", action, env=env)]
+    tasks += [Task(f"t{i}", action, env=env, after=(f"t{i - 1}",)) for i in range(1, length)]
     return Workflow(name, tuple(tasks))
 
 
-def take_turn(team: Team, client: Client, workflow: str) -> Turn:
+def take_turn(team: Team, client: Client) -> Turn:
     """Measures a chain in the steady state.
 
     Output is copied up to `INTERVAL_S` after it was written, so a single chain would end before
@@ -89,9 +89,9 @@ def take_turn(team: Team, client: Client, workflow: str) -> Turn:
     the measured time, and those of the other cluster are done."""
     steady_at = time.monotonic() + INTERVAL_S
     while time.monotonic() < steady_at:
-        run_to_end(client, workflow)
+        run_to_end(client, "lead_in")
     before = processor_seconds(team)
-    took = timed(partial(run_to_end, client, workflow))
+    took = timed(partial(run_to_end, client, "measured"))
     return Turn(took / CHAIN * 1e3, (processor_seconds(team) - before) / CHAIN * 1e3)
 
 
@@ -101,43 +101,43 @@ def describe(turns: Sequence[Turn]) -> str:
 
 
 def main(argv: Sequence[str] = ()) -> None:
-    parser = argparse.ArgumentParser(description="What copies of logs cost.")
-    parser.add_argument("--rounds", type=int, default=25)
+    parser = argparse.ArgumentParser(description="What copies of logs and masks cost.")
+    parser.add_argument("--rounds", type=int, default=25, help="each takes about 5 s")
     options = parser.parse_args(argv)
     with ExitStack() as stack:
-        teams = [begin(stack, has_copies) for has_copies in (False, True)]
-        clients = [stack.enter_context(team.client()) for team in teams]
-        for client in clients:
-            client.secrets.put("token", "a value that tasks do not print")
-            for workflow in (
-                printing_chain("open", {}),
-                printing_chain("masked", {"TOKEN": "{{ secrets.token }}"}),
-            ):
-                client.apply_loaded(Loaded(workflow, None, Path(__file__)))
-                run_to_end(client, workflow.name)
-        turns = {name: partial(take_turn, teams[1], clients[1], name) for name in VARIANTS}
-        plain_turn = partial(take_turn, teams[0], clients[0], "open")
-        plain = [plain_turn()]
-        measured: dict[str, list[Turn]] = defaultdict(list)
-        costs: dict[str, list[float]] = defaultdict(list)
-        for _ in range(options.rounds):
-            for name, turn in turns.items():
-                measured[name].append(turn())
-                plain.append(plain_turn())
-                # The speed of a machine drifts, so a turn is compared with its two neighbours.
-                without = statistics.mean(each.ms for each in plain[-2:])
-                costs[name].append(measured[name][-1].ms / without - 1)
+        plain_turn, full_turn = (prepare_turn(stack, is_full) for is_full in (False, True))
+        plain, full = [plain_turn()], list[Turn]()
+        for number in range(options.rounds):
+            if sys.stderr.isatty():
+                print(f"round {number + 1} of {options.rounds}", end="\r", file=sys.stderr)
+            full.append(full_turn())
+            plain.append(plain_turn())
     print(f"output stays with the worker: {describe(plain)}")
-    for name, title in VARIANTS.items():
-        print(f"{title}: {describe(measured[name])}")
-    for name, title in VARIANTS.items():
-        more = costs[name]
-        low, high = median_interval(more)
-        verdict = "MISSED" if low > MAX_COST else "undecided, run more --rounds"
-        print(
-            f"{title}: costs {statistics.median(more):.1%}, with 95 % confidence {low:.1%} to"
-            f" {high:.1%}; at most {MAX_COST:.0%}: {'holds' if high <= MAX_COST else verdict}"
-        )
+    print(f"copies, and each task has a secret: {describe(full)}")
+    # The speed of a machine drifts, so a turn is compared with its two neighbours.
+    costs = [
+        turn.ms / statistics.mean(each.ms for each in neighbours) - 1
+        for turn, neighbours in zip(full, pairwise(plain), strict=True)
+    ]
+    low, high = median_interval(costs)
+    verdict = "MISSED" if low > MAX_COST else "undecided, run more --rounds"
+    print(
+        f"copies and masks cost {statistics.median(costs):.1%}, with 95 % confidence {low:.1%} to"
+        f" {high:.1%}; at most {MAX_COST:.0%}: {'holds' if high <= MAX_COST else verdict}"
+    )
+
+
+def prepare_turn(stack: ExitStack, is_full: bool) -> Callable[[], Turn]:
+    """Starts a cluster, which `stack` stops, and returns the function that measures a turn on it.
+    With `is_full` its servers keep copies, and each task has a secret."""
+    team = begin(stack, has_copies=is_full)
+    client = stack.enter_context(team.client())
+    client.secrets.put("token", "a value that tasks do not print")
+    env = {"TOKEN": "{{ secrets.token }}"} if is_full else {}
+    for name, length in (("lead_in", LEAD_IN_CHAIN), ("measured", CHAIN)):
+        client.apply_loaded(Loaded(printing_chain(name, length, env), None, Path(__file__)))
+        run_to_end(client, name)
+    return partial(take_turn, team, client)
 
 
 def median_interval(samples: Sequence[float]) -> tuple[float, float]:
