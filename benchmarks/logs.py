@@ -102,7 +102,7 @@ def describe(turns: Sequence[Turn]) -> str:
 
 def main(argv: Sequence[str] = ()) -> None:
     parser = argparse.ArgumentParser(description="What copies of logs and masks cost.")
-    parser.add_argument("--rounds", type=int, default=25, help="each takes about 5 s")
+    parser.add_argument("--rounds", type=int, default=25, help="each takes 5 to 10 s")
     options = parser.parse_args(argv)
     with ExitStack() as stack:
         plain_turn, full_turn = (prepare_turn(stack, is_full) for is_full in (False, True))
