@@ -177,3 +177,42 @@ def test_second_warden_waits_for_the_attempts_of_the_first(kind: str, tmp_path: 
         await stop
 
     play(story, tmp_path, kind)
+
+
+@pytest.mark.parametrize("step", ["_kill_leftovers", "WardenAttempts"])
+def test_a_worker_that_is_killed_while_its_warden_starts_does_not_block_the_next(step, tmp_path):
+    held, go = tmp_path / "held", tmp_path / "go"
+    prelude = f"""
+import os, time, grampus.worker.warden.main as m
+def held(*args, step=m.{step}):
+    open({str(held)!r}, "w").close()
+    for _ in range(3000):
+        if os.path.exists({str(go)!r}):
+            return step(*args)
+        time.sleep(0.01)
+    sys.exit(1)
+m.{step} = held
+"""
+    program = (
+        "import asyncio, sys\n"
+        "from grampus.worker.warden_client import WardenClient\n"
+        "asyncio.run(WardenClient.start(sys.argv[1], 1, print, print, python=sys.argv[2]))\n"
+    )
+
+    async def story() -> None:
+        ground = Ground(tmp_path / "worker", "subreaper", 1, 1 << 20)
+        python = interpreter(tmp_path, prelude)
+        worker = await asyncio.create_subprocess_exec(
+            sys.executable, "-c", program, ground.folder, python
+        )
+        await until(held.exists, "its warden has the lock")
+        worker.kill()
+        await worker.wait()
+        assert await WardenClient.attach(ground.folder, print, print) is None
+        go.touch()
+        await ground.start()
+        ground.sh(1, "exit 6")
+        assert (await ground.ended(1)).exit == 6
+        await ground.client.stop(0)
+
+    asyncio.run(story())

@@ -115,6 +115,7 @@ class WardenClient(asyncio.Protocol):
         command = [python, "-X", "utf8", "-m", "grampus.worker.warden", "--dir", path]
         command += ["--slots", str(slots), "--containment", containment]
         command += ["--cgroup", cgroup, "--output-cap", str(output_cap)]
+        command += ["--parent", str(os.getpid())]
         client = cls(_ChildProcess(_spawn(command, path)), on_notices, on_gone)
         try:
             async with asyncio.timeout(ready_timeout):

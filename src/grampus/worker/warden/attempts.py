@@ -123,15 +123,19 @@ class WardenAttempts:
         )
         self._reuse_pool = ReusePool(len(slots), attempts, cap, instance)
 
-    def run(self, signals: socket.socket) -> None:
+    def run(self, signals: socket.socket, parent: int | None) -> None:
         """Runs the event loop until the end of the warden. `signals` gets a byte for each
-        signal."""
+        signal. `parent` is the process ID of the worker that has started it."""
         if isinstance(self._containment, PidNamespace):
             mounts = Mounts()
             self._loop.add_reader(
                 mounts.fileno(), lambda: self._on_mounts_changed(mounts), select.EPOLLPRI
             )
         self._server.listen()
+        # The next worker may have found no socket, and started a warden that waits for this one's
+        # lock. If the parent dies after this check, the next worker finds the socket.
+        if parent is not None and os.getppid() != parent:
+            self._stop(0, "its worker died during the start")
         self._loop.add_reader(signals.fileno(), lambda: self._on_signal(signals))
         self._loop.call_later(_HOUSEKEEPING_INTERVAL_MS, self._do_housekeeping)
         wait: int | None = None

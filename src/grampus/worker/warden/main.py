@@ -62,18 +62,28 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--containment", choices=kinds, default="auto")
     parser.add_argument("--cgroup", default=AUTO, help="the setting of that name")
     parser.add_argument("--output-cap", type=int, default=DEFAULT_CAP, help="bytes per stream")
+    parser.add_argument("--parent", type=int, help="process ID of the worker that starts it")
     options = parser.parse_args(argv)
     if options.slots < 1 or options.output_cap < 4096:
         parser.error("at least one slot, and at least 4096 bytes of output")
     try:
-        _serve(options.dir, options.slots, options.output_cap, options.containment, options.cgroup)
+        _serve(
+            options.dir,
+            options.slots,
+            options.output_cap,
+            options.containment,
+            options.cgroup,
+            options.parent,
+        )
     except (GrampusError, OSError) as error:
         log(str(error))
         return error.exit_code if isinstance(error, GrampusError) else 70
     return 0
 
 
-def _serve(folder: str, count: int, cap: int, kind: str, cgroup_setting: str) -> None:
+def _serve(
+    folder: str, count: int, cap: int, kind: str, cgroup_setting: str, parent: int | None
+) -> None:
     """Runs the warden until it has nothing left to do."""
     _close_descriptors()
     folder = os.path.abspath(folder)
@@ -97,7 +107,7 @@ def _serve(folder: str, count: int, cap: int, kind: str, cgroup_setting: str) ->
     gc.freeze()
     containment = _choose_containment(kind, Slot(0, attempts, cap, instance), lock, instance)
     slots = [Slot(k, attempts, cap, instance) for k in range(count)]
-    WardenAttempts(slots, instance, lock, containment, folder, cap, homes).run(signals)
+    WardenAttempts(slots, instance, lock, containment, folder, cap, homes).run(signals, parent)
     cgroups.clear(homes.folders, homes.prefix)
     if isinstance(containment, Cgroup):
         _remove_cgroup(containment)
