@@ -245,3 +245,77 @@ def test_workflows_behind_a_link_are_not_skipped_silently(write):
     assert "flows/b.yaml: is not deployed" in str(note)
     write({"grampus.yaml": "project: shop\nworkflows: [., flows]"})
     assert sorted(bundles(root)) == ["a", "b"]
+
+
+FACTORY = """from grampus import task, workflow
+@task
+def one():
+    return 1
+def make(name):
+    @workflow(name=name)
+    def flow():
+        one()
+    return flow
+"""
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        "for name in 'ab':\n    flow = make(name)",
+        "flows = {name: make(name) for name in 'ab'}",
+        "make('a')\nb = make('b')",
+        "for name in 'ab':\n    globals()[name] = make(name)",
+        "def both():\n    return list(map(make, 'ab'))\nboth()",
+    ],
+)
+@pytest.mark.parametrize(
+    "head",
+    [
+        FACTORY,
+        "from shared.factory import make",
+        "from shared import make",
+        "from shared.wrapper import daily as make",
+    ],
+    ids=["own", "module", "package", "wrapper"],
+)
+@pytest.mark.parametrize("searched", [".", "flows"])
+def test_every_generated_workflow_is_deployed(write, head, use, searched):
+    root = write(
+        {
+            "grampus.yaml": f"project: shop\nworkflows: [{searched}]\n",
+            "shared/__init__.py": "from .factory import make",
+            "shared/factory.py": FACTORY,
+            "shared/wrapper.py": "from . import factory\ndef daily(n):\n    return factory.make(n)",
+            "shared/rates.json": "{}",
+            "flows/many.py": f"{head}\n{use}\n",
+            "flows/script.py": "import shared\nif __name__ == '__main__': shared.make('c')\n1/0",
+            "flows/other.py": "from gym import make\nmake('d')",
+        }
+    )
+    found = bundles(root)
+    assert sorted(found) == ["a", "b"]
+    assert ("shared/rates.json" in found["a"]) == (head != FACTORY)
+
+
+def test_a_generated_workflow_belongs_to_the_file_that_creates_it(write):
+    root = write({"x.py": f"{FACTORY}a = make('a')", "y.py": "from x import a, make\nmake('b')"})
+    found = load_project(open_project(root))
+    assert [(each.workflow.name, each.source.name) for each in found] == [
+        ("a", "x.py"),
+        ("b", "y.py"),
+    ]
+
+
+def test_a_workflow_that_another_one_hides_is_refused(write):
+    with pytest.raises(InvalidInput, match="`a` is declared twice"):
+        bundles(write({"a.py": python("a") * 2}))
+
+
+def test_outside_a_project_a_file_publishes_no_more_than_before_and_says_so(tmp_path):
+    (file := tmp_path / "many.py").write_text(f"{FACTORY}for n in 'abb':\n    flow = make(n)\n")
+    (found,) = load(file)
+    assert found.workflow.name == "b"
+    first, second = map(str, found.notes)
+    assert "many.py:11: `a` is not applied" in first
+    assert "has the same name" in second

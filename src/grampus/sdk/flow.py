@@ -26,6 +26,7 @@ from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
+from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
 from grampus.sdk.tracing.param_types import param_of, schema_of
 from grampus.sdk.tracing.refs import Item, ParamRef, TraceError
@@ -360,12 +361,12 @@ def workflow(
     """
     options = {key: value for key, value in locals().items() if key != "function"}
     if function is None:
-        return lambda decorated: WorkflowFunction(decorated, options)
+        return lambda decorated: record(WorkflowFunction(decorated, options))
     if not inspect.isfunction(function):
         raise TypeError(
             f"@workflow is for functions; a name is given as @workflow(name={function!r})"
         )
-    return WorkflowFunction(function, options)
+    return record(WorkflowFunction(function, options))
 
 
 def infer(default: object) -> ParamType:

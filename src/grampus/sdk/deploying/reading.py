@@ -52,7 +52,7 @@ def load_project(project: Project) -> list[Loaded]:
     for path in project.sources:
         found, wrong = load_file(path, project)
         if [each.message for each in wrong] == [DECLARES_NOTHING]:
-            # Such as a module with a function that makes workflows.
+            # Such as a file whose workflow is behind a condition.
             text = "is not deployed, because it has no workflow or service at its top level"
             project.notes.append(Problem(text, wrong[0].file))
             continue

@@ -25,6 +25,7 @@ from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_work
 from grampus.sdk.loading.left_out import left_out
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
 from grampus.sdk.loading.loaded import is_within, link_started
+from grampus.sdk.loading.module_flows import flows_of
 from grampus.sdk.loading.modules import importing, run_file
 from grampus.sdk.loading.named_files import add_named_files
 from grampus.sdk.loading.packages import ModuleLocation, locate_module
@@ -38,6 +39,7 @@ from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.service_declarations.model_service import ModelService
 from grampus.sdk.service_declarations.service import ServiceFunction
+from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
 from grampus.system.text_files import decode_text
 
@@ -310,19 +312,17 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     location = locate_module(path, project.module_roots if project else None)
     with importing(path.parent, location, project.module_roots if project else ()):
         before = set(sys.path)
-        module, problems = run_file(path, location)
+        with recording() as declared:
+            module, problems = run_file(path, location)
         roots = tuple(Path(os.path.abspath(root)) for root in sys.path if root not in before)
         if module is None:
             return [], problems
-        flows = [
-            value
-            for value in dict.fromkeys(v for v in vars(module).values() if _is_flow(v))
-            if value.__module__ == location.name
-        ]
+        flows, notes = flows_of(module, declared, in_project=project is not None)
         traced = [(flow, flow.trace()) for flow in flows]
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
     found = [msgspec.structs.replace(_of_traced(each), roots=roots) for _, each in traced]
+    found[0] = msgspec.structs.replace(found[0], notes=(*found[0].notes, *notes))
     problems += [problem for _, each in traced for problem in each.problems]
     return found, _with_names(problems, location.name, path, [read.workflow for read in found])
 
@@ -343,10 +343,6 @@ def _with_names(
 
 def _is_identifier(name: str) -> bool:
     return name.isidentifier() and name.isascii()
-
-
-def _is_flow(value: object) -> bool:
-    return isinstance(value, WorkflowFunction | ServiceFunction | ModelService)
 
 
 def _calls(workflow: Workflow, module: str) -> bool:

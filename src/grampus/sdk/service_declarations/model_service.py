@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.sdk.declare import Duration
+from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import FieldReader
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, caller_location
@@ -80,4 +81,4 @@ def model_service(
     options = {key: value for key, value in locals().items() if key != "name"}
     caller = sys._getframe(1)
     source = Path(caller.f_code.co_filename)
-    return ModelService(name, str(caller.f_globals.get("__name__", "")), source, options)
+    return record(ModelService(name, str(caller.f_globals.get("__name__", "")), source, options))

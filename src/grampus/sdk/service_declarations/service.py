@@ -10,6 +10,7 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 
 from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
+from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import FieldReader
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
@@ -164,8 +165,8 @@ def service(
     """
     options = {key: value for key, value in locals().items() if key != "function"}
     if function is None:
-        return lambda decorated: ServiceFunction(_check_function(decorated), options)
-    return ServiceFunction(_check_function(function), options)
+        return lambda decorated: record(ServiceFunction(_check_function(decorated), options))
+    return record(ServiceFunction(_check_function(function), options))
 
 
 def _check_function(found: object) -> Callable[..., Any]:

@@ -21,6 +21,7 @@ from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_work
 from grampus.sdk.loading.left_out import has_tasks
 from grampus.sdk.loading.packages import imports_in, syntax_tree
 from grampus.sdk.loading.project.data_files import path_words
+from grampus.sdk.loading.project.factories import usage_of
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
 from grampus.sdk.loading.project.git import absent_paths, ignored_paths
 from grampus.system.project_root import find_root, is_project
@@ -35,6 +36,8 @@ _TEST_FILE = re.compile(r"test_.*\.py|.*_test\.py|conftest\.py")
 #: Other tools, such as GitLab CI, have a field `workflow` with further fields in it.
 _NESTED = re.compile(rb"^workflow:[ \t]*(#.*)?\r?\n\s+[\w-]+:", re.MULTILINE)
 _RENAMED = re.compile(rb"from grampus import [\w\s,(]*\b(workflow|service) as ")
+#: Matches a declaration that is indented, as that in a factory is.
+_IN_FUNCTION = re.compile(rb"^[ \t]+(@|.*model_service\()", re.MULTILINE)
 
 
 class Imports(NamedTuple):
@@ -153,6 +156,7 @@ class Project:
     def sources(self) -> dict[Path, None]:
         """The files that seem to declare workflows or services, in a fixed order."""
         found: dict[Path, None] = {}
+        searched: list[Path] = []
         for name in self.file.workflows:
             top = self.root / name
             if not top.exists() or not self.contains(top):
@@ -160,16 +164,64 @@ class Project:
                 file, line = self.file.places.get("workflows", (None, None))
                 self.problems.append(Problem(text, file, line, "workflows", repr(name)))
             elif top.is_dir():
-                paths = self._walk(top, self.is_ignored(top), searching=True)
+                paths = list(self._walk(top, self.is_ignored(top), searching=True))
+                searched += paths
                 found |= dict.fromkeys(filter(self._is_source, paths))
             else:
                 found[top] = None
+        self._follow_factories(found, searched)
         deployed = {path.resolve() for path in found} if self._linked else set()
         for path in self._linked:
             if path.resolve() not in deployed:
                 text = "is not deployed, because links to folders are not searched: list the link"
                 self.notes.append(Problem(f"{text} under `workflows`", display_path(str(path))))
         return found
+
+    def _follow_factories(self, found: dict[Path, None], searched: list[Path]) -> None:
+        """Adds the files that call a function which creates workflows, and removes those that only
+        define one. The latter are shared code, like any other module."""
+        modules = [x for x in searched if x.suffix == ".py" and not _TEST_FILE.fullmatch(x.name)]
+        todo = [path for path in modules if path in found and _IN_FUNCTION.search(_read(path))]
+        deployable = set(modules)
+        for path in self._shared_modules(deployable):
+            modules.append(path)
+            if _IN_FUNCTION.search(_read(path)) and _declares(path):
+                todo.append(path)
+        imported: dict[Path, set[str]] = {}
+        while todo:
+            path = todo.pop()
+            usage = usage_of(syntax_tree(path), imported.get(path, ()))
+            if path in deployable and usage.declares:
+                found[path] = None
+            elif path in deployable and usage.factories:
+                found.pop(path, None)
+            for other in self._importers(path, usage.factories, modules):
+                if not usage.factories <= imported.setdefault(other, set()):
+                    imported[other] |= usage.factories
+                    todo.append(other)
+
+    def _shared_modules(self, searched: set[Path]) -> list[Path]:
+        """Returns the modules outside of the folders under `workflows`."""
+        if any(self.root / name == self.root for name in self.file.workflows):
+            return []
+        known = len(self.problems)
+        paths = list(self._walk(self.root, False, searching=True))
+        del self.problems[known:]  # An unreadable folder there has no workflows.
+        return [path for path in paths if path.suffix == ".py" and path not in searched]
+
+    def _importers(self, module: Path, names: frozenset[str], among: list[Path]) -> Iterator[Path]:
+        """Yields the files that may import one of `names` from `module` or a package around it."""
+        parts = set(Path(self.name_of(module)).with_suffix("").parts)
+        for path in among if names else ():
+            if not any(name.encode() in _read(path) for name in names):
+                continue
+            imports = self.imports_of(path)
+            is_near = any(not parts.isdisjoint(each.split(".")) for each in imports.absolute)
+            is_near |= any(
+                not (parts | names).isdisjoint(x.split(".")) for _, x in imports.relative
+            )
+            if is_near and path != module and self.contains(path):
+                yield path
 
     def _is_source(self, path: Path) -> bool:
         at = display_path(str(path))
