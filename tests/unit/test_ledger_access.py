@@ -6,6 +6,7 @@ import msgspec
 import pytest
 from runs_book import Book, refused
 
+from grampus.api.identity.targets import target_of
 from grampus.domain.access.people import DAY_MS, MAX_TOKENS_PER_USER, ApiToken, TokenKind
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.errors import VersionMismatch
@@ -23,6 +24,7 @@ from grampus.ledger.access.commands import (
 )
 from grampus.ledger.access.queries import AuditFilter, has_forgettable, list_audit, read_table
 from grampus.ledger.actor import As
+from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.commands import Put, Written
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, SubmitRun
@@ -136,6 +138,24 @@ def test_equal_changes_share_a_row_that_outlasts_the_run():
     assert team.audit(target="r") == []
     assert len(team.audit(target="r*")) == 2
     assert [r.first for r in team.audit(since=6, until=8)] == [7, 5]
+
+
+def test_changes_that_alternate_keep_their_order_up_to_a_limit():
+    team = Team()
+    for at in range(30):
+        for target in ("orders", "keys"):
+            team.do(team.as_anna(None, target, at, "resume" if at % 2 else "pause"))
+    found = team.audit(target="orders")[::-1]
+    assert [row.operation for row in found] == ["pause", "resume"] * audit.MAX_TURNS
+    assert [row.count for row in found] == [1] * 18 + [6, 6]
+    assert [row.count for row in team.audit(target="keys")] == [15, 15]
+
+
+def test_approving_and_declining_are_different_rows():
+    team = Team()
+    for output in (None, b"{}"):
+        team.do(team.as_anna(None, target_of(AnswerTask(1, "r1", "ask", 1, output, "", "anna"))))
+    assert [x.target for x in team.audit(target="r1/ask")] == ["r1/ask approved", "r1/ask declined"]
 
 
 def test_a_flood_pushes_out_only_rows_of_its_sender_and_none_about_rights(monkeypatch):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole, RevokeRole
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
+from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
@@ -29,6 +30,9 @@ def target_of(command: object) -> str:
         case SubmitRun() | SubmitPart() | SubmitTrial():
             # Many starts share one row. The story of each run names who started it.
             return command.workflow
+        case AnswerTask():
+            answer = "declined" if command.output is None else "approved"
+            return f"{command.run}/{command.task} {answer}"
         case AddPerson():
             return " ".join([command.name, ", ".join(map(str, command.grants))]).strip()
         case GrantRole():

@@ -53,7 +53,7 @@ def list_(
 ) -> None:
     """List who changed what, newest first.
 
-    Identical changes within an hour share one row. Rows are kept for 400 days, even if their run is
+    Repeated changes within an hour share one row. Rows are kept for 400 days, even if their run is
     deleted. Run starts are listed under the workflow: `grampus run history` shows who started one.
 
     \b

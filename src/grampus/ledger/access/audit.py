@@ -23,7 +23,24 @@ MAX_ROWS, MAX_RIGHTS_ROWS = 200_000, 50_000
 MAX_EVICTED, MAX_FORGOTTEN = 100, 2_000
 #: Maximum number of characters of a target.
 MAX_TARGET = 400
+#: Maximum number of rows for equal changes within an hour. The last one counts all further ones.
+MAX_TURNS = 10
+#: These targets stand for many things, so the order of their changes says nothing.
+_COLLECTIVE = frozenset({"", "keys", "notes"})
 
+_SAME = (
+    "who = ?1 AND of_rights = ?2 AND hour = ?3 AND token = ?4 AND operation = ?5 AND target = ?6"
+    " AND outcome = ?7"
+)
+_REPEAT = (
+    "UPDATE audit INDEXED BY audit_by_change SET count = count + 1, last = max(last, ?8)"
+    f" WHERE {_SAME} AND (turn = ?9 OR id = (SELECT max(id) FROM audit WHERE target = ?6))"
+)
+_INSERT = (
+    "INSERT INTO audit (who, of_rights, hour, token, operation, target, outcome, first, last,"
+    " count, turn) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?8, 1,"
+    f" (SELECT coalesce(max(turn), 0) + 1 FROM audit WHERE {_SAME}))"
+)
 _RESIZE = (
     "INSERT INTO audit_size (of_rights, who, size) VALUES (?, ?, ?)"
     " ON CONFLICT DO UPDATE SET size = size + excluded.size"
@@ -43,21 +60,13 @@ def write_row(
 ) -> None:
     """Records that `who` has done something, with the token of this ID."""
     key = (who, of_rights, at // HOUR_MS, token, operation, target[:MAX_TARGET], outcome)
-    db.execute(
-        "UPDATE audit SET count = count + 1, last = max(last, ?) WHERE who = ? AND of_rights = ?"
-        " AND hour = ? AND token = ? AND operation = ? AND target = ? AND outcome = ?",
-        (at, *key),
-    )
+    db.execute(_REPEAT, (*key, at, 1 if target in _COLLECTIVE else MAX_TURNS))
     if db.changes():
         return
     size = db.one("SELECT size FROM audit_size WHERE of_rights = ? AND who = ''", (of_rights,))
     if size is not None and size[0] >= (MAX_RIGHTS_ROWS if of_rights else MAX_ROWS):
         _make_room(db, of_rights)
-    db.execute(
-        "INSERT INTO audit (who, of_rights, hour, token, operation, target, outcome, first, last,"
-        " count) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, 1)",
-        (*key, at, at),
-    )
+    db.execute(_INSERT, (*key, at))
     db.executemany(_RESIZE, [(of_rights, who, 1), (of_rights, "", 1)])
 
 
@@ -69,7 +78,7 @@ def _make_room(db: Database, of_rights: bool) -> None:
     )
     rows = db.query(
         "SELECT id, of_rights, who FROM audit WHERE who = ? AND of_rights = ?"
-        " ORDER BY hour, token, operation, target, outcome LIMIT ?",
+        " ORDER BY hour, token, operation, target, outcome, turn LIMIT ?",
         (who, of_rights, min(MAX_EVICTED, 1 + size // 100)),
     )
     _delete(db, rows)

@@ -28,14 +28,17 @@ CREATE INDEX api_token_by_person ON api_token (person, created);
 -- One row for each renewal of the node's token.
 CREATE TABLE node_token (number INTEGER PRIMARY KEY, revision INTEGER NOT NULL, at INTEGER NOT NULL);
 
--- Equal changes within an hour share a row. of_rights: 1 if it changed who may do what.
+-- Equal changes within an hour share a row. turn: counts their rows, if other changes to the target
+-- came between them. of_rights: 1 if it changed who may do what.
 CREATE TABLE audit (
     id INTEGER PRIMARY KEY, hour INTEGER NOT NULL, who TEXT NOT NULL, token TEXT NOT NULL,
     operation TEXT NOT NULL, target TEXT NOT NULL, outcome TEXT NOT NULL,
     of_rights INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL,
-    count INTEGER NOT NULL
+    count INTEGER NOT NULL, turn INTEGER NOT NULL DEFAULT 1
 );
-CREATE UNIQUE INDEX audit_by_change ON audit (who, of_rights, hour, token, operation, target, outcome);
+CREATE UNIQUE INDEX audit_by_change
+    ON audit (who, of_rights, hour, token, operation, target, outcome, turn);
+CREATE INDEX audit_by_target ON audit (target);
 CREATE INDEX audit_by_time ON audit (first);
 
 -- The number of rows of `audit` of each user. The name '' has the sum.
