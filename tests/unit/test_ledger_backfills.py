@@ -323,3 +323,22 @@ def test_whoever_retries_a_backfill_counts_as_a_starter_of_its_runs(is_cancelled
     ((again, _, _),) = world.runs("RUNNING")
     assert (again != first) == is_cancelled
     assert run_authors(world.ledger.database, again) == [("ben", "ben", "")]
+
+
+@pytest.mark.parametrize("selected", ["missing", "all"])
+def test_a_retry_leaves_out_ticks_that_have_succeeded_since(selected) -> None:
+    world = BackfillWorld()
+    if selected == "all":  # A success from before the backfill doesn't count.
+        world.start("2026-11-01", "2026-11-03")
+        finish(world)
+    old, _ = world.start("2026-11-01", "2026-11-03", selected=selected)
+    for _ in range(3):
+        world.settle()
+        world.end(world.runs("RUNNING")[0][0], FAILED)
+    world.now += 1
+    world.start("2026-11-02", "2026-11-03", selected="all")
+    finish(world)
+    world.steer(old, "retry")
+    assert finish(world) == [day("2026-11-01")]
+    view = world.show(old)
+    assert (view.state, view.succeeded, view.failed) == ("SUCCEEDED", 3, 0)

@@ -53,4 +53,5 @@ APPROVAL_VERSION = 8  # Tasks that wait for a person's answer.
 RESERVATION_VERSION = 8  # Reserved groups of workers, and join tokens that name a group.
 LABEL_VERSION = 8  # Tags and owners of workflows, and alert rules for them.
 DEPLOYMENT_VERSION = 8  # Sources, pruning, origins of versions, and rollbacks of workflows.
+REPAIRED_TICK_VERSION = 8  # The retry of a backfill skips ticks that other runs have repaired.
 GPU_ALERT_VERSION = 8  # Alerts about broken GPUs.

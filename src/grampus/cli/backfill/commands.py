@@ -26,6 +26,7 @@ Id = Annotated[
         metavar="ID", help="Backfill ID, a unique prefix of it, or `last` for the newest."
     ),
 ]
+Wait = Annotated[bool, typer.Option("--wait", help="Wait until the backfill ends.")]
 
 
 class Only(StrEnum):
@@ -78,7 +79,7 @@ def start(
         typer.Option(min=1, metavar="N", help="Version to run (default: the newest)."),
     ] = None,
     reverse: Annotated[bool, typer.Option("--reverse", help="Run the newest tick first.")] = False,
-    wait: Annotated[bool, typer.Option("--wait", help="Wait until the backfill ends.")] = False,
+    wait: Wait = False,
     timeout: WaitTimeout = None,
     yes: Yes = False,
     output: Output = Format.text,
@@ -129,6 +130,8 @@ def start(
         view = client.backfills.start(
             workflow, first, last, max_parallel=max_parallel, max_failed=max_failed, **what
         )
+        if view.reason == f"workflow {view.workflow} is paused":
+            note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
         if wait:
             from grampus.cli.backfill.progress import follow_backfill
 
@@ -240,16 +243,28 @@ def cancel(connect: Connect, id: Id, output: Output = Format.text) -> None:
 
 
 @app.command()
-def retry(connect: Connect, id: Id, output: Output = Format.text) -> None:
+def retry(
+    connect: Connect,
+    id: Id,
+    wait: Wait = False,
+    timeout: WaitTimeout = None,
+    output: Output = Format.text,
+) -> None:
     """Retry the failed runs, then continue.
 
     Cancelled runs count as failed. Like `run retry`, this reruns only the tasks that did not
     succeed. The backfill keeps its version of the workflow: to use a corrected one, start a new
     backfill, which skips the ticks that have succeeded."""
+    limit = wait_limit(timeout, wait)
     with connect() as client:
         view = client.backfills.retry(id)
-        _print_state(view, output)
+        if not wait:
+            _print_state(view, output)
         name_newer_version(view, client.workflow(view.workflow).version)
+        if wait:
+            from grampus.cli.backfill.progress import follow_backfill
+
+            raise typer.Exit(follow_backfill(client, view.id, output, limit))
 
 
 def _print_state(view: Backfill, output: Format) -> None:

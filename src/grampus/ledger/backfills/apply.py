@@ -7,7 +7,7 @@ backfill starts no run while another run is queued (`waits`).
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import ACCESS_VERSION, SUBJECT_VERSION
+from grampus.ledger.apply_versions import ACCESS_VERSION, REPAIRED_TICK_VERSION, SUBJECT_VERSION
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
@@ -20,6 +20,7 @@ from grampus.ledger.backfills.rows import (
     OPEN,
     PAUSED,
     RUNNING,
+    SUCCEEDED,
     BackfillRow,
     announce,
     is_reverse,
@@ -29,7 +30,7 @@ from grampus.ledger.backfills.rows import (
     settle,
 )
 from grampus.ledger.backfills.selection import is_wanted
-from grampus.ledger.backfills.ticks import tick_results
+from grampus.ledger.backfills.ticks import repaired_by, tick_results
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.control import retry_run
@@ -222,6 +223,10 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
     )
     if state not in (FAILED, CANCELLED):
         return "passed"  # a user has retried the run
+    if tx.version >= REPAIRED_TICK_VERSION and (other := repaired_by(tx.db, row.id, tick)):
+        # Running the backfill's older version would overwrite that run's results.
+        set_tick(tx, row.id, tick, other, SUCCEEDED)
+        return "passed"
     there = tx.db.value("SELECT state FROM run WHERE id = ?", (run,))
     if there == RunState.FAILED:
         answer = retry_run(tx, RetryRun(command.at, run, "", row.id))

@@ -30,6 +30,23 @@ def tick_results(db: Database, schedule: str, first: int, last: int) -> dict[int
     return found
 
 
+def repaired_by(db: Database, backfill: str, tick: int) -> str | None:
+    """Returns a run that has succeeded for a tick since the backfill started, or None. A backfill
+    of all ticks with params of its own asks for something that other runs don't do."""
+    schedule, created, selected, params = db.one(
+        "SELECT schedule, created, selected, params FROM backfill WHERE id = ?", (backfill,)
+    )
+    if selected == "all" and params != b"{}":
+        return None
+    run: str | None = db.value(
+        "SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run WHERE t.workflow = ?"
+        " AND t.tick = ? AND t.schedule = ? AND r.state = 'SUCCEEDED' AND r.ended > ?"
+        " ORDER BY t.run LIMIT 1",
+        (workflow_of(schedule), tick, schedule if is_named(schedule) else "", created),
+    )
+    return run
+
+
 def _read_results(db: Database, schedule: str, first: int, last: int) -> Iterator[tuple[int, int]]:
     workflow, named = workflow_of(schedule), schedule if is_named(schedule) else ""
     deleted, _ = last_deletion(db, workflow)
