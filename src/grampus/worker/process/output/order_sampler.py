@@ -14,6 +14,7 @@ from grampus.tasks.stream_order import add_points, make_point
 #: Time to the next sample of a task after it has written something, in ms. It doubles with each
 #: sample that finds nothing new.
 MIN_INTERVAL_MS = 10
+_MAX_READS = 4
 
 
 class OrderSampler:
@@ -31,9 +32,12 @@ class OrderSampler:
     def sample(self, longest: int) -> int:
         """Takes a sample. Returns the time until the next one, at most `longest` ms."""
         try:
-            out, err = map(os.stat, self._paths)
+            state = self._read_state()
         except OSError:
             return longest  # The attempt has removed a file.
+        if state is None:
+            return MIN_INTERVAL_MS
+        out, err = state
         grown = out.st_size > self._sizes[0], err.st_size > self._sizes[1]
         if not any(grown):
             self._interval = min(2 * self._interval, longest)
@@ -45,3 +49,15 @@ class OrderSampler:
         self._sizes, self._grown, self._unwritten = (out.st_size, err.st_size), grown, point
         self._interval = MIN_INTERVAL_MS
         return self._interval
+
+    def _read_state(self) -> tuple[os.stat_result, os.stat_result] | None:
+        """Returns a state that both files had at one moment, or None if both keep growing. The
+        attempt may write between two reads, so one file has to be unchanged around the other's."""
+        stdout, stderr = self._paths
+        out, err = os.stat(stdout), os.stat(stderr)
+        for _ in range(_MAX_READS):
+            if out.st_size == (out := os.stat(stdout)).st_size:
+                return out, err
+            if err.st_size == (err := os.stat(stderr)).st_size:
+                return out, err
+        return None
