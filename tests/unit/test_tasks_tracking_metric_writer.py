@@ -95,3 +95,12 @@ def test_the_file_grows_with_the_logarithm_of_the_time(file, clock, monkeypatch)
         log_metric("loss", 1 / (step + 1), step)
     assert file.stat().st_size < 12 * 1024
     assert sum(step > 10_000 for _, step, _ in points(file)) > 5
+
+
+@pytest.mark.parametrize(("attempt", "step", "warnings"), [(2, None, 1), (1, None, 0), (2, 5, 0)])
+def test_resuming_without_steps_gets_a_warning(file, monkeypatch, capsys, attempt, step, warnings):
+    (file.parent / "last.pt").touch()
+    monkeypatch.setenv("GRAMPUS_CHECKPOINTS", str(file.parent))
+    monkeypatch.setenv("GRAMPUS_ATTEMPT", str(attempt))
+    log_metrics({"a": 1, "b": 2}, step)
+    assert capsys.readouterr().err.count("pass step=") == warnings

@@ -124,6 +124,11 @@ class MetricWriter:
             for name, value in values.items():
                 if (curve := self._curves.get(name) or self._new_curve(name)) is None:
                     continue
+                if step is None and curve.last[0] < 0 and _may_resume():
+                    self._warn(
+                        "metrics without step= count from 0 again, and replace the points of the"
+                        " previous attempt. If you resume from a checkpoint, pass step="
+                    )
                 point = (curve.last[0] + 1 if step is None else step, at, value)
                 is_written = now >= curve.due
                 if not (curve.has_nan or math.isfinite(value)):
@@ -184,6 +189,14 @@ class MetricWriter:
             self._warnings.add(text)
             with suppress(OSError, ValueError):
                 print(f"grampus: {text}", file=sys.stderr)
+
+
+def _may_resume() -> bool:
+    """Returns True in a later attempt of a task that has a checkpoint."""
+    with suppress(KeyError, OSError):
+        is_retry = os.environ["GRAMPUS_ATTEMPT"] != "1"
+        return is_retry and bool(os.listdir(os.environ["GRAMPUS_CHECKPOINTS"]))
+    return False
 
 
 def _lines(points: list[tuple[_Curve, _Point]]) -> str:
