@@ -24,8 +24,6 @@ USES: list[tuple[str, Any]] = [
     ("computed", lambda ref: -ref),
     ("computed", lambda ref: ref()),
     ("sliced", lambda ref: ref[1:2]),
-    ("`after=[…]`", lambda ref: ref >> load("y")),
-    ("`after=[…]`", lambda ref: [load("y")] << ref),
 ]
 
 

@@ -51,4 +51,4 @@ ALIASES = {
     "service": {"story": "history", "update": "rollout"},
 }
 #: Aliases in every group that has the command.
-SYNONYMS = {"delete": "remove", "remove": "delete"}
+SYNONYMS = {"delete": "remove", "remove": "delete", "unpause": "resume"}

@@ -12,7 +12,7 @@ import traceback
 import typing
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
-from datetime import date
+from datetime import date, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -26,6 +26,7 @@ from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
+from grampus.sdk.tracing.clock_reads import clock_notes
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
 from grampus.sdk.tracing.param_types import param_of, schema_of
@@ -260,7 +261,10 @@ class WorkflowFunction:
             workflow, found = finish(workflow, trace.reader.places)
             is_consequence = trace.reader.consequence_filter()
             problems += [p for p in found if not (_is_known(p, problems) or is_consequence(p))]
-        problems = trace.drop_consequences(problems, _source(self.__wrapped__))
+        source = _source(self.__wrapped__)
+        problems = trace.drop_consequences(problems, source)
+        if timing.schedule or timing.schedules:
+            trace.reader.notes.extend(clock_notes(source, *place))
         include = tuple(self._options.get("include") or ())
         return Traced(
             workflow, self._functions(trace), tuple(problems), include, trace.reader.places,
@@ -270,6 +274,7 @@ class WorkflowFunction:
 
 def _read_timing(reader: FieldReader, given: object) -> Schedules:
     """Returns the schedules for the option `schedule` of `@workflow`."""
+    given = every(given.total_seconds()) if isinstance(given, timedelta) else given
     items = given if isinstance(given, list | tuple) else [given]
     timings = [item for item in items if isinstance(item, Timing)]
     if len(timings) < len(items) or not timings:
@@ -421,10 +426,10 @@ def exception_problem(error: BaseException, folder: Path) -> Problem:
         return Problem(
             f"{type(error).__name__}: {error.msg}", display_path(error.filename), error.lineno
         )
-    from grampus.sdk.tracing.unknown_options import unknown_option
+    from grampus.sdk.tracing.unknown_options import unknown_method, unknown_option
 
     text = f"{type(error).__name__}: {error}" if str(error) else type(error).__name__
-    text = unknown_option(error, TaskFunction.options) or text
+    text = unknown_option(error, TaskFunction.options) or unknown_method(error) or text
     file, line = None, None
     for frame in traceback.extract_tb(error.__traceback__):
         if Path(frame.filename).is_relative_to(folder):

@@ -176,8 +176,8 @@ class Reference:
     __mod__ = __rmod__ = __pow__ = __rpow__ = __neg__ = __abs__ = _compute
 
     def __rshift__(self, _: object) -> Any:
-        return self._refuse(
-            "has no operators `>>` and `<<`: use `after=[…]` of a task for the order"
+        return _report_misuse(
+            self, "`>>` and `<<` don't order tasks: write second.options(after=first)(...)"
         )
 
     __lshift__ = __rrshift__ = __rlshift__ = __rshift__

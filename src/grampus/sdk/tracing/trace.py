@@ -53,6 +53,8 @@ _SDK = str(Path(__file__).parent.parent)
 _current: ContextVar[Trace | None] = ContextVar("grampus_trace", default=None)
 #: File and line, where they are known.
 Place = tuple[str | None, int | None]
+#: Matches a template for a value of the run, also by its name in Airflow.
+_RUN_TEMPLATE = re.compile(r"\{\{ ?(ds|ds_nodash|(tick|params)\.[\w.]{1,80}) ?\}\}")
 
 
 def current_trace() -> Trace | None:
@@ -325,6 +327,13 @@ class Trace:
             case str():
                 if fault := json_fault(value):
                     self.add_problem(field, fault)
+                if not templates and (found := _RUN_TEMPLATE.search(value)):
+                    text = (
+                        f"{found[0]} is passed as it is, because arguments of Python tasks are not"
+                        ' templates. Pass a param instead, such as day: date = "{{ tick.date }}"'
+                    )
+                    if (note := Problem(text, *caller_location())) not in self.reader.notes:
+                        self.reader.notes.append(note)
                 return value if templates else escape(str.__str__(value))
             case list() | tuple():
                 return [

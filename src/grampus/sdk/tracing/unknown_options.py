@@ -14,6 +14,23 @@ from grampus.sdk.tracing.foreign_names import our_name
 _UNKNOWN = re.compile(
     r"(TaskFunction\.)?(\w+)(?:\.__init__)?\(\) got an unexpected keyword argument '(\w+)'"
 )
+#: What to write in place of methods that tasks and workflows have in other tools.
+_METHODS = {
+    **dict.fromkeys(("expand", "partial"), "write {0}.map(items), followed by the fixed arguments"),
+    **dict.fromkeys(("submit", "delay"), "call {0}(...). Independent tasks run in parallel"),
+    **dict.fromkeys(("override", "with_options"), "write {0}.options(...)"),
+    **dict.fromkeys(("serve", "deploy"), "remove this line, and run `grampus workflow apply FILE`"),
+}
+
+
+def unknown_method(error: BaseException) -> str:
+    """Returns the message for such a method. Empty for other errors."""
+    if not isinstance(error, AttributeError) or error.name not in _METHODS:
+        return ""
+    if type(error.obj).__name__ not in ("TaskFunction", "WorkflowFunction"):
+        return ""
+    name = getattr(error.obj, "__name__", "task")
+    return f"{name} has no method `{error.name}`: {_METHODS[error.name].format(name)}"
 
 
 def unknown_option(error: BaseException, options: Callable[..., Any]) -> str:
@@ -26,6 +43,8 @@ def unknown_option(error: BaseException, options: Callable[..., Any]) -> str:
     function = options if owner else getattr(grampus, name, None)
     if not callable(function) or option in (known := _parameters(function)):
         return ""  # The error comes from a function of the user with the same name.
+    if (name, option) == ("workflow", "catchup"):
+        return "workflow() has no option `catchup`: write schedule=cron(..., missed=...)"
     return f"{name}() has no option `{option}`{our_name(option, known)}"
 
 

@@ -57,6 +57,12 @@ _DEPTH_LIMIT = 200
 _RETURN_STAND_INS = (
     "\u2028\u2029\u1680\u205f\x1c\x1d\x1e\x1f\u2000\u2001\u2002\u2003\u2004\u2005\u2006"
 )
+_AIRFLOW_NAMES = {
+    "ds": "`tick.date`, or `tick.start.date` as in Airflow 2",
+    "data_interval_start": "`tick.start`",
+    "data_interval_end": "`tick.end`",
+    "run_id": "`run.id`",
+}
 
 
 def error_at(message: str, node: nodes.Node) -> TemplateError:
@@ -217,7 +223,8 @@ def _collect(node: nodes.Node, known: frozenset[str], found: ReferenceSets) -> N
         if root == EVENT:
             raise error_at(EVENT_ADVICE, node)
         if root not in ROOTS:
-            hint = did_you_mean(str(root), [*ROOTS, *known])
+            ours = _AIRFLOW_NAMES.get(str(root))
+            hint = f" (here it is {ours})" if ours else did_you_mean(str(root), [*ROOTS, *known])
             known_names = f"known are {', '.join(ROOTS)}"
             raise error_at(f"unknown name `{root}`{hint}; {known_names}; {LITERAL}", node)
         try:

@@ -1,0 +1,64 @@
+"""What people write when they come from Airflow or Prefect."""
+
+import pytest
+
+from grampus.errors import InvalidInput
+from grampus.sdk.loading.load import load
+
+DAILY = "schedule=cron('0 6 * * *')"
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(body="one()", options="", params=""):
+        (tmp_path / "habit.py").write_text(
+            "from datetime import *\nfrom grampus import cron, shell, task, workflow\n"
+            "@task\ndef one(x=1):\n    return date.today()\n"
+            f"@workflow({options})\ndef flow({params}):\n    {body}\n"
+        )
+        return load(tmp_path / "habit.py")[0]
+
+    return read
+
+
+@pytest.mark.parametrize(
+    ("body", "options", "advice"),
+    [
+        ("one() >> one()", "", r"second.options\(after=first\)\(...\)$"),
+        ("[one()] << one()", "", "after=first"),
+        ("one.expand(x=[1])", "", r"one.map\(items\)"),
+        ("one.submit(1)", "", r"call one\(...\)"),
+        ("one.override(retries=1)()", "", r"one.options\("),
+        ("one()", "catchup=False", r"cron\(..., missed="),
+        ("shell('echo {{ ds }}')", "", "here it is `tick.date`"),
+        ("shell('echo {{ data_interval_start }}')", "", "here it is `tick.start`"),
+    ],
+)
+def test_the_error_says_what_to_write(read, body, options, advice):
+    with pytest.raises(InvalidInput, match=advice):
+        read(body, options)
+
+
+def test_a_timedelta_is_a_schedule(read):
+    assert read(options="schedule=timedelta(hours=2)").workflow.schedule.every == 7_200_000
+
+
+@pytest.mark.parametrize(
+    ("body", "params", "line"),
+    [("one(str(datetime.now()))", "", 8), ("one(day)", "day: date = date.today()", 7)],
+)
+def test_a_frozen_clock_gets_a_warning_if_there_is_a_schedule(read, body, params, line):
+    (note,) = read(body, DAILY, params).notes
+    assert (note.line, "every run gets the same value" in note.message) == (line, True)
+    assert not read(body, "", params).notes
+
+
+def test_the_advice_about_the_clock_works(read):
+    assert not read("one(day)  # not date.today()", DAILY, 'day: date = "{{ tick.date }}"').notes
+
+
+@pytest.mark.parametrize("text", ["{{ ds }}", "day={{tick.date}}"])
+def test_a_template_in_an_argument_gets_a_warning(read, text):
+    (note,) = read(f"one({text!r})").notes
+    assert "is passed as it is" in note.message
+    assert not read("one('Dear {{ customer }}')").notes
