@@ -15,6 +15,7 @@ from cli_node import Call, Node, Puppet, caller, found, newest
 
 from grampus.domain.run import AttemptState
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, TooLarge
+from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 
@@ -214,3 +215,16 @@ def test_scheduling_again_names_the_params_that_are_dropped(node, grampus, tmp_p
     assert "no longer set" not in grampus(*schedule, "-p", "stop=1")[2]
     code, _, err = grampus(*schedule)
     assert (code, "stop is no longer set" in err, "rows is no" in err) == (0, True, False), err
+
+
+def test_moving_or_deleting_a_scheduled_notebook_names_its_workflow(node, grampus, tmp_path):
+    node.apply([encode_command(RaiseVersion(1, versions.newest()))])
+    (tmp_path / "n.ipynb").write_text(NOTEBOOK)
+    for folder in ("a/", "ab/"):
+        grampus("note", "put", "n.ipynb", folder)
+    assert grampus("note", "schedule", "ab/n.ipynb", "0 6 * * *")[0] == 0
+    assert "warning" not in grampus("note", "move", "a", "x")[2]
+    assert "note_n runs ab/n.ipynb, and will fail" in grampus("note", "move", "ab", "c")[2]
+    assert "workflow delete note_n" in grampus("note", "schedule", "c/n.ipynb", "0 6 * * *")[2]
+    assert "warning" not in grampus("note", "move", "c", "ab")[2]
+    assert "note_n runs ab/n.ipynb" in grampus("note", "delete", "ab/n.ipynb")[2]

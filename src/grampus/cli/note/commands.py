@@ -14,6 +14,7 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
+from grampus.cli.note.dependents import warn_of_dependents
 from grampus.cli.note.schedule import read_note_params, schedule, warn_if_private
 from grampus.cli.note.transfers import open_source, write_target
 from grampus.cli.options import (
@@ -284,6 +285,7 @@ def move(
     """Rename a notebook, file or folder, with its history."""
     with connect() as client:
         client.notes.move(path, to)
+        warn_of_dependents(client, read_note_path(path))
     note(f"{escape(path)} is {escape(to)} now")
 
 
@@ -295,6 +297,7 @@ def delete(connect: Connect, path: NotePath, yes: Yes = False) -> None:
         if found.kind == "folder":
             confirm(f"Delete the folder {escape(found.path)} and everything in it?", yes)
         client.notes.delete(path, all=True)
+        warn_of_dependents(client, found.path)
     note(f"{escape(found.path)} is deleted")
     if found.kind != "folder":
         note(

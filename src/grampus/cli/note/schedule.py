@@ -91,7 +91,8 @@ def schedule(
         if (before := _definition(client, name)) is not None and not runs_only(before, found.path):
             raise Refused(
                 f"the workflow {name} exists, and runs something other than {found.path}: choose"
-                " another name with --name"
+                " another name with --name. If you moved its notebook, first run: grampus workflow"
+                f" delete {name}"
             )
         (applied,) = publish(client, [loaded])
         warn_if_private(client, found.path)
