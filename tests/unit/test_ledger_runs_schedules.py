@@ -38,6 +38,7 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import ScheduleView
+from tests.backfill_world import BackfillWorld
 
 
 class Book:
@@ -394,3 +395,18 @@ def test_the_same_commands_are_the_same_ledger(overlap: str) -> None:
         return book.ledger.checksum()
 
     assert play() == play()
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "paused"),
+    [("", "a b", "a b"), ("a b", "b c", "c"), ("a", "a b", "a"), ("a b", "c", "")],
+)
+def test_a_schedule_that_replaces_only_paused_ones_is_paused(before, after, paused) -> None:
+    def named(names):
+        return {"schedule": None, "schedules": dict.fromkeys(names.split(), Schedule(every=60_000))}
+
+    world = BackfillWorld(**named(before) if before else {})
+    world.propose(PauseSchedule(world.now, "load/a" if before else "load", True, "ann"))
+    world.publish(**named(after))
+    found = [name for name in after.split() if world.queries.schedule(f"load/{name}").paused]
+    assert found == paused.split()

@@ -54,4 +54,5 @@ RESERVATION_VERSION = 8  # Reserved groups of workers, and join tokens that name
 LABEL_VERSION = 8  # Tags and owners of workflows, and alert rules for them.
 DEPLOYMENT_VERSION = 8  # Sources, pruning, origins of versions, and rollbacks of workflows.
 REPAIRED_TICK_VERSION = 8  # The retry of a backfill skips ticks that other runs have repaired.
+KEPT_PAUSE_VERSION = 8  # A schedule that replaces a paused one is paused.
 GPU_ALERT_VERSION = 8  # Alerts about broken GPUs.

@@ -25,7 +25,7 @@ from grampus.domain.schedules.schedule_names import (
     workflow_of,
 )
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import FLOW_VERSION
+from grampus.ledger.apply_versions import FLOW_VERSION, KEPT_PAUSE_VERSION
 from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.runs import cancel_run, create_run, find_free_id
@@ -64,16 +64,25 @@ class _Row(NamedTuple):
 
 
 def renew_schedules(tx: RunTransaction, at: int, workflow: Workflow, version: int) -> None:
-    """Replaces the schedules of a workflow by those of a new version."""
+    """Replaces the schedules of a workflow by those of a new version. If all that it removes were
+    paused, those that it adds are paused too, so that renaming a schedule doesn't resume it."""
     known = schedules_of(workflow)
     name = workflow.name
-    for schedule in _names(tx, name):
+    before = _names(tx, name)
+    gone = [row for each in before if each not in known and (row := _read(tx, each))]
+    keeps_pause = tx.version >= KEPT_PAUSE_VERSION and gone and all(row.paused for row in gone)
+    for schedule in before:
         if schedule not in known:
             _remove(tx, at, schedule, f"version {version} of {name} has no such schedule")
     for schedule, definition in known.items():
         if not is_planned(definition):
             _leave_out_due(tx, at, schedule, f"version {version} of {name} has no planned ticks")
         _renew(tx, at, schedule, version)
+        if keeps_pause and schedule not in before:
+            tx.db.execute(
+                "UPDATE schedule SET paused = 1, paused_by = ? WHERE workflow = ?",
+                (gone[0].paused_by, schedule),
+            )
 
 
 def remove_schedules(tx: RunTransaction, at: int, workflow: str) -> None:
