@@ -45,6 +45,9 @@ def test_a_definition_runs_and_is_not_published(tmp_path: Path) -> None:
         assert (listed["version"], len(listed["definition"]["tasks"])) == (1, 1)
         story = (await node.client.get(f"/api/v1/runs/{an_id(7)}/story")).json()["items"]
         assert story[0]["text"] == "submitted as a trial: w version 2"
+        for path in ("overview", "workflows/w/grid"):
+            (brief,) = (await node.client.get(f"/api/v1/{path}")).json()["runs"]
+            assert brief["trial"] is True
         # The definition of a trial can be read, but only its run can be retried.
         tried = (await node.client.get("/api/v1/workflows/w?version=2")).json()
         assert (tried["trial"], len(tried["definition"]["tasks"])) == (True, 2)

@@ -89,6 +89,7 @@ def test_a_trial_publishes_nothing_and_is_called_one(
         re.sub(r'"active_runs": ?\d', "", text) for text in before
     ]
     assert "--trial needs a file" in grampus("run", "start", "report", "--trial")[2]
+    assert "this runs the published version" in grampus("run", "start", "--like", out.strip())[2]
 
 
 @pytest.mark.parametrize("trial", [(), ("--trial",)])

@@ -1816,6 +1816,7 @@ export interface components {
             seq: number;
             started: string | null;
             state: components["schemas"]["RunState"];
+            trial: boolean;
             workflow: string;
         };
         RunPage: {

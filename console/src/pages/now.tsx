@@ -79,6 +79,7 @@ export function NowPage() {
         <div className="now-workflows">
           <OpenQuestions questions={asked} />
           <div>
+            {asked.length > 0 && present.trouble.length + services.length > 0 && <h3>Failing</h3>}
             {services.map((service) => (
               <ServiceTrouble key={service.name} service={service} why={why} now={shown.at} />
             ))}
@@ -168,7 +169,9 @@ function Others({ title, workflows, more }: OthersProps) {
       <h3>{title}</h3>
       {workflows.map(({ name, newest, paused, history }) => (
         <a key={name} className="now-other" href={href(workflowPath(name))}>
-          <Mark state={paused ? "PAUSED" : (newest?.state ?? "WAITING")} />
+          <Mark
+            state={paused ? "PAUSED" : (history.find(({ trial }) => !trial)?.state ?? "WAITING")}
+          />
           <b className="cut-text">{name}</b>
           <RunChart
             runs={history}

@@ -78,7 +78,7 @@ function Report({ run, task, opens }: { run: Run; task: string; opens: boolean }
   if (files.error) return <ProblemText error={files.error} />
   return url ? (
     <p>
-      <a className="text" href={url} target="_blank" rel="noreferrer">
+      <a className="button" href={url} target="_blank" rel="noreferrer">
         Open the report from {task}
       </a>{" "}
       <span className="quiet">created {ago(run.ended ?? run.created, now)}</span>

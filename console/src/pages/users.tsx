@@ -63,7 +63,7 @@ export function UsersPage() {
       <ProblemText error={error} />
       {data.warnings.map((text) => (
         <p key={text} className="people-warning">
-          {text}
+          {text.replaceAll("`", '"')}
         </p>
       ))}
       <section className="people-part" aria-label="Users">

@@ -106,7 +106,7 @@ export function WorkflowsPage() {
 
 const Row = memo(function Row({ workflow }: { workflow: FoundWorkflow }) {
   const { name, paused, description, tasks, schedules, history } = workflow
-  const [newest] = history
+  const newest = history.find(({ trial }) => !trial)
   const task = tasks[0] && `?task=${encodeURIComponent(tasks[0])}`
   const plan = schedules.join("; ")
   return (

@@ -149,9 +149,14 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   })
   const hasFailed = run.state === "FAILED" && !isDeleted && !isEndpoint
   const isOver = isFinal(run.state) || isDeleted
+  // A new run would have the published code, not that of the trial.
+  const mayRepeat = !isEndpoint && !run.trial
   const isCancelling = run.state === "CANCELLING"
   useKeys({
-    r: isOver && !isEndpoint ? () => setQuestion(hasFailed ? "retry" : "start") : undefined,
+    r:
+      hasFailed || (isOver && mayRepeat)
+        ? () => setQuestion(hasFailed ? "retry" : "start")
+        : undefined,
   })
   const questions: Record<Question, ReactNode> = {
     cancel:
@@ -171,7 +176,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
       <div className="buttons">
         {isOver ? (
           <>
-            {!isEndpoint && (
+            {mayRepeat && (
               <button
                 type="button"
                 className="button"
@@ -181,7 +186,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
                 Start again
               </button>
             )}
-            {!isEndpoint && !run.trial && Object.keys(run.params).length > 0 && (
+            {mayRepeat && Object.keys(run.params).length > 0 && (
               <a
                 className="button plain"
                 href={href(`${workflowPath(run.workflow)}?start=${run.id}`)}

@@ -14,6 +14,7 @@ test.each([
 const run = (state: RunBrief["state"], seconds: number): RunBrief => ({
   id: "a",
   seq: 1,
+  trial: false,
   workflow: "orders",
   state,
   created: "2026-01-15T02:00:00Z",
@@ -33,3 +34,8 @@ test.each([
   ["2026-11-21T06:00:30+01:00", "2026-11-21 06:00:30"],
   ["later", "later"],
 ])("the tick %s is at %s", (local, text) => expect(localTime(local)).toBe(text))
+
+test("trials say nothing about the published workflow", () => {
+  const runs = [{ ...run("FAILED", 1), trial: true }, run("SUCCEEDED", 2)]
+  expect(describeSuccesses(runs)).toBe("1 of 1 succeeded")
+})

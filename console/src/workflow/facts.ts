@@ -34,10 +34,10 @@ export function usualDuration(runs: RunBrief[]): number | null {
   return lengths[Math.floor(lengths.length / 2)] ?? null
 }
 
-/** As "42 of 56 succeeded"; null if none has ended. Cancelled runs do not count. */
+/** As "42 of 56 succeeded"; null if none has ended. Trials and cancelled runs do not count. */
 export function describeSuccesses(runs: RunBrief[]): string | null {
-  const succeeded = runs.filter(({ state }) => state === "SUCCEEDED").length
-  const failed = runs.filter(({ state }) => state === "FAILED").length
+  const succeeded = runs.filter(({ state, trial }) => !trial && state === "SUCCEEDED").length
+  const failed = runs.filter(({ state, trial }) => !trial && state === "FAILED").length
   return succeeded + failed > 0 ? `${succeeded} of ${succeeded + failed} succeeded` : null
 }
 

@@ -96,7 +96,7 @@ def run_answer(view: RunView, tz: str | None = None) -> RunAnswer:
 
 
 def run_brief(view: RunBriefView) -> RunBrief:
-    return RunBrief.of(view, state=RunState(view.state))
+    return RunBrief.of(view, state=RunState(view.state), trial=bool(view.trial))
 
 
 def task_answer(view: TaskView) -> TaskAnswer:

@@ -26,6 +26,7 @@ class RunBrief(Answer):
     created: Time
     started: Time | None
     ended: Time | None
+    trial: bool = Field(description="True if the definition of the run was not published.")
 
 
 class FailingAnswer(Answer):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from grampus.cli.options import find_run
+from grampus.cli.output import note
 from grampus.cli.run.arguments import definition, values_for, values_for_new
 from grampus.errors import NotFound, UsageError
 
@@ -62,6 +63,11 @@ def start_like(
             idempotency_key(key)
         version = publish(client, [*loaded.started(), loaded])[-1].version
     else:
+        if source.trial and version is None:
+            note(
+                f"note: {source.id} was a trial, but this runs the published version. To try your"
+                " file again: grampus run start FILE --trial"
+            )
         params = values_for(definition(client, source.workflow, version), texts) if texts else {}
     return client.submit_like(
         source, first, params, key=key, version=version, priority=priority, tick=tick

@@ -119,6 +119,8 @@ class RunBriefView(Struct, frozen=True):
     created: int
     started: int | None
     ended: int | None
+    #: 1 for a trial.
+    trial: int = 0
 
 
 class FailingView(Struct, frozen=True, kw_only=True):

@@ -210,7 +210,9 @@ class RunQueries:
         """Returns the states of the tasks of the newest runs, at most `limit`. Returns None if the
         workflow is not published and has no runs."""
         with self._db.transaction():
-            return read_grid(self._db, self._graphs, workflow, limit)
+            return read_grid(
+                self._db, self._graphs, workflow, limit, self.has_version(TRIAL_VERSION)
+            )
 
     def tasks(self, run: str) -> list[TaskView]:
         """Returns all tasks of the run with their attempts, in the order of declaration."""

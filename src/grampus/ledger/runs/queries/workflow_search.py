@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import SERVICE_VERSION
+from grampus.ledger.apply_versions import SERVICE_VERSION, TRIAL_VERSION
 from grampus.ledger.runs.queries.overview.overview import read_history
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import RunBriefView, ScheduleView
@@ -92,7 +92,7 @@ def search_workflows(
         FoundWorkflow(
             name=name, paused=paused, description=found.description, tags=found.tags,
             owners=found.owners, tasks=tasks, schedules=queries.schedules_of(name),
-            history=read_history(db, name),
+            history=read_history(db, name, queries.has_version(TRIAL_VERSION)),
         )
         for _, name, paused, found, tasks in matches[offset : offset + limit]
     ]  # fmt: skip

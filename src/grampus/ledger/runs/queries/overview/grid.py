@@ -8,6 +8,7 @@ from __future__ import annotations
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.overview.overview import brief_columns
 from grampus.ledger.runs.views import GridView, RunBriefView
 from grampus.storage.sqlite import Database
 
@@ -31,7 +32,9 @@ LETTERS = {
 NO_TASK = "-"
 
 
-def read_grid(db: Database, graphs: GraphCache, workflow: str, limit: int) -> GridView | None:
+def read_grid(
+    db: Database, graphs: GraphCache, workflow: str, limit: int, has_trials: bool
+) -> GridView | None:
     """Returns at most `limit` runs, and fewer if they have many tasks. Returns None if the workflow
     is not published and has no runs. Call it within one transaction."""
     published = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
@@ -40,7 +43,7 @@ def read_grid(db: Database, graphs: GraphCache, workflow: str, limit: int) -> Gr
     names = dict.fromkeys(newest.index if newest else ())
     runs: list[tuple[RunBriefView, Graph]] = []
     for *brief, version in db.query(
-        "SELECT id, seq, workflow, state, created, started, ended, version FROM run"
+        f"SELECT {brief_columns(has_trials)}, version FROM run"
         " WHERE workflow = ? ORDER BY seq DESC LIMIT ?",
         (workflow, limit),
     ):

@@ -42,7 +42,9 @@ MAX_PASSED = 300
 #: Maximum number of running runs, of waiting runs, and of next ticks.
 MAX_LISTED = 10
 
-_BRIEF = "SELECT id, seq, workflow, state, created, started, ended FROM run"
+_IS_TRIAL = """
+(SELECT trial FROM workflow_version v WHERE v.name = run.workflow AND v.version = run.version)
+""".strip()
 _WORKFLOWS = """
 SELECT name, paused, {failed}, {succeeded}
 FROM workflow WHERE deleted = 0 AND {listed} ORDER BY name
@@ -122,20 +124,28 @@ def read_overview(
         succeeded=_find_newest("SUCCEEDED", counts, has_backfills),
         listed=f"{'has_endpoint = 0' if has_endpoints else 1} AND {visible.sql('name')}",
     )
-    workflows, more = _workflows(db, read_run, statement, counts)
+    workflows, more = _workflows(db, read_run, statement, counts, has_trials)
     if has_labels:
         workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
     only = (NO_ENDPOINT if has_endpoints else "1") + only_visible(visible)
     running, waiting = _active_runs(db, read_run, only)
     return OverviewView(
         revision=db.value("SELECT value FROM meta WHERE key = 'revision'"),
-        runs=_briefs(db, f"{_BRIEF} WHERE {only} ORDER BY seq DESC LIMIT ?", MAX_RUNS),
+        runs=_briefs(db, has_trials, only, MAX_RUNS),
         workflows=workflows, more=more, running=running, waiting=waiting,
         next=_next_ticks(db, graphs, visible),
     )  # fmt: skip
 
 
-def _briefs(db: Database, sql: str, *args: str | int) -> tuple[RunBriefView, ...]:
+def brief_columns(has_trials: bool) -> str:
+    """Returns the columns of `run` for a `RunBriefView`."""
+    return f"id, seq, workflow, state, created, started, ended, {_IS_TRIAL if has_trials else 0}"
+
+
+def _briefs(
+    db: Database, has_trials: bool, only: str, *args: str | int
+) -> tuple[RunBriefView, ...]:
+    sql = f"SELECT {brief_columns(has_trials)} FROM run WHERE {only} ORDER BY seq DESC LIMIT ?"
     return tuple(RunBriefView(*row) for row in db.query(sql, args))
 
 
@@ -148,7 +158,7 @@ def _find_newest(state: str, counts: str, has_backfills: bool) -> str:
 
 
 def _workflows(
-    db: Database, read_run: Callable[[str], RunView], statement: str, counts: str
+    db: Database, read_run: Callable[[str], RunView], statement: str, counts: str, has_trials: bool
 ) -> tuple[tuple[WorkflowSummary, ...], int]:
     """Returns the workflows, and the number of those that are left out. Failing workflows come
     first, ordered from the newest to the oldest failure; the others follow by name. `statement`
@@ -163,19 +173,23 @@ def _workflows(
     found = []
     for failed, succeeded, name, paused in failing[:MAX_WORKFLOWS]:
         run = read_run(db.value("SELECT id FROM run WHERE seq = ?", (failed,)))
-        found.append(_summary(db, name, paused, _failures(db, run, succeeded, counts)))
-    found += [_summary(db, *each, None) for each in others[: MAX_WORKFLOWS - len(found)]]
+        found.append(_summary(db, has_trials, name, paused, _failures(db, run, succeeded, counts)))
+    found += [
+        _summary(db, has_trials, *each, None) for each in others[: MAX_WORKFLOWS - len(found)]
+    ]
     return tuple(found), len(failing) + len(others) - len(found)
 
 
-def _summary(db: Database, name: str, paused: bool, failing: FailingView | None) -> WorkflowSummary:
-    history = read_history(db, name)
+def _summary(
+    db: Database, has_trials: bool, name: str, paused: bool, failing: FailingView | None
+) -> WorkflowSummary:
+    history = read_history(db, name, has_trials)
     return WorkflowSummary(name=name, paused=paused, failing=failing, history=history)
 
 
-def read_history(db: Database, name: str) -> tuple[RunBriefView, ...]:
+def read_history(db: Database, name: str, has_trials: bool) -> tuple[RunBriefView, ...]:
     """Returns the last runs of a workflow, the newest first."""
-    return _briefs(db, f"{_BRIEF} WHERE workflow = ? ORDER BY seq DESC LIMIT ?", name, MAX_HISTORY)
+    return _briefs(db, has_trials, "workflow = ?", name, MAX_HISTORY)
 
 
 def _failures(db: Database, newest: RunView, succeeded: int, counts: str) -> FailingView:
