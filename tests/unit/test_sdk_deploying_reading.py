@@ -1,5 +1,6 @@
 """Which files of a project are workflows, and what their bundles contain."""
 
+import os
 import subprocess
 
 import pytest
@@ -319,3 +320,24 @@ def test_outside_a_project_a_file_publishes_no_more_than_before_and_says_so(tmp_
     first, second = map(str, found.notes)
     assert "many.py:11: `a` is not applied" in first
     assert "has the same name" in second
+
+
+@pytest.mark.parametrize("here", [".", "..", "flows"])
+def test_the_working_directory_changes_only_the_paths_in_messages(write, monkeypatch, here):
+    use = "import glob\nfor path in glob.glob('config/*'):\n    make(path[-2:])\nmake('all')\n"
+    root = write({"flows/many.py": FACTORY + use, "config/eu": ""})
+    monkeypatch.chdir(root / here)
+    assert sorted(bundles(root)) == ["all", "eu"]
+    write({"flows/many.py": FACTORY + use + "1 / 0"})
+    with pytest.raises(InvalidInput) as caught:
+        bundles(root)
+    assert caught.value.problems[0].file == os.path.relpath(root / "flows/many.py", root / here)
+    assert os.path.samefile(".", root / here)
+
+
+@pytest.mark.parametrize(
+    ("up", "lines"), [("parents[1]", [5]), ("resolve().parent.parent", [5]), ("parent", [])]
+)
+def test_a_path_above_the_workflow_gets_a_warning(write, up, lines):
+    root = write({"flows/a.py": python("a", "from pathlib import Path", f"Path(__file__).{up}")})
+    assert [note.line for note in load(root / "flows/a.py")[0].notes] == lines

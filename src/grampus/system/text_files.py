@@ -9,9 +9,12 @@ checks them.
 from __future__ import annotations
 
 import codecs
+import contextlib
 import io
 import re
 import tokenize
+from collections.abc import Iterator
+from contextvars import ContextVar
 from pathlib import Path
 
 from grampus.errors import InvalidInput, Problem
@@ -33,12 +36,24 @@ _ZERO_PATTERNS = (
 )
 _BEYOND_ASCII = re.compile(rb"[\x80-\xff]")
 _LINE_ENDS = re.compile("\r\n?")
+_shown_from: ContextVar[Path | None] = ContextVar("shown_from", default=None)
+
+
+@contextlib.contextmanager
+def working_in(folder: Path) -> Iterator[None]:
+    """Changes the working directory for a while. `display_path` keeps using the user's."""
+    token = _shown_from.set(_shown_from.get() or Path.cwd())
+    try:
+        with contextlib.chdir(folder):
+            yield
+    finally:
+        _shown_from.reset(token)
 
 
 def display_path(path: str) -> str:
     """Returns `path` as messages show it: relative if it is below the working directory."""
     try:
-        return str(Path(path).relative_to(Path.cwd()))
+        return str(Path(path).relative_to(_shown_from.get() or Path.cwd()))
     except (ValueError, OSError):
         return path
 

@@ -1,4 +1,4 @@
-"""Finds what applying a folder leaves out, although its user probably expects it."""
+"""Finds what applying a file or folder leaves out, although its user probably expects it."""
 
 from __future__ import annotations
 
@@ -17,6 +17,19 @@ _HEAD_BYTES = 64 * 1024
 #: Matches `tasks:` at the top of a YAML file, and an action of a task below it.
 _TASKS = re.compile(rb"^tasks:", re.MULTILINE)
 _ACTION = re.compile(rb"[ {](?:shell|python|sql|http|notebook):")
+_ABOVE = re.compile(rb"__file__\)(\.\w+\(\))?\.(parents\[[1-9]|parent\.parent)")
+
+
+def paths_above(source: Path) -> Iterator[Problem]:
+    """Yields a warning if a module that workers import builds a path above its own folder."""
+    for number, line in enumerate(source.read_bytes().splitlines(), 1):
+        if _ABOVE.search(line.partition(b"#")[0]) and b"sys.path" not in line:
+            text = (
+                "workers don't have the folders above this file. If tasks need this path, list the"
+                " files in `include`, and open them by a relative path"
+            )
+            yield Problem(text, display_path(str(source)), number)
+            return
 
 
 def left_out(

@@ -22,7 +22,7 @@ from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.flow import WorkflowFunction
 from grampus.sdk.loading.bundle import list_files, pack
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
-from grampus.sdk.loading.left_out import left_out
+from grampus.sdk.loading.left_out import left_out, paths_above
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
 from grampus.sdk.loading.loaded import is_within, link_started
 from grampus.sdk.loading.module_flows import flows_of
@@ -41,7 +41,7 @@ from grampus.sdk.service_declarations.model_service import ModelService
 from grampus.sdk.service_declarations.service import ServiceFunction
 from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
-from grampus.system.text_files import decode_text
+from grampus.system.text_files import decode_text, working_in
 
 #: Matches a field of a task whose name ends with a number, such as `tasks.count_2.timeout`.
 _NUMBERED = re.compile(r"^(tasks\.\w+?)_\d+(?=\.|$)")
@@ -310,7 +310,9 @@ def _read_yaml(path: Path) -> tuple[list[_Declaration], list[Problem]]:
 def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration], list[Problem]]:
     """Imports a Python file, and traces the workflow functions and services that it defines."""
     location = locate_module(path, project.module_roots if project else None)
-    with importing(path.parent, location, project.module_roots if project else ()):
+    # What a project declares must not depend on where its command is run.
+    at_root = working_in(project.root) if project else contextlib.nullcontext()
+    with importing(path.parent, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
         with recording() as declared:
             module, problems = run_file(path, location)
@@ -322,6 +324,8 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
     found = [msgspec.structs.replace(_of_traced(each), roots=roots) for _, each in traced]
+    if not location.package and any(_calls(each.workflow, location.name) for each in found):
+        notes += paths_above(path)
     found[0] = msgspec.structs.replace(found[0], notes=(*found[0].notes, *notes))
     problems += [problem for _, each in traced for problem in each.problems]
     return found, _with_names(problems, location.name, path, [read.workflow for read in found])
