@@ -6,6 +6,7 @@ becomes a node of the graph.
 
 from __future__ import annotations
 
+import copy
 import functools
 import inspect
 import traceback
@@ -29,6 +30,7 @@ from grampus.sdk.declare import Duration, TaskFunction, first_line
 from grampus.sdk.tracing.clock_reads import clock_notes
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
+from grampus.sdk.tracing.loop_variables import LoopVariables
 from grampus.sdk.tracing.param_types import param_of, schema_of
 from grampus.sdk.tracing.refs import Item, ParamRef, TraceError
 from grampus.sdk.tracing.requirements import read_requires, with_default
@@ -100,6 +102,7 @@ class WorkflowFunction:
         #: Options of the tasks that start it.
         self._start_options: dict[str, Any] = {}
         functools.update_wrapper(self, function)
+        self._loop = LoopVariables(function)
 
     @property
     def name(self) -> str:
@@ -119,7 +122,7 @@ class WorkflowFunction:
         The options are the same as for `start.options`.
         """
         start.options(**options)  # Raises TypeError for others.
-        same = WorkflowFunction(self.__wrapped__, self._options)
+        same = copy.copy(self)
         same._start_options = {**self._start_options, **options}
         return same
 
@@ -196,6 +199,14 @@ class WorkflowFunction:
                         found[task.name] = value
         return found
 
+    def _check_loop(self, trace: Trace) -> None:
+        for fault in self._loop.faults():
+            trace.reader.add_problem("", fault)
+        for function, task in {f: name for name, f in trace.functions.items()}.items():
+            if inspect.isfunction(function) and (fault := self._loop.fault_on_worker(function)):
+                text = f"{fault}: define the task once, and pass what differs as an argument"
+                trace.reader.add_problem(f"tasks.{task}", text)
+
     @few_suggestions()
     def trace(self) -> Traced:
         """Calls the function once to build its graph, and returns the workflow.
@@ -216,7 +227,7 @@ class WorkflowFunction:
             trace.reader.add_problem("", problem)
             return Traced(Workflow(self.name, ()), {}, tuple(problems), ())
         returns: str | None = None
-        with trace:
+        with trace, self._loop.restored():
             try:
                 refs = {param.name: ParamRef(trace, f"params.{param.name}") for param in params}
                 returns = returned_task(trace, self.__wrapped__(**refs))
@@ -227,6 +238,7 @@ class WorkflowFunction:
             except Exception as error:
                 if not trace.unsure:
                     problems.append(exception_problem(error, self.source.parent))
+        self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
         head["description"] = head["description"] or first_line(self.__wrapped__)
         timing = _read_timing(trace.reader, self._options.get("schedule"))

@@ -12,6 +12,7 @@ from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import FieldReader
+from grampus.sdk.tracing.loop_variables import LoopVariables
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
 
@@ -28,6 +29,7 @@ class ServiceFunction(Generic[P, R]):
     def __init__(self, function: Callable[P, R], options: Mapping[str, Any]) -> None:
         self._options = dict(options)
         functools.update_wrapper(self, function)
+        self._loop = LoopVariables(function)
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.__wrapped__(*args, **kwargs)
@@ -50,6 +52,8 @@ class ServiceFunction(Generic[P, R]):
         function, reader = self.__wrapped__, FieldReader()
         place = (display_path(str(self.source)), function.__code__.co_firstlineno)
         reader.places[""] = place
+        if fault := self._loop.fault_on_worker(self.__wrapped__):
+            reader.add_problem("", f"{fault}: pass what differs in `env`")
         if "<" in function.__qualname__:
             text = "a service has to be at the top level of its module, where a worker can find it"
             reader.add_problem("", text, function.__qualname__)
