@@ -34,8 +34,9 @@ def test_an_author_deploys_within_a_pattern_and_only_authors_read_code(tmp_path)
         await ci.do("POST", "/deployments:plan", body)
         await ci.do("POST", "/deployments", body)
         rows = [x for x in (await root.get("/audit"))["items"] if x["who"] == "ci"]
+        assert [x["target"] for x in rows].count("etl_a") == 2
         assert {(x["operation"], x["target"], x["count"]) for x in rows} == {
-            ("deploy", "source shop", 2), ("deploy", "etl_a", 2), ("deploy", "etl_b", 1),
+            ("deploy", "source shop", 2), ("deploy", "etl_a", 1), ("deploy", "etl_b", 1),
             ("deploy", "etl_b (workflow pruned)", 1),
         }  # fmt: skip
 

@@ -151,6 +151,12 @@ def test_changes_that_alternate_keep_their_order_up_to_a_limit():
     assert [row.count for row in team.audit(target="keys")] == [15, 15]
 
 
+def test_changes_of_rights_have_rows_of_their_own():
+    team = Team()
+    team.do(*(team.as_anna(token(id), "rights") for id in ("t2", "t3")))
+    assert [row.count for row in team.audit(target="rights")] == [1, 1]
+
+
 def test_approving_and_declining_are_different_rows():
     team = Team()
     for output in (None, b"{}"):

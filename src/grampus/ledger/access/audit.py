@@ -34,7 +34,7 @@ _SAME = (
 )
 _REPEAT = (
     "UPDATE audit INDEXED BY audit_by_change SET count = count + 1, last = max(last, ?8)"
-    f" WHERE {_SAME} AND (turn = ?9 OR id = (SELECT max(id) FROM audit WHERE target = ?6))"
+    f" WHERE {_SAME} AND (turn = ?9 OR ?10 AND id = (SELECT max(id) FROM audit WHERE target = ?6))"
 )
 _INSERT = (
     "INSERT INTO audit (who, of_rights, hour, token, operation, target, outcome, first, last,"
@@ -57,10 +57,15 @@ def write_row(
     outcome: str = "ok",
     *,
     of_rights: bool = False,
+    is_distinct: bool = False,
 ) -> None:
-    """Records that `who` has done something, with the token of this ID."""
+    """Records that `who` has done something, with the token of this ID. `is_distinct`: it differs
+    from earlier changes with the same words, as a new version does. So do changes of rights."""
     key = (who, of_rights, at // HOUR_MS, token, operation, target[:MAX_TARGET], outcome)
-    db.execute(_REPEAT, (*key, at, 1 if target in _COLLECTIVE else MAX_TURNS))
+    db.execute(
+        _REPEAT,
+        (*key, at, 1 if target in _COLLECTIVE else MAX_TURNS, not (is_distinct or of_rights)),
+    )
     if db.changes():
         return
     size = db.one("SELECT size FROM audit_size WHERE of_rights = ? AND who = ''", (of_rights,))

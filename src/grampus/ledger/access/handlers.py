@@ -56,7 +56,9 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
         _record(tx.db, actor, actor.target, answer.code, False)
     elif inner.__struct_config__.tag in _PUBLISHING:
         for workflow in applied:
-            _record(tx.db, actor, workflow, "ok", False)
+            audit.write_row(
+                tx.db, actor.at, actor.who, actor.token, actor.operation, workflow, is_distinct=True
+            )
     else:
         _record(tx.db, actor, actor.target, "ok", _changes_rights(inner))
     return answer

@@ -197,7 +197,7 @@ def _audit(tx: RunTransaction, deployment: Deployment, others: Sequence[Changed]
     write(target, "conflict" if others is None else "ok")
     for each in others or ():
         if each.change not in ("same", "gone"):
-            write(f"{each.name} ({each.kind} {each.change})")
+            write(f"{each.name} ({each.kind} {each.change})", is_distinct=True)
 
 
 def forget_member(
