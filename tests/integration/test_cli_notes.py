@@ -225,6 +225,7 @@ def test_moving_or_deleting_a_scheduled_notebook_names_its_workflow(node, grampu
     assert grampus("note", "schedule", "ab/n.ipynb", "0 6 * * *")[0] == 0
     assert "warning" not in grampus("note", "move", "a", "x")[2]
     assert "note_n runs ab/n.ipynb, and will fail" in grampus("note", "move", "ab", "c")[2]
-    assert "workflow delete note_n" in grampus("note", "schedule", "c/n.ipynb", "0 6 * * *")[2]
-    assert "warning" not in grampus("note", "move", "c", "ab")[2]
-    assert "note_n runs ab/n.ipynb" in grampus("note", "delete", "ab/n.ipynb")[2]
+    assert "pass --name note_n" in grampus("note", "schedule", "c/n.ipynb", "0 6 * * *")[2]
+    for path, code in (("c/n.ipynb", 0), ("x/n.ipynb", 4)):
+        assert grampus("note", "schedule", path, "0 6 * * *", "--name", "note_n")[0] == code
+    assert "note_n runs c/n.ipynb" in grampus("note", "delete", "c/n.ipynb")[2]

@@ -81,6 +81,7 @@ def schedule(
             raise Refused(f"{found.path} is not a notebook: its name has to end with .ipynb")
         content = client.notes.get(path).content
         params = read_note_params(content, param)
+        is_named = name is not None
         if name is None:
             name = workflow_name(found.path, client.notes.whose().patterns)
         loaded = scheduled_note_workflow(found.path, content, cron, params, name, tz, group)
@@ -88,11 +89,13 @@ def schedule(
             print_data(dump(loaded.workflow).rstrip("\n"))
             return
         name = loaded.workflow.name
-        if (before := _definition(client, name)) is not None and not runs_only(before, found.path):
+        before = _definition(client, name)
+        if before and not (
+            runs_only(before, found.path) or (is_named and _is_orphan(client, before))
+        ):
             raise Refused(
                 f"the workflow {name} exists, and runs something other than {found.path}: choose"
-                " another name with --name. If you moved its notebook, first run: grampus workflow"
-                f" delete {name}"
+                f" another name with --name. If you moved its notebook here, pass --name {name}"
             )
         (applied,) = publish(client, [loaded])
         warn_if_private(client, found.path)
@@ -123,6 +126,17 @@ def read_note_params(content: bytes, pairs: list[str] | None) -> dict[str, Any]:
     from grampus.tasks.notebook.param_values import read_texts
 
     return read_texts(content, parse_pairs(pairs or []))
+
+
+def _is_orphan(client: Client, definition: dict[str, Any]) -> bool:
+    """Returns True if a workflow only runs a notebook that is no longer at its path."""
+    match definition.get("tasks"):
+        case [{"action": {"path": str(path)}}]:
+            try:
+                client.notes.info(path)
+            except NotFound:
+                return True
+    return False
 
 
 def _definition(client: Client, name: str) -> dict[str, Any] | None:
