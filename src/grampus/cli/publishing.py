@@ -139,13 +139,20 @@ def _revision(client: Client, applied: Applied) -> str:
     return f"revision {applied.version}"
 
 
+def _with_pause(client: Client, workflow: str, schedule: str) -> str:
+    with suppress(GrampusError):  # The workflow is published anyway.
+        if client.schedule(f"{workflow}/{schedule}").paused:
+            return f"{schedule} (paused)"
+    return schedule
+
+
 def _schedule_change(client: Client, loaded: Loaded, before: WorkflowInfo | None) -> str:
     """Returns how the new version changes the schedule, as the rest of a sentence, or ""."""
     from grampus.domain.scalars.duration import format_duration
 
     schedule, name = loaded.workflow.schedule, loaded.workflow.name
     if loaded.workflow.schedules:
-        names = ", ".join(sorted(loaded.workflow.schedules))
+        names = ", ".join(_with_pause(client, name, x) for x in sorted(loaded.workflow.schedules))
         return f"; scheduled by {names}, see: grampus schedule list"
     if schedule is None:
         had = before is not None and (
