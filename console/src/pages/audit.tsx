@@ -84,8 +84,8 @@ export function AuditPage() {
             {items.map((row, index) => (
               <tr key={index}>
                 <td>
-                  <time dateTime={row.last} title={row.last}>
-                    {moment(row.last, Date.now())}
+                  <time dateTime={row.first} title={row.first}>
+                    {moment(row.first, Date.now())}
                   </time>
                 </td>
                 <td>{only("user", row.who)}</td>

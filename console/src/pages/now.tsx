@@ -79,7 +79,9 @@ export function NowPage() {
         <div className="now-workflows">
           <OpenQuestions questions={asked} />
           <div>
-            {asked.length > 0 && present.trouble.length + services.length > 0 && <h3>Failing</h3>}
+            {asked.length > 0 && present.trouble.length + services.length > 0 && (
+              <h3 className="now-failing">Failing</h3>
+            )}
             {services.map((service) => (
               <ServiceTrouble key={service.name} service={service} why={why} now={shown.at} />
             ))}

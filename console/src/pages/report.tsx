@@ -7,6 +7,7 @@ import { ProblemText } from "../parts/problem_text"
 import { ago, useNow } from "../parts/time"
 import { useTitle } from "../parts/title"
 import { href, runPath, workflowPath } from "../routes/hash"
+import "./report.css"
 
 type TaskFiles = components["schemas"]["TaskFiles"]
 
@@ -27,7 +28,7 @@ export function ReportPage({ name }: { name: string }) {
   const failed = bad.run && (!good.run || bad.run.created > good.run.created) ? bad.run : undefined
   const now = useNow()
   return (
-    <main className="page" aria-busy={good.isPending || bad.isPending}>
+    <main className="page report-page" aria-busy={good.isPending || bad.isPending}>
       <h1>
         Report for <a href={href(workflowPath(name))}>{name}</a>
       </h1>
@@ -79,7 +80,7 @@ function Report({ run, task, opens }: { run: Run; task: string; opens: boolean }
   return url ? (
     <p>
       <a className="button" href={url} target="_blank" rel="noreferrer">
-        Open the report from {task}
+        Open the report{task !== "notebook" && ` from ${task}`}
       </a>{" "}
       <span className="quiet">created {ago(run.ended ?? run.created, now)}</span>
     </p>

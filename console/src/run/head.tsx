@@ -75,7 +75,7 @@ function Version({ run: { workflow, version, trial } }: { run: Run }) {
       href={href(`${workflowPath(workflow)}?show=versions&version=${version}`)}
     >
       version {version}
-      {trial && ", not published"}
+      {trial && ", a trial: not published"}
     </a>
   )
 }
