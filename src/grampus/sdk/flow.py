@@ -27,10 +27,10 @@ from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
+from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.clock_reads import clock_notes
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
-from grampus.sdk.tracing.loop_variables import LoopVariables
 from grampus.sdk.tracing.param_types import param_of, schema_of
 from grampus.sdk.tracing.refs import Item, ParamRef, TraceError
 from grampus.sdk.tracing.requirements import read_requires, with_default

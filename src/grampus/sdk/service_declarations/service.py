@@ -10,9 +10,9 @@ from typing import Any, Generic, ParamSpec, TypeVar, overload
 
 from grampus.domain.workflow import Python
 from grampus.sdk.declare import Duration, first_line
+from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import FieldReader
-from grampus.sdk.tracing.loop_variables import LoopVariables
 from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
 
