@@ -93,6 +93,20 @@ shell.exiter = Exit(shell)
 shell.push({"exit": shell.exiter, "quit": shell.exiter}, interactive=False)
 answer = ""
 """
+#: At exit, ipykernel closes its output thread while the control thread may still be using it for
+#: the request to shut down, and then stalls. Handlers that are registered later run earlier.
+_END_IN_ORDER = """
+import IPython, atexit
+
+thread = IPython.get_ipython().kernel.control_thread
+
+@atexit.register
+def end_control_thread():
+    if thread is not None and thread.is_alive():
+        thread.join(5)
+
+answer = ""
+"""
 #: Sends `answer` as the text of an error. A value would pass through IPython's formatters, which
 #: cells can replace: those of rich add colours.
 _ANSWER = "GrampusAnswer"
@@ -253,6 +267,7 @@ async def _run(
             if language == "python":
                 await client.ask(_KEEP_OUTPUTS)
                 await client.ask(_EXIT_AS_IN_SCRIPTS)
+                await client.ask(_END_IN_ORDER)
             for index, cell in enumerate(notebook.cells):
                 number = client.code_cells_executed + 1
                 await client.async_execute_cell(cell, index, execution_count=number)
