@@ -60,5 +60,5 @@ def test_the_advice_about_the_clock_works(read):
 @pytest.mark.parametrize("text", ["{{ ds }}", "day={{tick.date}}"])
 def test_a_template_in_an_argument_gets_a_warning(read, text):
     (note,) = read(f"one({text!r})").notes
-    assert "is passed as it is" in note.message
+    assert "is passed literally" in note.message
     assert not read("one('Dear {{ customer }}')").notes

@@ -149,7 +149,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   })
   const hasFailed = run.state === "FAILED" && !isDeleted && !isEndpoint
   const isOver = isFinal(run.state) || isDeleted
-  // A new run would have the published code, not that of the trial.
+  // A new run would use the published code instead of the trial's.
   const mayRepeat = !isEndpoint && !run.trial
   const isCancelling = run.state === "CANCELLING"
   useKeys({

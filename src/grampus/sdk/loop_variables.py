@@ -3,7 +3,7 @@
 A workflow function is called after its file has been imported, when the loop's variables have their
 last values. So their values are saved when the function is decorated, and put back for the call.
 Only variables that differ between two declarations are touched. A task can't get them back, because
-a worker imports the file anew, so a task that depends on them is refused.
+a worker imports the file again, so a task that depends on them is refused.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class LoopVariables:
             yield
 
     def faults(self) -> Iterator[str]:
-        """Describes the variables whose saved value is that of the iteration before."""
+        """Describes the variables whose saved value comes from the previous iteration."""
         for variable, value in self._changed().items():
             if variable.first is _UNSET and not _is_same(value, variable.get()):
                 yield f"the loop sets `{variable.name}` after this workflow: set it before"

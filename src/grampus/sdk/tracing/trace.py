@@ -329,7 +329,7 @@ class Trace:
                     self.add_problem(field, fault)
                 if not templates and (found := _RUN_TEMPLATE.search(value)):
                     text = (
-                        f"{found[0]} is passed as it is, because arguments of Python tasks are not"
+                        f"{found[0]} is passed literally, because arguments of Python tasks are not"
                         ' templates. Pass a param instead, such as day: date = "{{ tick.date }}"'
                     )
                     if (note := Problem(text, *caller_location())) not in self.reader.notes:

@@ -36,7 +36,7 @@ _TEST_FILE = re.compile(r"test_.*\.py|.*_test\.py|conftest\.py")
 #: Other tools, such as GitLab CI, have a field `workflow` with further fields in it.
 _NESTED = re.compile(rb"^workflow:[ \t]*(#.*)?\r?\n\s+[\w-]+:", re.MULTILINE)
 _RENAMED = re.compile(rb"from grampus import [\w\s,(]*\b(workflow|service) as ")
-#: Matches a declaration that is indented, as that in a factory is.
+#: Matches an indented declaration, such as one in a factory.
 _IN_FUNCTION = re.compile(rb"^[ \t]+(@|.*model_service\()", re.MULTILINE)
 
 

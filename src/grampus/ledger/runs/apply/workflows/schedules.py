@@ -64,8 +64,8 @@ class _Row(NamedTuple):
 
 
 def renew_schedules(tx: RunTransaction, at: int, workflow: Workflow, version: int) -> None:
-    """Replaces the schedules of a workflow by those of a new version. If all that it removes were
-    paused, those that it adds are paused too, so that renaming a schedule doesn't resume it."""
+    """Replaces a workflow's schedules with the new version's. If every removed schedule was
+    paused, the added ones start paused, so that renaming a schedule doesn't resume it."""
     known = schedules_of(workflow)
     name = workflow.name
     before = _names(tx, name)
