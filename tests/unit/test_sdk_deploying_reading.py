@@ -341,3 +341,10 @@ def test_the_working_directory_changes_only_the_paths_in_messages(write, monkeyp
 def test_a_path_above_the_workflow_gets_a_warning(write, up, lines):
     root = write({"flows/a.py": python("a", "from pathlib import Path", f"Path(__file__).{up}")})
     assert [note.line for note in load(root / "flows/a.py")[0].notes] == lines
+
+
+def test_a_syntax_error_in_a_caller_of_a_factory_stops_the_deployment(write):
+    root = write({"shared/factory.py": FACTORY, "a.yaml": yaml("a"), "old.py": "print 'make'"})
+    assert list(bundles(root)) == ["a"]
+    with pytest.raises(InvalidInput, match=r"b\.py:2: SyntaxError"):
+        bundles(write({"b.py": "from shared.factory import make\nmake('b'"}))

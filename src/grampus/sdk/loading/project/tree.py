@@ -36,6 +36,8 @@ _TEST_FILE = re.compile(r"test_.*\.py|.*_test\.py|conftest\.py")
 #: Other tools, such as GitLab CI, have a field `workflow` with further fields in it.
 _NESTED = re.compile(rb"^workflow:[ \t]*(#.*)?\r?\n\s+[\w-]+:", re.MULTILINE)
 _RENAMED = re.compile(rb"from grampus import [\w\s,(]*\b(workflow|service) as ")
+#: Finds imports in a file that cannot be parsed.
+_IMPORT_LINE = re.compile(r"^(?:from|import) ([\w.]+)", re.MULTILINE)
 #: Matches an indented declaration, such as one in a factory.
 _IN_FUNCTION = re.compile(rb"^[ \t]+(@|.*model_service\()", re.MULTILINE)
 
@@ -190,8 +192,9 @@ class Project:
         imported: dict[Path, set[str]] = {}
         while todo:
             path = todo.pop()
-            usage = usage_of(syntax_tree(path), imported.get(path, ()))
-            if path in deployable and usage.declares:
+            usage = usage_of(tree := syntax_tree(path), imported.get(path, ()))
+            # A file with a syntax error has an empty tree. Loading it reports the error.
+            if path in deployable and (usage.declares or not tree.body):
                 found[path] = None
             elif path in deployable and usage.factories:
                 found.pop(path, None)
@@ -213,10 +216,12 @@ class Project:
         """Yields the files that may import one of `names` from `module` or a package around it."""
         parts = set(Path(self.name_of(module)).with_suffix("").parts)
         for path in among if names else ():
-            if not any(name.encode() in _read(path) for name in names):
+            text = _read(path).decode(errors="replace")
+            if not any(name in text for name in names):
                 continue
             imports = self.imports_of(path)
-            is_near = any(not parts.isdisjoint(each.split(".")) for each in imports.absolute)
+            modules = imports.absolute or _IMPORT_LINE.findall(text)
+            is_near = any(not parts.isdisjoint(each.split(".")) for each in modules)
             is_near |= any(
                 not (parts | names).isdisjoint(x.split(".")) for _, x in imports.relative
             )
