@@ -56,3 +56,5 @@ DEPLOYMENT_VERSION = 8  # Sources, pruning, origins of versions, and rollbacks o
 REPAIRED_TICK_VERSION = 8  # The retry of a backfill skips ticks that other runs have repaired.
 KEPT_PAUSE_VERSION = 8  # A schedule that replaces a paused one is paused.
 GPU_ALERT_VERSION = 8  # Alerts about broken GPUs.
+
+WARNING_VERSION = 9  # Runs have warnings.

@@ -49,7 +49,7 @@ from grampus.storage.sqlite import Migration
 
 FIRST = 1
 #: The newest version that is released. Handlers and scripts of a later one may still change.
-RELEASED = 7
+RELEASED = 8
 #: What is added to the handlers of runs. Each subject wraps those above it, so the order decides
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
@@ -127,6 +127,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.bookings", "schema_8.sql"),
         ("grampus.ledger.access", "schema_8.sql"),
     ),
+    9: (),
 }
 
 

@@ -19,6 +19,8 @@ import msgspec
 MAX_NAMES, MAX_NAME_LENGTH = 200, 250
 #: Names of the worker's own samples begin with this.
 SYSTEM = "system/"
+#: A line with text in this field is a warning for the run.
+WARNING_FIELD = "warning"
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _MAX_WHOLE = 2**53
 _decode = msgspec.json.Decoder().decode

@@ -50,6 +50,11 @@ _VERSION_3: dict[type[Any], Handler] = {
     Txn: _once(endpoint_keys.txn),
 }
 
+_VERSION_8: dict[type[Any], Handler] = {
+    **_VERSION_3,
+    CreateGroupToken: join_tokens.create_group_token,
+}
+
 HANDLERS: dict[int, dict[type[Any], Handler]] = {
     1: _VERSION_1,
     2: _VERSION_1,
@@ -58,5 +63,6 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     5: _VERSION_3,
     6: _VERSION_3,
     7: _VERSION_3,
-    8: {**_VERSION_3, CreateGroupToken: join_tokens.create_group_token},
+    8: _VERSION_8,
+    9: _VERSION_8,
 }

@@ -146,4 +146,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     6: _VERSION_5,
     7: _VERSION_5,
     8: _VERSION_8,
+    9: _VERSION_8,
 }

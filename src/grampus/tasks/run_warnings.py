@@ -1,0 +1,37 @@
+"""Adds a warning to the run of the attempt that this process belongs to.
+
+A warning is a line in the attempt's metrics stream. That file exists only once it is used, outlives
+the worker's process, and has its secrets masked. The worker reports the warnings when the attempt
+ends.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from contextlib import suppress
+
+from grampus.domain.tracking.metric_lines import WARNING_FIELD
+
+_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
+
+
+def warn(text: str, stream: str | None = None) -> None:
+    """Prints a warning to the task's log, and adds it to the run. `stream` is the path of the
+    metrics stream; by default, `$GRAMPUS_METRICS`."""
+    with suppress(OSError, ValueError):
+        print(f"grampus: {text}", file=sys.stderr)
+    if path := stream or os.environ.get("GRAMPUS_METRICS"):
+        with suppress(OSError):  # The log still has it.
+            append_warning(path, text)
+
+
+def append_warning(stream: str, text: str) -> None:
+    """Appends a warning to a metrics stream. Raises OSError."""
+    text = text.encode(errors="replace").decode()  # File names can contain surrogates.
+    descriptor = os.open(stream, _APPEND, 0o600)
+    try:
+        os.write(descriptor, json.dumps({WARNING_FIELD: text}).encode() + b"\n")
+    finally:
+        os.close(descriptor)
