@@ -10,6 +10,7 @@ import { shownState } from "../states/states"
 import { whyStopped } from "./stopped_replica"
 import { tickText } from "./tick"
 import { Values } from "./values"
+import { Warnings } from "./warnings"
 import "./head.css"
 
 /** Returns false if there is no such run. */
@@ -60,6 +61,7 @@ export function Head({ run, now, onLeave }: HeadProps) {
         </p>
       )}
       <Values title="Params" values={run.params} />
+      <Warnings run={run} />
     </header>
   )
 }

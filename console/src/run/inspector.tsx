@@ -111,6 +111,7 @@ export function Inspector(props: InspectorProps) {
           <span>on {member ? count(task.members.length, "worker") : attempt.worker}</span>
         )}
         {attempt?.usage && <span>{usageText(attempt)}</span>}
+        {attempt?.image && <span style={{ overflowWrap: "anywhere" }}>in {attempt.image}</span>}
         {rules && <span>{rules}</span>}
         {task.after.length > 0 && (
           <span>

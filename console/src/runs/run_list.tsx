@@ -6,6 +6,7 @@ import { Ago, Took } from "../parts/live"
 import { TaskCounts } from "../parts/task_counts"
 import { useWidth } from "../parts/width"
 import { go, href, runPath } from "../routes/hash"
+import { warningCount } from "../run/warnings"
 import { paramsText, runDate } from "../run/tick"
 import { State } from "../states/mark"
 import { shownState } from "../states/states"
@@ -164,7 +165,7 @@ const Row = memo(function Row({ run, top, isChosen }: RowProps) {
             <b>{run.failure.task}</b> {run.failure.error}
           </>
         ) : (
-          run.reason
+          run.reason || (run.warnings.length > 0 && warningCount(run.warnings.length))
         )}
       </span>
       <span className="right">

@@ -15,7 +15,7 @@ from grampus.api.schemas.base import EPOCH, Answer, time_text
 from grampus.api.schemas.overview import RunBrief
 from grampus.api.schemas.room import ResourcesAnswer
 from grampus.api.schemas.runs.outcomes import outcome_fields
-from grampus.api.schemas.runs.runs import FailureAnswer, RunAnswer
+from grampus.api.schemas.runs.runs import FailureAnswer, RunAnswer, RunWarningAnswer
 from grampus.api.schemas.runs.tasks import AttemptAnswer, ElementCountsAnswer, TaskAnswer
 from grampus.api.schemas.workers import WorkerAnswer
 from grampus.api.schemas.workflows.sources import OriginAnswer
@@ -92,6 +92,7 @@ def run_answer(view: RunView, tz: str | None = None) -> RunAnswer:
         failure=None if failure is None else FailureAnswer(**msgspec.structs.asdict(failure)),
         parent=None if view.owner is None else view.owner.run,
         parent_task="" if view.owner is None else view.owner.task,
+        warnings=[RunWarningAnswer.of(each) for each in view.warnings],
     )
 
 

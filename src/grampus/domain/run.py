@@ -82,6 +82,8 @@ INLINE_LIMIT = 16 * 1024
 #: Name that an attempt reports instead of an exception if its result contained the value of a
 #: secret. Such an attempt is never retried, because the next one would end in the same way.
 SECRET_IN_RESULT = "grampus:SecretInResult"
+#: Likewise, if its result or its files could not be kept.
+OUTPUT_NOT_KEPT = "grampus:OutputNotKept"
 BLOB_LIMIT = 256 * 1024 * 1024
 
 

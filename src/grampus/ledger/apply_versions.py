@@ -58,3 +58,4 @@ KEPT_PAUSE_VERSION = 8  # A schedule that replaces a paused one is paused.
 GPU_ALERT_VERSION = 8  # Alerts about broken GPUs.
 
 WARNING_VERSION = 9  # Runs have warnings.
+KEPT_OUTPUT_VERSION = 9  # An output that can't be kept is not retried. Reused maps keep files.

@@ -22,6 +22,7 @@ from grampus.ledger.notes.commands import NoteCommand
 from grampus.ledger.pools.commands import PoolCommand
 from grampus.ledger.publishing.commands import PublishingCommand
 from grampus.ledger.reservations.commands import ReservationCommand
+from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.topics.commands import DeliverEvent, TopicCommand
@@ -34,6 +35,7 @@ AnyCommand = (
     Command
     | AccessCommand
     | AlertCommand
+    | AnnotateAttempt
     | AnswerTask
     | BackfillCommand
     | BookingCommand

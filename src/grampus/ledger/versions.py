@@ -39,6 +39,7 @@ from grampus.ledger.notes import run_notes
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.reservations import handlers as reservations
+from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.services import handlers as services
 from grampus.ledger.subject import Chain, Handler, Subject, compose, handlers_of
@@ -66,6 +67,7 @@ SUBJECTS: tuple[Subject, ...] = (
     reservations.RESERVATIONS,
     services.SCOPES,
     deployments.SOURCES,
+    run_warnings.WARNINGS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -127,7 +129,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.bookings", "schema_8.sql"),
         ("grampus.ledger.access", "schema_8.sql"),
     ),
-    9: (),
+    9: (("grampus.ledger.run_warnings", "schema_9.sql"),),
 }
 
 

@@ -24,7 +24,7 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config
 from grampus.consensus.interfaces import Listener, Replica
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
-from grampus.ledger.apply_versions import PARTIAL_VERSION
+from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -161,7 +161,10 @@ class LeaderServices:
             self.proposer, connections.run_readers, self.clock, delivery.deliver
         )
         self.report_writer = ReportWriter(
-            self.proposer, self.clock, lambda: queries.has_version(PARTIAL_VERSION)
+            self.proposer,
+            self.clock,
+            takes_partial=lambda: queries.has_version(PARTIAL_VERSION),
+            takes_warnings=lambda: queries.has_version(WARNING_VERSION),
         )
         attempts = config.data / "worker" / "attempts"
         self._log_store: AsyncLogStore | None = None

@@ -13,6 +13,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from grampus.domain.run import AttemptState, Value
+from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
 from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
 from grampus.protocol.endpoints import EndpointContext
@@ -94,6 +95,15 @@ class Invocation(Struct, frozen=True, array_like=True):
     #: The archives with the `files` of the upstream tasks that the templates mention, by task name.
     #: Elements have names such as `fit.3`. "" stands for no files.
     files: dict[str, str] = {}
+    #: Whether other tasks use its result, and its files. Losing a part of them then fails it.
+    result_is_read: bool = False
+    files_are_read: bool = False
+    #: True in a trial or job: files that it leaves in its folder stay on the worker.
+    holds_leftovers: bool = False
+    #: If it resumes from a checkpoint: the archive with the files of its earlier attempts, or "",
+    #: and the numbers of those that were lost with their files.
+    earlier_files: str = ""
+    lost_attempts: tuple[int, ...] = ()
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.
@@ -184,6 +194,9 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     summary: Summary | None = None
     #: The worker has uploaded their archive, as it does with a large output.
     files: KeptFiles | None = None
+    warnings: WarningTexts = ()
+    #: The container image in which it ran, with its digest.
+    image: Annotated[str, Meta(max_length=1_000)] = ""
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

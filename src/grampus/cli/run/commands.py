@@ -27,6 +27,7 @@ from grampus.cli.run.arguments import (
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.parts import check_like, start_like
 from grampus.cli.run.summary import (
+    brief_reason,
     find_waits,
     print_retry_advice,
     print_run,
@@ -104,6 +105,13 @@ def start(
         str | None,
         typer.Option("--from", metavar="TASK", help="Begin with this task. Needs --like."),
     ] = None,
+    keep_results: Annotated[
+        bool,
+        typer.Option(
+            "--keep-results",
+            help="With --from: reuse earlier results even if they depend on a changed param.",
+        ),
+    ] = False,
     output: Output = Format.text,
 ) -> None:
     """Start a run of a workflow and print its ID.
@@ -129,6 +137,8 @@ def start(
     limit = wait_limit(timeout, wait)
     texts = parse_pairs(param or [])
     check_like(like, first, trial, tick)
+    if keep_results and first is None:
+        raise UsageError("--keep-results needs --like RUN and --from TASK")
     if what is None and like is None:
         raise UsageError("specify what to run: the name of a workflow, or a file")
     if what == "":
@@ -150,7 +160,7 @@ def start(
         if like is not None:
             started = start_like(
                 client, what, loaded, like, first, texts, key=key, version=version,
-                priority=priority, tick=tick,
+                priority=priority, tick=tick, keep_results=keep_results,
             )  # fmt: skip
         elif loaded is not None:
             from grampus.sdk.http.naming import idempotency_key
@@ -285,7 +295,7 @@ def list_(
             f"{each.tick_local:%Y-%m-%d %H:%M}" if each.tick_local else "",
             _params(each),
             ago(each.created, now),
-            each.reason or (f"late: {each.late}" if each.late and not each.final else ""),
+            brief_reason(each),
         )
         for each in found
     ]

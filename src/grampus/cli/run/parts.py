@@ -41,6 +41,7 @@ def start_like(
     version: int | None,
     priority: int,
     tick: str | None,
+    keep_results: bool,
 ) -> Started:
     """Publishes the file `loaded`, if there is one, and starts the run. `texts` are the values of
     `-p`. Other params have the values of the run `like`."""
@@ -70,7 +71,14 @@ def start_like(
             )
         params = values_for(definition(client, source.workflow, version), texts) if texts else {}
     return client.submit_like(
-        source, first, params, key=key, version=version, priority=priority, tick=tick
+        source,
+        first,
+        params,
+        key=key,
+        version=version,
+        priority=priority,
+        tick=tick,
+        keep_results=keep_results,
     )
 
 

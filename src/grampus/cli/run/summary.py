@@ -15,7 +15,7 @@ FAILED = ("FAILED", "TIMED_OUT")
 
 if TYPE_CHECKING:
     from grampus import Client
-    from grampus.sdk.answers import Attempt, Origin, Run, TaskRun
+    from grampus.sdk.answers import Attempt, Origin, Run, RunWarning, TaskRun
 
 
 def find_waits(client: Client, run: Run, tasks: list[TaskRun]) -> dict[str, str]:
@@ -80,6 +80,8 @@ def print_run(
         print(f"deadline  {run.deadline.astimezone():%Y-%m-%d %H:%M:%S %Z}, in {left}")
     if run.late:
         print(f"late      {escape(run.late)}")
+    for warning in run.warnings:
+        print(f"warning   {describe_warning(warning)}")
     for name, value in run.params.items():
         print(f"param     {escape(name)} = {escape(param_text(value))}")
     print()
@@ -106,6 +108,43 @@ def print_run(
             rows += [_member_row(member, now) for member in task.members]
     print_table(("TASK", "KIND", "STATE", "TRIES", "TOOK", "WORKER", "REASON"), rows)
     print_usage(tasks)
+    _print_images(tasks)
+
+
+def describe_warning(warning: RunWarning) -> str:
+    """Returns a warning with the place where it happened, safe to print."""
+    where = warning.task
+    if warning.attempt > 1:
+        where += f", attempt {warning.attempt}"
+    if where and warning.count > 1:
+        where += f" and {warning.count - 1:,} more"
+    return escape(f"{where}: {warning.text}" if where else warning.text)
+
+
+def print_warnings(run: Run) -> None:
+    """Prints the warnings of a run to stderr."""
+    for warning in run.warnings:
+        note(f"warning: {describe_warning(warning)}")
+
+
+def brief_reason(run: Run) -> str:
+    """Returns what a list says about a run beside its state."""
+    if run.reason:
+        return run.reason
+    if run.late and not run.final:
+        return f"late: {run.late}"
+    if len(run.warnings) == 1:
+        return "1 warning"
+    return f"{len(run.warnings)} warnings" if run.warnings else ""
+
+
+def _print_images(tasks: Sequence[TaskRun]) -> None:
+    # Not a table, which would cut the digests to the width of the terminal.
+    attempts = [each for task in tasks for each in task.members or task.attempts[-1:] if each.image]
+    if attempts:
+        print()
+    for attempt in attempts:
+        print(f"{attempt.task} ran in {escape(attempt.image)}")
 
 
 def _member_row(member: Attempt, now: int) -> tuple[str, str, str, str, str, str, str]:

@@ -25,7 +25,7 @@ from grampus.cli.output import (
     to_ms,
 )
 from grampus.cli.run.progress import FAILED, Watched, change_line
-from grampus.cli.run.summary import time_taken
+from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.run.waiting import WaitingTask, WaitWatch
 from grampus.clock import SystemClock
 from grampus.domain.run import RunState
@@ -116,6 +116,7 @@ def print_summary(client: Client, run: Run) -> int:
     if any(run.reason.startswith(f"{task.name} failed") for task in failed):
         why = ""  # The failed tasks are printed below.
     note(f"run {run.id} of {run.workflow} {state}{lasted}{why}")
+    print_warnings(run)
     for task in failed[:MAX_FAILED_SHOWN]:
         _print_failure(client, run, task)
     if len(failed) > MAX_FAILED_SHOWN:

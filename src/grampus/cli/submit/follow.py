@@ -16,7 +16,7 @@ from grampus.cli.errors import INTERRUPTED
 from grampus.cli.options import Format
 from grampus.cli.output import escape, note, paint, print_json
 from grampus.cli.run.logs import LinePrinter
-from grampus.cli.run.summary import time_taken
+from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.submit.definition import TASK
 from grampus.clock import SystemClock
 from grampus.domain.run import FINAL_TASK, AttemptState, RunState, TaskState
@@ -213,6 +213,7 @@ class _Job:
         why = name_flags(why)
         state = paint(view.state, view.state, sys.stderr)
         note(f"run {view.id} {state}{took and f' in {took}'}{why and f': {escape(why)}'}")
+        print_warnings(view)
         for line in self._advice(view):
             note(escape(line))
         if view.state != RunState.FAILED:
@@ -226,17 +227,8 @@ class _Job:
             yield f"  {element.name} failed: {self._values(element)}"
         if failed:
             yield f"  retry those that failed:  grampus run retry {view.id}"
-        yield from self._files_not_kept()
         if self._grid:
             yield f"  compare them:  grampus run metrics {view.id}"
-
-    def _files_not_kept(self) -> Iterator[str]:
-        """A wrong pattern is wrong for every trial, so the first few are enough."""
-        trials = [each.name for each in self._elements if each.state == TaskState.SUCCEEDED]
-        with suppress(GrampusError):  # Must not replace the job's exit code.
-            for name in trials[:_MAX_FAILURES_SHOWN] if self._grid else [TASK]:
-                for line in self._client.files(self._run, name).left_out[:_MAX_FAILURES_SHOWN]:
-                    yield f"  {name} did not keep {line}"
 
 
 def name_flags(reason: str) -> str:

@@ -82,3 +82,5 @@ class Outcome(Struct, frozen=True):
     usage: Usage | None = None
     summary: Summary | None = None
     files: KeptFiles | None = None
+    #: Its container image with the digest, or "".
+    image: str = ""

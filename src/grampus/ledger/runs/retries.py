@@ -7,19 +7,21 @@ because all servers have to make the same decision.
 from __future__ import annotations
 
 from grampus.domain.definition.polling import poll_interval
-from grampus.domain.run import SECRET_IN_RESULT, AttemptState
+from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Retry, Task
-from grampus.ledger.apply_versions import SECRET_VERSION
+from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION, SECRET_VERSION
 from grampus.ledger.runs.commands import ReportAttempt
 
 
 def may_retry(retry: Retry, command: ReportAttempt, version: int) -> bool:
     """Returns True if the failure may be retried. `on_exit` and `on_exception` restrict that. A
-    timeout can always be retried, a result that contains a secret never. `version` is the apply
+    timeout can always be retried, an output that can't be kept never. `version` is the apply
     version."""
     if command.state == AttemptState.TIMED_OUT:
         return True
     if version >= SECRET_VERSION and SECRET_IN_RESULT in command.exception:
+        return False
+    if version >= KEPT_OUTPUT_VERSION and OUTPUT_NOT_KEPT in command.exception:
         return False
     if retry.on_exit is None and retry.on_exception is None:
         return True

@@ -66,6 +66,16 @@ def describe_failure(failure: FailureView) -> str:
     return f"{failure.task} failed{after}{f': {error}' if error else ''}"
 
 
+class WarningView(Struct, frozen=True):
+    """Something that a run lost, replaced or skipped."""
+
+    #: The task or element, and its attempt, that first had this warning; "" and 0 if there is none.
+    task: str
+    attempt: int
+    text: str
+    count: int
+
+
 class RunView(Struct, frozen=True, kw_only=True):
     id: str
     #: Sequence number of the submit: the newest run has the highest one.
@@ -98,6 +108,7 @@ class RunView(Struct, frozen=True, kw_only=True):
     owner: OwnerView | None = None
     #: While the run is CANCELLING: the cleanup tasks that have not ended.
     cleaning: tuple[str, ...] = ()
+    warnings: tuple[WarningView, ...] = ()
 
 
 class VersionView(Struct, frozen=True):

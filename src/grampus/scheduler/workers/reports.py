@@ -13,9 +13,11 @@ from collections.abc import Awaitable, Callable
 
 from grampus.clock import Clock
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
+from grampus.domain.run_warnings import within_limits
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import ReportAttempt
 from grampus.ledger.services.commands import ReportHealth
 from grampus.protocol import Ack, HealthAck, Message, Report
@@ -30,10 +32,15 @@ MAX_WAITING_REPORTS = 20_000
 
 class ReportWriter:
     def __init__(
-        self, proposer: Proposer, clock: Clock, takes_partial: Callable[[], bool] = bool
+        self,
+        proposer: Proposer,
+        clock: Clock,
+        takes_partial: Callable[[], bool] = bool,
+        takes_warnings: Callable[[], bool] = bool,
     ) -> None:
         """`takes_partial` returns True if the ledger tells partial outputs from results. Such a
-        ledger also takes `ReportAttempt2`."""
+        ledger also takes `ReportAttempt2`. `takes_warnings` returns True if it stores warnings."""
+        self._takes_warnings = takes_warnings
         self._takes_partial = takes_partial
         #: Proposes reports, and returns their answers. The owner may set another function, which
         #: also proposes the starts of tasks that become ready with them.
@@ -68,9 +75,10 @@ class ReportWriter:
             )
             if not self._waiting:
                 self._wake.clear()
+            annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
             try:
                 answers = await self.propose(
-                    *(self._command(report, when) for _, report, when in batch)
+                    *annotations, *(self._command(report, when) for _, report, when in batch)
                 )
             except GrampusError as error:
                 log.warning(
@@ -80,7 +88,22 @@ class ReportWriter:
                 )
                 await asyncio.sleep(0.1)
                 continue
-            self._acknowledge([(peer, report) for peer, report, _ in batch], answers)
+            self._acknowledge(
+                [(peer, report) for peer, report, _ in batch], answers[len(annotations) :]
+            )
+
+    def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
+        if isinstance(report, ReportHealth):
+            return None
+        warnings = report.warnings
+        is_success = report.state == AttemptState.SUCCEEDED
+        if is_success and not warnings and report.files is not None:
+            # Workers of earlier releases send no warnings, and succeed without these files.
+            lines = report.files.left_out.splitlines()
+            warnings = within_limits(f"did not keep {line}" for line in lines)
+        if not (warnings or report.image) or not self._takes_warnings():
+            return None
+        return AnnotateAttempt(self._clock.now(), report.session, report.n, warnings, report.image)
 
     def _command(self, report: Report | ReportHealth, when: int) -> ReportAttempt | ReportHealth:
         if isinstance(report, ReportHealth):

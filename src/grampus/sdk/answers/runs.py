@@ -39,6 +39,19 @@ class Failure(Struct, frozen=True, kw_only=True):
     more: int = 0
 
 
+class RunWarning(Struct, frozen=True, kw_only=True):
+    """Something that a run lost, replaced or skipped.
+
+    `task`, `attempt`: where it first happened; "" and 0 if it concerns the whole run.
+    `count`: how many attempts of the task or its elements had this warning.
+    """
+
+    text: str
+    task: str = ""
+    attempt: int = 0
+    count: int = 1
+
+
 class Run(Struct, frozen=True, kw_only=True):
     """A run of a workflow.
 
@@ -57,6 +70,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `parent`, `parent_task`: the run and the task that started this one; None and "" for others.
     `cleaning`: while it is CANCELLING, the tasks that still clean up.
     `tick_local`: the tick in the time zone of the run; None if it is the time of its creation.
+    `warnings`: what it lost, replaced or skipped, even if it succeeded.
     """
 
     id: str
@@ -82,6 +96,7 @@ class Run(Struct, frozen=True, kw_only=True):
     parent_task: str = ""
     cleaning: tuple[str, ...] = ()
     tick_local: datetime | None = None
+    warnings: tuple[RunWarning, ...] = ()
 
     @property
     def final(self) -> bool:

@@ -59,6 +59,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     `cause`: why it ended, if not by itself, such as `memory` or `preempted`.
     `blamed`: whether it is the member that has caused the end of its gang.
     `usage`, `metrics`, `params`, `files`: what it has used, logged and left, after its end.
+    `image`: its container image with the digest, after its end; or "".
     """
 
     task: str
@@ -80,6 +81,7 @@ class Attempt(Struct, frozen=True, kw_only=True):
     metrics: dict[str, MetricSummary] = {}
     params: dict[str, str] = {}
     files: KeptFiles | None = None
+    image: str = ""
 
 
 class ElementCounts(Struct, frozen=True, kw_only=True):

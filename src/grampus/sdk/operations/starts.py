@@ -119,6 +119,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         version: int | None = None,
         priority: int = 0,
         tick: str | date | None = None,
+        keep_results: bool = False,
     ) -> Run:
         """Starts a run with the same params as an earlier one, and returns it.
 
@@ -132,12 +133,21 @@ class StartOperations(WorkflowOperations, RunOperations):
             default get the default for the new tick.
         `version`: the workflow version to run. Default: the newest, whereas `retry` keeps the run's
             version.
+        `keep_results`: reuses earlier results even if they depend on a param that you change. The
+            run gets a warning.
 
-        Raises Refused if a task before `task` didn't succeed in `run`. The other parameters are the
-        same as for `start`.
+        Raises Refused if a task before `task` didn't succeed in `run`, or depends on a changed
+        param. The other parameters are the same as for `start`.
         """
         started = self.submit_like(
-            run, task, params, key=key, version=version, priority=priority, tick=tick
+            run,
+            task,
+            params,
+            key=key,
+            version=version,
+            priority=priority,
+            tick=tick,
+            keep_results=keep_results,
         )
         return self.wait(started) if wait else self.run(started)
 
@@ -151,6 +161,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         version: int | None = None,
         priority: int = 0,
         tick: str | date | None = None,
+        keep_results: bool = False,
     ) -> Started:
         """Starts a run like `start_like`, and returns only its ID.
 
@@ -166,6 +177,8 @@ class StartOperations(WorkflowOperations, RunOperations):
             "like": source.id,
             "from": task,
         }
+        if keep_results:  # Earlier servers refuse the field.
+            body["keep_results"] = True
         try:
             return self._submit("/runs", body, key)
         except InvalidInput as error:

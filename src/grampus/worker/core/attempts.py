@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import MIN_LEASE_MS
 from grampus.domain.run import AttemptState, Value
+from grampus.domain.run_warnings import within_limits
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
 from grampus.protocol import Report
@@ -185,6 +186,8 @@ class Attempts:
         partial: Value | None = None,
         summary: Summary | None = None,
         files: KeptFiles | None = None,
+        warnings: tuple[str, ...] = (),
+        image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
     ) -> None:
@@ -207,6 +210,8 @@ class Attempts:
             partial=partial,
             summary=summary,
             files=files,
+            warnings=warnings,
+            image=image,
             ended=ended,
             stderr=stderr,
             cause=cause_of(attempt, state, ended),
@@ -224,6 +229,8 @@ class Attempts:
         partial: Value | None = None,
         summary: Summary | None = None,
         files: KeptFiles | None = None,
+        warnings: tuple[str, ...] = (),
+        image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
         cause: Cause = "",
@@ -246,6 +253,8 @@ class Attempts:
             partial=partial,
             summary=summary,
             files=files,
+            warnings=within_limits(map(hide_passwords, warnings)) if warnings else (),
+            image=image,
             stderr=stderr,
             cause=cause,
             usage=usage,

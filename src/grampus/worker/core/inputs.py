@@ -154,6 +154,9 @@ class ResultRead(Struct, frozen=True):
     partial: Value | None = None
     summary: Summary | None = None
     files: KeptFiles | None = None
+    warnings: tuple[str, ...] = ()
+    #: As in `Report`.
+    image: str = ""
 
 
 class WardenReady(Struct, frozen=True):

@@ -187,6 +187,8 @@ class WardenState:
             partial=read.partial,
             summary=read.summary,
             files=read.files,
+            warnings=read.warnings,
+            image=read.image,
             ended=attempt.ended,
         )
 

@@ -26,6 +26,7 @@ from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import needs_flows, no_workflow, not_published
 from grampus.api.schemas.runs.runs import RunAccepted, RunRequest, StartRequest
 from grampus.domain.access.visible import Visible
+from grampus.domain.flow.reused_results import changed_params, used_params
 from grampus.domain.params import resolve_params, without_defaults
 from grampus.domain.schedules.window import (
     Window,
@@ -36,7 +37,8 @@ from grampus.domain.schedules.window import (
 )
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
-from grampus.ledger.apply_versions import WINDOW_VERSION
+from grampus.ledger.apply_versions import FLOW_VERSION, WINDOW_VERSION
+from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -154,11 +156,33 @@ async def submission(
         tick=window.end,
     )
     if source is not None and body.first is not None:
+        if not body.keep_results:
+            await backend.reads.query(_check_reuse, source, workflow.version, body.first, params)
         command = SubmitPart(**msgspec.structs.asdict(command), source=source.id, task=body.first)
     is_own = window == own_window(workflow.definition, window.end)
     if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
         return command
     return with_window(command, window)
+
+
+def _check_reuse(
+    queries: RunQueries, source: RunView, version: int, first: str, params: dict[str, Any]
+) -> None:
+    """Raises Refused if a run from `first` on would reuse a result made with other params."""
+    changed = changed_params(source.params, params)
+    before = queries.graph(source.workflow, source.version)
+    graph = queries.graph(source.workflow, version)
+    if not changed or before is None or graph is None or first not in graph.index:
+        return
+    if not queries.has_version(FLOW_VERSION):
+        return  # The proposal is refused, with advice on upgrading.
+    for task in reused_tasks(queries.database, source.id, before, graph, first):
+        if used := used_params(task, changed):
+            raise Refused(
+                f"{task.name} uses {', '.join(used)}, which had a different value in run"
+                f" {source.id}, so its result doesn't fit the new run. To run all tasks, leave out"
+                " --from. To reuse the result anyway, pass --keep-results"
+            )
 
 
 async def _chosen_params(backend: Backend, run: RunView, window: Window) -> dict[str, Any]:

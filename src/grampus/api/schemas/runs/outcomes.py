@@ -51,4 +51,5 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         "metrics": {name: metric_answer(each) for name, each in summary.metrics.items()},
         "params": summary.params,
         "files": outcome.files and FilesAnswer.of(outcome.files),
+        "image": outcome.image,
     }

@@ -66,6 +66,11 @@ class StartRequest(RunRequest):
         " this one count as ended as they have there, with their results, and the tick is that of"
         " that run.",
     )
+    keep_results: bool = Field(
+        default=False,
+        description="With `from`: reuse earlier results even if they depend on a param that has"
+        " changed. The run gets a warning. Otherwise such a request is a conflict.",
+    )
 
 
 class TrialRequest(Request):
@@ -131,6 +136,15 @@ class FailureAnswer(Answer):
     more: int = Field(description="Number of other failed tasks.")
 
 
+class RunWarningAnswer(Answer):
+    """Something that a run lost, replaced or skipped."""
+
+    task: str = Field(description="The first task or element with it; empty for the whole run.")
+    attempt: int = Field(description="The first attempt with it; 0 if it concerns no attempt.")
+    text: str
+    count: int = Field(description="How many attempts of the task or its elements had it.")
+
+
 class RunAnswer(Answer):
     id: RunIdText
     seq: int = Field(description="Number that increases with every submitted run.")
@@ -180,6 +194,7 @@ class RunAnswer(Answer):
     cleaning: list[str] = Field(
         description="Tasks that still clean up, while the run is CANCELLING; else empty."
     )
+    warnings: list[RunWarningAnswer] = Field(description="Oldest first.")
 
 
 class RunPage(Answer):

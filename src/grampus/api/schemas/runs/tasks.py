@@ -66,6 +66,7 @@ class AttemptAnswer(Answer):
     metrics: dict[str, MetricAnswer] = Field(description="The summary, after its end.")
     params: dict[str, str] = Field(description="Params that it has logged, after its end.")
     files: FilesAnswer | None = Field(description="Only for tasks with `files`, after its end.")
+    image: str = Field(description="Its container image with the digest, after its end; or empty.")
 
 
 class ElementCountsAnswer(Answer):

@@ -3,22 +3,34 @@ they ended in an earlier run."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+import msgspec
+
+from grampus.domain.flow.reused_results import (
+    changed_params,
+    is_redefined,
+    may_read_params,
+    used_params,
+)
 from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.run import TaskState
+from grampus.domain.workflow import Task
+from grampus.ledger.apply_versions import WARNING_VERSION
 from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.booking_rows import copy_files
 from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import Refusal, SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
 
 
 class _Earlier(NamedTuple):
@@ -89,16 +101,27 @@ def _read_earlier(
     if command.task not in graph.index:
         text = f"{command.workflow} version {command.version} has no task {command.task}"
         return Refusal("not-found", text)
-    names = tx.graph(source.workflow, source.version).index
+    return _outcomes(tx.db, source.id, tx.graph(source.workflow, source.version), graph)
+
+
+def reused_tasks(db: Database, source: str, before: Graph, graph: Graph, first: str) -> list[Task]:
+    """Returns the tasks whose results a run from `first` on would reuse, as `before`, the graph of
+    the run `source`, defines them."""
+    earlier = _outcomes(db, source, before, graph)
+    again = _tasks_to_run(graph, first, earlier)
+    return [before.tasks[each.there] for i, each in enumerate(earlier) if i not in again]
+
+
+def _outcomes(db: Database, source: str, before: Graph, graph: Graph) -> Sequence[_Earlier]:
     rows = list(
-        tx.db.query(
+        db.query(
             "SELECT state, started IS NOT NULL, mark FROM task_run WHERE run = ? ORDER BY idx",
-            (source.id,),
+            (source,),
         )
     )
     found = []
     for task in graph.tasks:
-        index = names.get(task.name)
+        index = before.index.get(task.name)
         if index is None:
             found.append(_NONE)
             continue
@@ -182,6 +205,8 @@ def _take_over(
             (run, index, source, there),
         )
         copy_files(tx, (source, there), run, index)
+    if tx.version >= WARNING_VERSION:
+        _warn_of_reuse(tx, command, graph, {index: earlier[index].there for index in taken})
     # States that users have set take effect when the run begins.
     over = {index for index in taken if earlier[index].mark not in (BY_HAND, BY_EDIT)}
     db.executemany(
@@ -192,3 +217,34 @@ def _take_over(
             if index not in over
         ],
     )
+
+
+def _warn_of_reuse(
+    tx: RunTransaction, command: SubmitPart, graph: Graph, taken: Mapping[int, int]
+) -> None:
+    """Warns of reused results that the new run might not have produced. `taken` maps the index of
+    each such task to its index in the earlier run."""
+    run, source = command.run, command.source
+    row = tx.db.one("SELECT version, params FROM run WHERE id = ?", (source,))
+    assert row is not None
+    before = tx.graph(command.workflow, row[0])
+    changed = changed_params(msgspec.json.decode(row[1]), msgspec.json.decode(command.params))
+    unsure = []
+    for index, there in taken.items():
+        copy_warnings(tx, (source, there), run, index)
+        old = before.tasks[there]
+        if used := used_params(old, changed):
+            text = f"reuses its result from run {source}, which had a different {', '.join(used)}"
+            add_warning(tx, run, text, index=index)
+        elif is_redefined(old, graph.tasks[index]):
+            text = f"reuses its result from run {source}, although its definition has changed"
+            add_warning(tx, run, text, index=index)
+        elif changed and may_read_params(old):
+            unsure.append(old.name)
+    if unsure:
+        names = ", ".join(unsure[:5]) + (", …" if len(unsure) > 5 else "")
+        text = (
+            f"reuses the results of {names} from run {source}, which had a different"
+            f" {', '.join(changed)}. This only matters if they read it from context().params"
+        )
+        add_warning(tx, run, text)

@@ -12,7 +12,12 @@ from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
-from grampus.ledger.apply_versions import FLOW_VERSION, FREE_ID_VERSION, WINDOW_VERSION
+from grampus.ledger.apply_versions import (
+    FLOW_VERSION,
+    FREE_ID_VERSION,
+    WARNING_VERSION,
+    WINDOW_VERSION,
+)
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.run_rows import (
@@ -284,6 +289,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "run_window")
     if tx.version >= BOOKING_VERSION:
         newer = (*newer, "restart", "outcome")
+    if tx.version >= WARNING_VERSION:
+        newer = (*newer, "run_warning")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

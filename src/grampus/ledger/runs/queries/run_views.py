@@ -10,13 +10,18 @@ import msgspec
 
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.ids import BACKFILL_PREFIX
-from grampus.ledger.apply_versions import DEADLINE_VERSION, FLOW_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import (
+    DEADLINE_VERSION,
+    FLOW_VERSION,
+    TRIAL_VERSION,
+    WARNING_VERSION,
+)
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.gate import read_gate, schedule_of_alone
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache, RoundKey, read_outcome
 from grampus.ledger.runs.queries.sub_runs import read_owner
-from grampus.ledger.runs.views import RunView
+from grampus.ledger.runs.views import RunView, WarningView
 from grampus.storage.sqlite import Database
 
 _RUN = """
@@ -24,9 +29,10 @@ SELECT id, seq, workflow, version, state, reason, params, priority, tick, create
     tasks, alone, round,
     (SELECT {trial} FROM workflow_version v
         WHERE v.name = run.workflow AND v.version = run.version),
-    {deadlines}, {owner}, {edits}
+    {deadlines}, {owner}, {edits}, {warned}
     FROM run
 """
+_WARNED = "EXISTS (SELECT 1 FROM run_warning w WHERE w.run = run.id)"
 #: The backfill or run to which the run belongs.
 _OWNER = "(SELECT owner FROM origin o WHERE o.run = run.id)"
 #: When the time limit of the run is reached, the next deadline of its workflow, and why the run was
@@ -68,6 +74,7 @@ class RunViews:
                 name=_NAME if self._has_version(FLOW_VERSION) else "run.workflow"
             ),
             owner=_OWNER if self._has_version(FLOW_VERSION) else "NULL",
+            warned=_WARNED if self._has_version(WARNING_VERSION) else "0",
             edits="edits" if self._has_version(FLOW_VERSION) else "0",
         )
 
@@ -82,7 +89,7 @@ class RunViews:
                 gate = read_gate(self._db, self._graphs, workflow, schedule)
                 gates[schedule or workflow] = gate
             reason = gate.reason(bool(row[13]))
-        due, moment, late, owner, edits = row[16:]
+        due, moment, late, owner, edits, is_warned = row[16:]
         key = RoundKey(row[0], row[1], row[14], edits)
         outcome = self._outcomes.get(key) if state in FINAL_RUN else None
         if outcome is None:
@@ -102,7 +109,12 @@ class RunViews:
             if owner and not owner.startswith(BACKFILL_PREFIX)
             else None,
             cleaning=self._cleaning(row[0], workflow, row[3]) if state == "CANCELLING" else (),
+            warnings=self._warnings(row[0]) if is_warned else (),
         )  # fmt: skip
+
+    def _warnings(self, run: str) -> tuple[WarningView, ...]:
+        sql = "SELECT label, attempt, text, count FROM run_warning WHERE run = ? ORDER BY number"
+        return tuple(WarningView(*row) for row in self._db.query(sql, (run,)))
 
     def _cleaning(self, run: str, workflow: str, version: int) -> tuple[str, ...]:
         """Returns the cleanup tasks of a CANCELLING run that have not ended."""

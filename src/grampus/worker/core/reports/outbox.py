@@ -145,4 +145,4 @@ def _size(report: Report) -> int:
         size += sum(56 + 4 * len(text) for text in texts)
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out)
-    return size
+    return size + sum(8 + 4 * len(text) for text in (*report.warnings, report.image))

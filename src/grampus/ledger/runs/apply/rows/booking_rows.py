@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from grampus.domain.flow.elements import element_index
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.booking import Restart
+from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
 
@@ -57,4 +58,14 @@ def copy_files(tx: RunTransaction, source: tuple[str, int], run: str, index: int
             " FROM task_run t JOIN outcome o ON o.run = t.run AND o.task = t.idx"
             " AND o.attempt = t.attempt WHERE t.run = ? AND t.idx = ? AND o.hash IS NOT NULL",
             (run, index, *source),
+        )
+    if tx.version >= KEPT_OUTPUT_VERSION:
+        first, end = element_index(source[1], 0), element_index(source[1] + 1, 0)
+        tx.db.execute(
+            "INSERT INTO outcome (run, task, attempt, files, hash)"
+            " SELECT ?1, task + ?2, 0, files, hash FROM outcome o"
+            " WHERE run = ?3 AND task >= ?4 AND task < ?5 AND hash IS NOT NULL AND attempt ="
+            " coalesce((SELECT attempt FROM element WHERE run = ?3 AND idx = o.task), 0)"
+            " ORDER BY task",
+            (run, element_index(index, 0) - first, source[0], first, end),
         )

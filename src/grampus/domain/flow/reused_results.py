@@ -1,0 +1,35 @@
+"""Finds out whether the results that a run takes from an earlier one still fit it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from grampus.domain.graph import references_of
+from grampus.domain.workflow import Notebook, Python, Task
+
+
+def changed_params(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
+    """Returns the params that both runs have, with different values. Unlike `==`, their JSON tells
+    1 from true, and sees the order of keys."""
+    encode = msgspec.json.encode
+    return [name for name in new if name in old and encode(old[name]) != encode(new[name])]
+
+
+def used_params(task: Task, changed: Sequence[str]) -> list[str]:
+    """Returns those of the changed params that the templates of a task use."""
+    used = references_of(task).params if changed else ()
+    return [name for name in changed if name in used]
+
+
+def may_read_params(task: Task) -> bool:
+    """Returns True if a task can also read params without a template, through `context()`."""
+    return isinstance(task.action, Python | Notebook)
+
+
+def is_redefined(old: Task, new: Task) -> bool:
+    """Returns True if a task was told to do something else. Its files are not compared."""
+    fields = ("action", "env", "map", "when", "cwd", "files", "image", "requires")
+    return any(getattr(old, field) != getattr(new, field) for field in fields)

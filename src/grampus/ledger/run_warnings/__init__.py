@@ -1,0 +1,1 @@
+"""The warnings of runs, and the images in which attempts ran."""

@@ -1,0 +1,20 @@
+"""The command that records an attempt's warnings. It belongs to apply version 9."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from grampus.domain.run_warnings import WarningTexts
+
+
+class AnnotateAttempt(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="annotate-attempt"
+):
+    """Records the warnings and the image of an attempt. It precedes the attempt's report in the
+    same proposal, so a run never ends without its warnings."""
+
+    at: int
+    session: int
+    n: int
+    warnings: WarningTexts
+    image: str

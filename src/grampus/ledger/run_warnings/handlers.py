@@ -1,0 +1,30 @@
+"""Handler that records the warnings and the image of an attempt."""
+
+from __future__ import annotations
+
+from grampus.ledger.apply_versions import WARNING_VERSION
+from grampus.ledger.run_warnings.commands import AnnotateAttempt
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.subject import Subject
+
+
+def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
+    """Returns False if the attempt was deleted."""
+    key = command.session, command.n
+    found = tx.db.one(
+        "SELECT run, task, attempt, ended FROM attempt WHERE session = ? AND n = ?", key
+    )
+    if found is None:
+        return False
+    run, index, attempt, ended = found
+    if command.image:
+        sql = "UPDATE attempt SET image = ? WHERE session = ? AND n = ?"
+        tx.db.execute(sql, (command.image, *key))
+    for text in command.warnings:
+        # Workers repeat their reports, so only the one that ends the attempt is counted.
+        add_warning(tx, run, text, index=index, attempt=attempt, counts=ended is None)
+    return True
+
+
+WARNINGS = Subject(WARNING_VERSION, commands={AnnotateAttempt: annotate_attempt})
