@@ -303,6 +303,13 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _wait("strict", "strict waits", lambda wait: wait.strict),
     _wait("allow_missing", "waits with `allow_missing`", lambda wait: wait.allow_missing),
     _schedule("Schedule.inherits_tz", "inherited time zones", lambda each: each.inherits_tz, 8),
+    # `apply` encodes the definition of a service again, and all servers must get the same bytes.
+    Feature(
+        9,
+        "Workflow.service=order",
+        "ordered dicts in the arguments of a service",
+        lambda workflow: workflow.service is not None and workflow.has_unsorted_values(),
+    ),
 )
 NEW_FEATURES += tuple(
     _task(name, f"`{name}`", partial(is_set, option=name), option.since)

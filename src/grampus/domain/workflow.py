@@ -14,10 +14,11 @@ type.
 
 from __future__ import annotations
 
-from typing import Any, Literal
+from typing import Any, Literal, TypeVar
 
 import msgspec
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS
 
@@ -94,6 +95,7 @@ class Python(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     result."""
 
     call: str
+    #: Loaders sort these by name, unless the function takes `**kwargs` and so sees their order.
     args: dict[str, Any] = field(default_factory=dict)
 
 
@@ -517,12 +519,58 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     owners: tuple[str, ...] = ()
 
     def content(self) -> bytes:
-        """Returns the canonical bytes: equal for equal workflows. `read_workflow` reads them."""
-        return _ENCODER.encode(self)
+        """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of
+        settings are sorted. The user's values keep their order, because tasks can see it."""
+        return _ENCODER.encode(
+            replace(
+                self,
+                tasks=tuple(map(_encode_task_values, self.tasks)),
+                params=tuple(map(_encode_default, self.params)),
+                schedule=self.schedule and _encode_params(self.schedule),
+                schedules={name: _encode_params(each) for name, each in self.schedules.items()},
+            )
+        )
+
+    def has_unsorted_values(self) -> bool:
+        """Returns True if releases before apply version 9, which sort all dicts, would encode the
+        workflow differently."""
+        return self.content() != _ENCODER.encode(self)
 
 
 _ENCODER = msgspec.json.Encoder(order="sorted")
 _DECODER = msgspec.json.Decoder(Workflow)
+_HasParams = TypeVar("_HasParams", bound=Sql | Notebook | Score | StartWorkflow | Schedule)
+
+
+def _encode_value(value: Any) -> Any:
+    """Encodes a user's value in advance, so that `_ENCODER` doesn't sort the dicts in it."""
+    if isinstance(value, dict | list | tuple) and value:
+        return msgspec.Raw(msgspec.json.encode(value))
+    return value
+
+
+def _encode_default(param: Param) -> Param:
+    return replace(param, default=_encode_value(param.default))
+
+
+def _encode_params(owner: _HasParams) -> _HasParams:
+    if not owner.params:
+        return owner
+    return replace(owner, params={name: _encode_value(each) for name, each in owner.params.items()})
+
+
+def _encode_task_values(task: Task) -> Task:
+    action = task.action
+    match action:
+        case Python():
+            action = replace(action, args=_encode_value(action.args))
+        case Http():
+            action = replace(action, json=_encode_value(action.json))
+        case Sql() | Notebook() | Score() | StartWorkflow():
+            action = _encode_params(action)
+        case Approve():
+            action = replace(action, fields=tuple(map(_encode_default, action.fields)))
+    return replace(task, action=action, map=_encode_value(task.map))
 
 
 def read_workflow(content: bytes) -> Workflow:

@@ -336,11 +336,18 @@ def _add(
     arguments = as_sent(function, bind_arguments(trace, node, function, args, kwargs))
     field = f"tasks.{node}.python.args"
     values = {key: trace.encode(value, f"{field}.{key}") for key, value in arguments.items()}
+    if len(values) > 1 and not _takes_kwargs(function):
+        values = dict(sorted(values.items()))
     if "<" in function.__qualname__:
         text = "a task has to be at the top level of its module, where a worker can find it"
         trace.add_problem(f"tasks.{node}", text, function.__qualname__)
     call = f"{function.__module__}:{function.__qualname__}"
     return trace.add_task(node, Python(call, values), given, function)
+
+
+def _takes_kwargs(function: Callable[..., Any]) -> bool:
+    parameters = inspect.signature(function).parameters.values()
+    return any(each.kind is each.VAR_KEYWORD for each in parameters)
 
 
 def bind_arguments(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+from functools import lru_cache
 from pathlib import Path
 
 
@@ -21,3 +22,25 @@ def names_defined_in(path: Path) -> set[str] | None:
         elif isinstance(node, ast.Import | ast.ImportFrom):
             names.update(alias.asname or alias.name.partition(".")[0] for alias in node.names)
     return None if "*" in names or "__getattr__" in names else names
+
+
+def takes_kwargs(call: str, folder: Path) -> bool:
+    """Returns True if `module:function` is defined with `**kwargs` in a file below `folder`."""
+    module, _, function = call.partition(":")
+    stem = folder.joinpath(*module.split("."))
+    for path in (Path(f"{stem}.py"), stem / "__init__.py"):
+        try:
+            if path.is_file():
+                return function in _functions_with_kwargs(path.read_bytes())
+        except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
+            break
+    return False
+
+
+@lru_cache(maxsize=16)
+def _functions_with_kwargs(source: bytes) -> frozenset[str]:
+    return frozenset(
+        node.name
+        for node in ast.parse(source).body
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.args.kwarg
+    )

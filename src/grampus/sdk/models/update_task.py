@@ -39,7 +39,7 @@ def update_workflow(
     given = {"model": model, "file": file, "parts": list(parts), **args}
     task = Task(
         TASK,
-        Python(f"{__name__}:run_update", given),
+        Python(f"{__name__}:run_update", dict(sorted(given.items()))),
         group=group or DEFAULT_GROUP,
         requires=tuple(requires),
     )

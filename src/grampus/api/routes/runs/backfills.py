@@ -191,7 +191,7 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
         schedule=body.workflow,
         workflow=view.name,
         version=view.version,
-        params=msgspec.json.encode(given, order="sorted"),
+        params=msgspec.json.encode(dict(sorted(given.items()))),
         selected=body.only,
         first=ticks[0],
         last=ticks[-1],

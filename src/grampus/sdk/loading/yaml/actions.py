@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from grampus.domain.workflow import (
@@ -17,6 +18,7 @@ from grampus.domain.workflow import (
 )
 from grampus.sdk.calls import HTTP, NOTEBOOK, SCORE, SQL, WAIT, make_http, make_score, make_sql
 from grampus.sdk.loading.approve_fields import read_approve
+from grampus.sdk.loading.defined_names import takes_kwargs
 from grampus.sdk.tracing.field_reader import Convert, FieldReader, duration, json_object, text
 
 #: The fields of a task that define its action.
@@ -37,11 +39,12 @@ _WORKFLOW: dict[str, Convert] = {"name": text, "params": json_object}
 
 
 def read_action(
-    reader: FieldReader, kind: str, done: Mapping[str, Any], field: str
+    reader: FieldReader, kind: str, done: Mapping[str, Any], field: str, folder: Path
 ) -> tuple[Action, str | None]:
     """Returns the action `kind`, and the interpreter that a Python task names.
 
-    `done`: the fields of the task or service. `field`: its path, "" for a service."""
+    `done`: the fields of the task or service. `field`: its path, "" for a service.
+    `folder`: that of the file."""
     raw, within = done.get(kind), field
     field = f"{field}.{kind}" if field else kind
     match kind:
@@ -58,7 +61,10 @@ def read_action(
                 reader.read_mapping(raw, field, ", ".join(_PYTHON)), field, _PYTHON
             )
             _require(reader, made, raw, field, "call")
-            return Python(made.get("call", "m:f"), made.get("args", {})), made.get("interpreter")
+            call, args = made.get("call", "m:f"), made.get("args", {})
+            if list(args) != sorted(args) and not takes_kwargs(call, folder):
+                args = dict(sorted(args.items()))
+            return Python(call, args), made.get("interpreter")
         case "http":
             if isinstance(raw, str):
                 return Http(raw), None

@@ -287,7 +287,7 @@ def _read_service(
     if kinds == ["model"]:
         action, interpreter = read_model(reader, raw), None
     else:
-        action, interpreter = read_action(reader, kinds[0] if kinds else "", raw, "")
+        action, interpreter = read_action(reader, kinds[0] if kinds else "", raw, "", folder)
         if isinstance(action, Python):
             action = with_text_arguments(reader, action, "python", TextArguments(folder))
         if "batch" in given:
@@ -355,7 +355,7 @@ def _task(
         reader.add_problem(
             field, f"a task needs exactly one action, but this one {found}", allowed=allowed
         )
-    action, interpreter = read_action(reader, kinds[0] if kinds else "", done, field)
+    action, interpreter = read_action(reader, kinds[0] if kinds else "", done, field, folder)
     if isinstance(action, StartWorkflow | Wait | Approve):
         # The defaults are for attempts on workers, so these actions do not get them. A wait for a
         # file gets only the group, whose workers look for the file.
