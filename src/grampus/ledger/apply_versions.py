@@ -59,3 +59,6 @@ GPU_ALERT_VERSION = 8  # Alerts about broken GPUs.
 
 WARNING_VERSION = 9  # Runs have warnings.
 KEPT_OUTPUT_VERSION = 9  # An output that can't be kept is not retried. Reused maps keep files.
+ANCESTRY_VERSION = (
+    9  # Deployments are ordered by the ancestry of their commits, before their times.
+)

@@ -129,7 +129,10 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.bookings", "schema_8.sql"),
         ("grampus.ledger.access", "schema_8.sql"),
     ),
-    9: (("grampus.ledger.run_warnings", "schema_9.sql"),),
+    9: (
+        ("grampus.ledger.deployments", "schema_9.sql"),
+        ("grampus.ledger.run_warnings", "schema_9.sql"),
+    ),
 }
 
 

@@ -119,6 +119,8 @@ jobs:
 """
 _INSTALL = """\
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0  # With the history, Grampus can tell which of two commits is newer.
       - uses: actions/setup-python@v5
         with:
           python-version: "3.12"

@@ -9,6 +9,8 @@ SOURCE_NAME = r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$"
 SOURCE_FORMAT = "letters, digits, _, . and -, at most 64"
 #: Maximum number of characters of a branch, an author and a message.
 TEXT_LIMIT = 200
+#: How many earlier commits a deployment names, and its source remembers.
+MAX_ANCESTORS = 250
 
 
 class Checkout(Struct, frozen=True, kw_only=True):

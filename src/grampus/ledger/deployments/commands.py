@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 import msgspec
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from grampus.domain.definition.origin import Checkout
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
@@ -40,6 +40,9 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     by: str = ""
     #: As in `Caller`: reserved patterns that the caller cannot reach in spite of `patterns`.
     barred: tuple[str, ...] = ()
+    #: The ancestors of the commit, as far as the client knows them. Unset below ANCESTRY_VERSION,
+    #: where servers cannot decode it, and if the client has sent none.
+    ancestors: tuple[str, ...] | UnsetType = UNSET
 
 
 class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):

@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from msgspec import UNSET
+
+from grampus.domain.definition.origin import MAX_ANCESTORS
 from grampus.domain.definition.workflow_pattern import best_pattern
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
@@ -21,14 +24,43 @@ class Deployed(NamedTuple):
     number: int = 0
     commit: str = ""
     committed_at: int | None = None
+    #: Commits that are known to come before `commit`, separated by spaces.
+    earlier: str = ""
+
+
+def _descends(deployment: Deployment, last: Deployed) -> bool:
+    return deployment.ancestors is not UNSET and last.commit in deployment.ancestors
+
+
+def _is_older(deployment: Deployment, last: Deployed) -> bool:
+    """Ancestry decides first, because the time of a commit comes from its author's clock."""
+    if _descends(deployment, last):
+        return False
+    if deployment.older or deployment.checkout.commit in last.earlier.split():
+        return True
+    time = deployment.checkout.committed_at
+    return time is not None and time < (last.committed_at or 0)
 
 
 def is_newer(deployment: Deployment, last: Deployed) -> bool:
     """Returns True if the commit of the deployment is known to be newer than the deployed one."""
+    if _descends(deployment, last):
+        return True
     time = deployment.checkout.committed_at
-    if deployment.older or time is None or last.committed_at is None:
+    if _is_older(deployment, last) or time is None or last.committed_at is None:
         return False
     return time > last.committed_at
+
+
+def earlier_commits(deployment: Deployment, last: Deployed) -> str:
+    """Returns `Deployed.earlier` after this deployment. A shallow checkout knows nothing of later
+    commits, so the source has to recognize it."""
+    commit = deployment.checkout.commit
+    known = [] if deployment.ancestors is UNSET else list(deployment.ancestors)
+    if commit == last.commit or is_newer(deployment, last):
+        known += [last.commit, *last.earlier.split()]
+    distinct = [each for each in dict.fromkeys(known) if each and each != commit]
+    return " ".join(distinct[:MAX_ANCESTORS])
 
 
 def check_rights(deployment: Deployment, members: Sequence[str]) -> Iterator[str]:
@@ -59,12 +91,19 @@ def check_order(deployment: Deployment, last: Deployed) -> Iterator[str]:
 
 def check_age(deployment: Deployment, last: Deployed) -> Iterator[str]:
     """A CI job that is slow, or is run again, must not undo the commits after its own."""
-    time = deployment.checkout.committed_at
-    is_older = deployment.older or (time is not None and time < (last.committed_at or 0))
-    if is_older and not deployment.confirmed:
+    if deployment.confirmed or is_newer(deployment, last):
+        return
+    commit = deployment.checkout.commit
+    if _is_older(deployment, last):
         yield (
             f"this commit is older than {last.commit[:8]}, which is deployed: deploy the newest"
             " commit, or add --yes to go back to this one"
+        )
+    elif deployment.ancestors is not UNSET and commit and last.commit not in ("", commit):
+        yield (
+            f"neither its history nor its time shows that this commit is newer than"
+            f" {last.commit[:8]}, which is deployed: fetch the whole history (git fetch"
+            " --unshallow), or add --yes to deploy it anyway"
         )
 
 

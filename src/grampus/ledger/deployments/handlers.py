@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from grampus.ledger.access import audit
-from grampus.ledger.apply_versions import DEPLOYMENT_VERSION
+from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments import guards, origins, settings
 from grampus.ledger.deployments.commands import (
@@ -62,7 +62,10 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
         return Outcome([], [], refusals)
     if not deployment.members:
         return Outcome([], [], ["a deployment needs at least one workflow or service"])
-    row = db.one("SELECT number, commit_id, committed_at FROM source WHERE name = ?", (source,))
+    columns = "number, commit_id, committed_at"
+    if tx.version >= ANCESTRY_VERSION:
+        columns += ", earlier"
+    row = db.one(f"SELECT {columns} FROM source WHERE name = ?", (source,))
     last = guards.Deployed(*(row or ()))
     found = list(settings.set_pools(handlers, tx, deployment))
     members = _publish(handlers, tx, at, deployment)
@@ -102,6 +105,9 @@ def _apply(handlers: Handlers, tx: RunTransaction, at: int, deployment: Deployme
             " VALUES (?, ?, ?, ?)",
             (source, last.number + has_changed, checkout.commit, checkout.committed_at),
         )
+        if tx.version >= ANCESTRY_VERSION:
+            earlier = guards.earlier_commits(deployment, last)
+            db.execute("UPDATE source SET earlier = ? WHERE name = ?", (earlier, source))
     return Outcome(members, others, refusals)
 
 

@@ -24,6 +24,7 @@ from grampus.sdk.loading.project.git import (
     check_repository,
     find_repository,
     is_ancestor,
+    list_ancestors,
     read_checkout,
 )
 from grampus.sdk.loading.project.tree import Project
@@ -49,6 +50,7 @@ class _Source(Struct):
     number: int
     commit: str
     members: list[_Member]
+    takes_ancestors: bool = False
 
 
 def deploy(
@@ -82,6 +84,8 @@ def deploy(
         "prune": prune, "take_over": take_over, "confirmed": confirmed, "after": source.number,
         "older": is_ancestor(project.root, checkout.commit, source.commit),
     }  # fmt: skip
+    if source.takes_ancestors:
+        options["ancestors"] = list_ancestors(project.root, checkout.commit, source.commit)
     files = [_as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}
     answer = _send(transport, loaded, files, options, dry_run, stored, file)

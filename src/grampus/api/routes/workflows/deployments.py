@@ -51,11 +51,12 @@ from grampus.domain.definition.origin import Checkout
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Overloaded, Problem, Refused
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
-from grampus.ledger.apply_versions import DEPLOYMENT_VERSION
+from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import Deployment, Outcome, deploy_commands
 from grampus.ledger.deployments.queries import read_source
 from grampus.ledger.pools.commands import SetPool
+from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1", wait_until_current, tags=["workflows"])
 
@@ -116,7 +117,11 @@ async def get_source(
     name: Annotated[str, Path(description="Name of the project.", max_length=64)],
 ) -> SourceAnswer:
     view = await backend.reads.query(read_source, name, rights.visible)
-    return SourceAnswer.of(view, members=[SourceMember.of(each) for each in view.members])
+    return SourceAnswer.of(
+        view,
+        members=[SourceMember.of(each) for each in view.members],
+        takes_ancestors=await backend.reads.query(RunQueries.has_version, ANCESTRY_VERSION),
+    )
 
 
 async def _deploy(
@@ -126,6 +131,8 @@ async def _deploy(
     if asked.source is None and not dry_run:
         raise InvalidInput([Problem("a deployment needs the name of its project", field="source")])
     await require_version(backend, DEPLOYMENT_VERSION, "deploying a project")
+    if asked.ancestors is not None:
+        await require_version(backend, ANCESTRY_VERSION, "a deployment with `ancestors`")
     problems, caller, at = Problems(), uploads.rights.caller, backend.clock.now()
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:
@@ -139,6 +146,7 @@ async def _deploy(
         rules=[] if problems.found else await _rules(backend, uploads, asked, author, workflows),
         after=asked.after, older=asked.older, prune=asked.prune, take_over=asked.take_over,
         confirmed=asked.confirmed, by=author, barred=caller.barred,
+        ancestors=msgspec.UNSET if asked.ancestors is None else tuple(asked.ancestors),
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip

@@ -11,7 +11,7 @@ from grampus.api.schemas.base import Answer, Request
 from grampus.api.schemas.pools import PoolRequest
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.api.schemas.workflows.workflows import MAX_DEFINITIONS, DefinitionItem
-from grampus.domain.definition.origin import SOURCE_NAME, TEXT_LIMIT
+from grampus.domain.definition.origin import MAX_ANCESTORS, SOURCE_NAME, TEXT_LIMIT
 from grampus.ledger.alerts.rules import MAX_RULES
 from grampus.ledger.pools.handlers import MAX_POOLS
 
@@ -64,6 +64,12 @@ class DeploymentOptions(Request):
         " deployment is refused unless its commit is newer.",
     )
     older: bool = Field(False, description="The commit is an ancestor of the deployed one.")
+    ancestors: list[Annotated[str, Field(pattern="^[0-9a-f]{7,64}$")]] | None = Field(
+        None,
+        max_length=MAX_ANCESTORS,
+        description="Ancestors of the commit, nearest first. They take precedence over times."
+        " Send them only if the source has `takes_ancestors`.",
+    )
 
 
 class DeploymentRequest(DeploymentOptions):
@@ -107,6 +113,7 @@ class SourceAnswer(Answer):
     number: int = Field(description="Counts the deployments that have changed something.")
     commit: str = Field(description="The commit that is deployed; empty if it is not known.")
     members: list[SourceMember] = Field(description="Its workflows and services that you may see.")
+    takes_ancestors: bool = Field(description="True if a deployment can have `ancestors`.")
 
 
 class OriginRequest(Request):

@@ -8,7 +8,7 @@ import shlex
 import subprocess
 from pathlib import Path
 
-from grampus.domain.definition.origin import TEXT_LIMIT, Checkout
+from grampus.domain.definition.origin import MAX_ANCESTORS, TEXT_LIMIT, Checkout
 from grampus.errors import UsageError
 
 _TIMEOUT_S = 60
@@ -131,6 +131,18 @@ def is_ancestor(folder: Path, commit: str, other: str) -> bool:
     if commit == other or not (commit.isalnum() and other.isalnum()):
         return False
     return _git(folder, "merge-base", "--is-ancestor", commit, other) is not None
+
+
+def list_ancestors(folder: Path, commit: str, deployed: str) -> list[str]:
+    """Returns the nearest ancestors of `commit`, including `deployed` if that is one."""
+    if not commit:
+        return []
+    found = [deployed] if is_ancestor(folder, deployed, commit) else []
+    # In a shallow clone, only the commit object itself still names its parents.
+    header = (_git(folder, "cat-file", "commit", commit) or "").partition("\n\n")[0]
+    found += re.findall(r"^parent (\w+)$", header, re.MULTILINE)
+    found += (_git(folder, "rev-list", "--skip=1", f"-n{MAX_ANCESTORS}", commit) or "").split()
+    return list(dict.fromkeys(found))[:MAX_ANCESTORS]
 
 
 def ignored_paths(folder: Path) -> frozenset[str]:
