@@ -9,7 +9,7 @@ import pytest
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.tracking import file_archive
-from grampus.tasks.tracking.file_archive import Source, pack
+from grampus.tasks.tracking.file_archive import Source, describe, pack
 from grampus.worker.staging.bundles import check
 
 NAMES = ["a.txt", "b[1].txt", ".env", "plots/x.png", "plots/deep/y.png", "plots/.hidden"]
@@ -25,10 +25,10 @@ def folder(tmp_path):
 
 def packed(folder, *patterns, masks=None):
     target = io.BytesIO()
-    count, left_out = pack([Source(str(folder), patterns)], target, masks)
+    kept, left_out = pack([Source(str(folder), patterns)], target, masks)
     names = sorted(member.filename for member in check(zipfile.ZipFile(target)))
-    assert count == len(names)
-    return names, left_out
+    assert len(kept) == len(names)
+    return names, describe(left_out)
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def packed(folder, *patterns, masks=None):
         ("b[1].txt", ["b[1].txt"]),
         ("*.txt", ["a.txt", "b[1].txt"]),
         (".env", [".env"]),
-        ("plots/", ["plots/deep/y.png", "plots/x.png"]),
+        ("plots/", ["plots/.hidden", "plots/deep/y.png", "plots/x.png"]),
         ("plots/*.png", ["plots/x.png"]),
         ("**/*.png", ["plots/deep/y.png", "plots/x.png"]),
         (".", ["a.txt", "b[1].txt", "plots/deep/y.png", "plots/x.png"]),
@@ -58,7 +58,7 @@ def test_what_is_left_out_is_named(folder):
     patterns = ("a.txt", "link/*", "pipe", "ba*", "token", "typo.html")
     names, left_out = packed(folder, *patterns, masks=masks)
     assert names == ["a.txt"]
-    for words in ("link: it is a link", "pipe: it is not", "bad?: its name", "slash: its name"):
+    for words in ("link: it is a link", "pipe: it is not", "slash, bad?: its name"):
         assert words in left_out
     assert "token: it contains the value of" in left_out
     assert "typo.html: no file" in left_out
@@ -77,4 +77,4 @@ def test_large_and_surplus_files_give_way(folder, monkeypatch):
     names, left_out = packed(folder, "*.log")
     assert len(names) == 2
     assert len(left_out) <= MAX_LEFT_OUT
-    assert "more, such as" in left_out
+    assert "and 93 more: an attempt keeps at most 2 files" in left_out

@@ -103,6 +103,7 @@ const NEEDS_PERSON = new Set<Reason["code"]>([
   "too-big",
   "worker-troubled",
   "worker-draining",
+  "storage",
   "unkillable",
 ])
 /** New workers can need this time, for example those of a cloud. */

@@ -107,6 +107,17 @@ def references_of(task: Task) -> References:
     return found.result()
 
 
+def read_by_tasks(workflow: Workflow) -> tuple[frozenset[str], frozenset[str]]:
+    """Returns the tasks whose results other tasks use, and those whose files they use."""
+    results, files = set[str](), set[str]()
+    for task in workflow.tasks:
+        used = references_of(task)
+        only_files = set(used.folders).difference(used.needed, used.replaced)
+        results.update(name for name in used.outputs if name not in only_files)
+        files.update(used.folders)
+    return frozenset(results), frozenset(files)
+
+
 def read_by_servers(workflow: Workflow) -> frozenset[str]:
     """Returns the tasks whose outputs servers may have to read: for conditions, lists, questions
     and the params of other workflows, also in a workflow that has started this one."""

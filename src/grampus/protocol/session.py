@@ -136,7 +136,7 @@ class Load(Struct, frozen=True, array_like=True, tag="load"):
     #: release.
     environments: dict[str, EnvironmentState] | None = None
     #: What attempts that have not started yet wait for, by the number of the attempt: an
-    #: environment, or the files of a model.
+    #: environment, or the files of a model. Also why the output of an ended one is not stored.
     preparing: dict[int, str] = {}
     #: The GPUs that it offers.
     gpus: Annotated[tuple[Gpu, ...], Meta(max_length=MAX_WORKER_GPUS)] = ()

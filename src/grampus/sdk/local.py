@@ -31,7 +31,7 @@ from grampus.domain.definition.until import until_time
 from grampus.domain.flow.start_params import resolve_given
 from grampus.domain.graph import references_of
 from grampus.domain.params import resolve_params
-from grampus.domain.run import TaskState
+from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
 from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.ended_task import EndedTask
@@ -441,6 +441,8 @@ def _is_not_yet(error: Exception) -> bool:
 
 def _may_retry(retry: Retry, error: Exception) -> bool:
     """Returns True if `on_exit` and `on_exception` allow another attempt after `error`."""
+    if isinstance(error, TaskFailure) and OUTPUT_NOT_KEPT in error.names:
+        return False
     if retry.on_exit is None and retry.on_exception is None:
         return True
     if isinstance(error, CommandFailed) and error.exit_code in (retry.on_exit or ()):

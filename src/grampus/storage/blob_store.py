@@ -5,23 +5,31 @@ complete, checked and durable, so a blob that exists is valid after any crash. F
 
 A blob is stored before anything refers to it. The cleanup deletes blobs without a reference, but
 keeps new ones. Therefore code that is about to refer to an existing blob first calls `renew`.
+
+Disks can damage a file later, so `renew` and `read` compare it with its hash. A damaged blob moves
+to the folder `damaged` and counts as missing: it is fetched or stored again.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import hashlib
+import logging
 import os
 import re
 import threading
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Self
+from typing import BinaryIO, Self
 
 from grampus.domain.run import BLOB_LIMIT
-from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash
+from grampus.storage.blob_checks import BlobChecks
 from grampus.storage.blob_threads import sync_together
+
+log = logging.getLogger("grampus.blobs")
 
 _HASH = re.compile(r"[0-9a-f]{64}\Z")
 #: Bytes that are read at a time.
@@ -30,6 +38,19 @@ _PIECE = 1024 * 1024
 _OPEN_FILES = 64
 #: Bytes of the disk that are not spare; on a small disk a tenth of it.
 RESERVE_BYTES = 2 << 30
+
+
+class DiskFull(Refused, OSError):
+    """A blob would take space that is reserved for the log and the ledger. A client is refused,
+    and this machine treats it like any full disk."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.errno = errno.ENOSPC
+        self.strerror = "the disk is almost full: free some space, or delete old runs"
+
+    def __str__(self) -> str:
+        return str(self.strerror)
 
 
 class NewBlob:
@@ -85,6 +106,7 @@ class LocalBlobStore:
         #: Number of backups that are being read. Meanwhile, old versions of notes stay.
         self.backups = 0
         self._lock = threading.Lock()
+        self._checks, self._checks_lock = BlobChecks(), threading.Lock()
         for left in self._incoming.iterdir():
             left.unlink()
 
@@ -106,12 +128,69 @@ class LocalBlobStore:
         except FileNotFoundError:
             return -1
 
+    def is_checked(self, hash: str) -> bool:
+        """Returns True if the blob is known to be intact. It reads none of its bytes."""
+        with self._checks_lock, contextlib.suppress(FileNotFoundError):
+            return self._checks.holds(hash, os.stat(self._name(hash)))
+        return False
+
+    def intact_size(self, hash: str) -> int:
+        """Like `size`, but first sets the blob aside if it is damaged."""
+        if not self.is_checked(hash):
+            with contextlib.suppress(FileNotFoundError):
+                self._check(hash)
+        return self.size(hash)
+
+    def _check(self, hash: str) -> None:
+        path = self._name(hash)
+        with open(path, "rb") as file:
+            status = os.fstat(file.fileno())
+            try:
+                is_intact = hashlib.file_digest(file, "sha256").hexdigest() == hash
+            except OSError as error:
+                if error.errno != errno.EIO:
+                    raise
+                is_intact = False
+            with self._checks_lock:
+                if is_intact:
+                    self._checks.add(hash, status)
+                elif os.path.samestat(status, os.stat(path)):  # Else it was stored again meanwhile.
+                    aside = self._folder / "damaged" / hash
+                    aside.parent.mkdir(mode=0o700, exist_ok=True)
+                    os.rename(path, aside)
+                    log.error(
+                        "a stored file is damaged, and was moved to %s: check the disk", aside
+                    )
+
+    def _name_file(self, temporary: Path | str, hash: str) -> None:
+        """Turns a file whose bytes were just hashed into a blob."""
+        with self._checks_lock:
+            os.rename(temporary, self._name(hash))
+            self._checks.add(hash, os.stat(self._name(hash)))
+
     def spare_bytes(self) -> int:
         """Returns how many bytes can be stored before the disk is short of space for the log, the
         ledger and what people save."""
+        free, reserve = self._space()
+        return max(free - reserve, 0)
+
+    def require_spare(self, size: int) -> None:
+        """Raises DiskFull if `size` bytes from a task would reach into the reserve."""
+        if size > self.spare_bytes():
+            raise DiskFull
+
+    def require_room(self, size: int) -> None:
+        """Raises DiskFull if `size` bytes would take more than half of the reserve. What people
+        save may use that half, and so may copies between nodes, which don't say who made them."""
+        free, reserve = self._space()
+        if size and size > free - reserve // 2:
+            raise DiskFull
+
+    def _space(self) -> tuple[int, int]:
+        """Returns the free bytes of the disk, and its reserve."""
         disk = os.statvfs(self._folder)
         reserve = min(RESERVE_BYTES, disk.f_blocks * disk.f_frsize // 10)
-        return max(disk.f_bavail * disk.f_frsize - reserve, 0)
+        return disk.f_bavail * disk.f_frsize, reserve
 
     def begin(self, limit: int = BLOB_LIMIT) -> NewBlob:
         """Returns an empty file for the bytes of a blob."""
@@ -124,22 +203,30 @@ class LocalBlobStore:
         if not final.parent.is_dir():
             final.parent.mkdir(mode=0o700, exist_ok=True)
             _sync(self._folder)
-        new.path.rename(final)
+        self._name_file(new.path, hash)
         _sync(final.parent)
         return hash
 
     def renew(self, hash: str) -> int:
-        """Marks the blob as new, so that the cleanup keeps it. Returns the same as `size`."""
+        """Marks the blob as new, so that the cleanup keeps it. Returns its `intact_size`."""
+        return -1 if self.intact_size(hash) < 0 else self.touch(hash)
+
+    def touch(self, hash: str) -> int:
+        """Like `renew`, for a blob that was just checked."""
         path = self._name(hash)
         try:
-            with self._lock:
+            with self._lock, self._checks_lock:
+                before = os.stat(path)
                 os.utime(path)
-            return os.stat(path).st_size
+                self._checks.carry_over(hash, before, os.stat(path))
+            return before.st_size
         except FileNotFoundError:
             return -1
 
     def read(self, hash: str, offset: int, limit: int) -> bytes:
         """Returns at most `limit` bytes from `offset` on. Raises NotFound."""
+        if offset == 0:
+            self.intact_size(hash)
         try:
             with open(self._name(hash), "rb") as file:
                 file.seek(offset)
@@ -161,6 +248,20 @@ class LocalBlobStore:
             self.put_pieces(hash, [data])
         return hash
 
+    def put_file(self, file: BinaryIO, offset: int) -> str:
+        """Stores the output of a task, which is the rest of a file, and returns its hash. Raises
+        DiskFull."""
+        digest = hashlib.sha256()
+        file.seek(offset)
+        while piece := file.read(_PIECE):
+            digest.update(piece)
+        hash = digest.hexdigest()
+        if self.renew(hash) < 0:
+            self.require_spare(file.tell() - offset)
+            file.seek(offset)
+            self.put_pieces(hash, iter(lambda: file.read(_PIECE), b""))
+        return hash
+
     def put_pieces(self, hash: str, pieces: Iterable[bytes], limit: int = BLOB_LIMIT) -> None:
         """Stores a blob durably. Raises InvalidInput if the bytes do not match `hash`, or are more
         than `limit`."""
@@ -175,6 +276,7 @@ class LocalBlobStore:
         an error, some of them may be stored."""
         hashed = [(content_hash(data), data) for data in contents]
         missing = [*{hash: data for hash, data in hashed if self.renew(hash) < 0}.items()]
+        self.require_room(sum(len(data) for _, data in missing))
         folders = [f"{self._folder}/{name}" for name in {hash[:2] for hash, _ in hashed}]
         if absent := [folder for folder in folders if not os.path.isdir(folder)]:
             for folder in absent:
@@ -201,7 +303,7 @@ class LocalBlobStore:
                     left = left[os.write(fds[-1], left) :]
             sync_together(fds)
             for hash, _ in blobs:
-                os.rename(unnamed[hash], self._name(hash))
+                self._name_file(unnamed[hash], hash)
                 del unnamed[hash]
         finally:
             for fd in fds:
@@ -222,6 +324,7 @@ class LocalBlobStore:
         with self._lock:
             flags = os.O_RDWR | os.O_CREAT | (os.O_TRUNC if offset == 0 else 0)
             try:
+                self.require_room(len(data))
                 with open(os.open(temporary, flags, 0o600), "r+b") as file:
                     size = file.seek(0, os.SEEK_END)
                     if size != offset:
@@ -264,6 +367,11 @@ class LocalBlobStore:
             if len(folder.name) == 2:
                 for file in sorted(folder.iterdir()):
                     yield file.name, file.stat().st_mtime
+
+    def check_share(self, number: int) -> None:
+        """Checks one of the 256 folders, so that damage is found while other copies exist."""
+        for file in self._folder.glob(f"{number % 256:02x}/*"):
+            self.intact_size(file.name)
 
     def _temporary(self) -> Path:
         return self._incoming / os.urandom(16).hex()

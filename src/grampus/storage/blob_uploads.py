@@ -47,9 +47,13 @@ class BlobFiles:
         size, buffer = 0, bytearray()
         upload: NewBlob | None = None
 
+        def write(new: NewBlob) -> None:
+            self._blobs.require_room(len(buffer))
+            new.write(bytes(buffer))
+
         def finish() -> str:
             with upload or self._blobs.begin() as new:
-                new.write(bytes(buffer))
+                write(new)
                 return self._blobs.complete(new, hash)
 
         with ExitStack() as stack:
@@ -58,7 +62,7 @@ class BlobFiles:
                 size += len(piece)
                 if len(buffer) >= PIECE:
                     upload = upload or stack.enter_context(self._blobs.begin())
-                    await on_blob_thread(upload.write, bytes(buffer))
+                    await on_blob_thread(write, upload)
                     buffer.clear()
             return await on_blob_thread(finish), size
 
@@ -73,6 +77,7 @@ class BlobFiles:
         return await on_blob_thread(read_all)
 
     async def open_file(self, hash: str) -> BinaryIO:
+        await on_blob_thread(self._blobs.intact_size, hash)
         try:
             return await on_blob_thread(lambda: self._blobs.path(hash).open("rb"))
         except FileNotFoundError:

@@ -20,7 +20,7 @@ from typing import Any, BinaryIO, get_args
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.run import BLOB_LIMIT, Encoding
+from grampus.domain.run import BLOB_LIMIT, OUTPUT_NOT_KEPT, Encoding
 from grampus.tasks.failure import TaskFailure, as_utf8
 
 #: Size limit of what a shell task writes, in bytes.
@@ -64,8 +64,9 @@ def write_value(path: str, encoding: str, data: bytes) -> None:
     """Writes an encoded output. Called by the runner. Raises TaskFailure if it is too large."""
     if len(data) > BLOB_LIMIT:
         raise TaskFailure(
-            f"the result has {len(data):,} bytes, more than {BLOB_LIMIT:,}; write it to a file or "
-            "a database and return where it is"
+            f"the result has {len(data):,} bytes, more than {BLOB_LIMIT:,}; write it to a shared "
+            "disk or a database and return where it is",
+            (OUTPUT_NOT_KEPT,),
         )
     _write(path, _MAGIC + encoding.encode() + b"\n", data)
 

@@ -63,7 +63,14 @@ def main(
         ORDER_RECORDER.start(output)
     code = 1
     try:
-        encoding, data = encode(_run(spec, arguments, hooks), spec.outlined)
+        folder = os.getcwd()
+        result = _run(spec, arguments, hooks)
+        encoding, data = encode(result, spec.outlined)
+        if encoding == "pickle" and b"PosixPath" in data:
+            from grampus.tasks.returned_paths import record_returned_paths
+
+            record_returned_paths(result, (folder, spec.bundle))
+        del result  # It may be large.
         write_value(output, encoding, data)
         code = 0
     except SystemExit as error:

@@ -53,7 +53,7 @@ def encode(value: Any, outlined: bool = False) -> tuple[Encoding, bytes]:
         kind = type(value).__qualname__
         raise TaskFailure(
             f"the result, a {kind}, cannot be passed on: it is not a JSON value and cannot be "
-            f"pickled ({one_line(error)}); return plain data, or write a file and return its path"
+            f"pickled ({one_line(error)}); return plain data, or keep a file with `files`"
         ) from error
     if not outlined or len(pickled) > MAX_OUTLINED_BYTES:
         return "pickle", pickled

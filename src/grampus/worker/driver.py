@@ -176,7 +176,7 @@ class Worker:
         masked = MaskedResults(folder / "attempts", self._logs, results)
         self._staged = StagedAttempts(
             preparation,
-            OutputReader(results, masked, transfer, preparation.tracking),
+            OutputReader(results, masked, transfer, preparation.tracking, self._shared.set_waiting),
             leased,
             self._start_task,
             self._handle_inputs,

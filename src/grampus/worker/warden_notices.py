@@ -65,7 +65,7 @@ class NoticeReader:
                     self._logs.on_ended(staged.stem, notice)
                     if metrics := self._staged.collect_metrics(staged):
                         self._logs.remember_length(staged.stem, "metrics", metrics)
-                    has_left_more = metrics > 0 or staged.keeps_files
+                    has_left_more = self._staged.has_left_more(staged, notice)
                     self._on_output_ended(staged.stem, notice, metrics)
                     if staged.repeats:
                         self._logs.remove_old_attempts(staged.stem)

@@ -46,13 +46,18 @@ async def make_room(backend: Backend, size: int, *, by_program: bool) -> bool:
     return bool(unwrap_answer(await backend.propose(command)))
 
 
+async def require_spare(backend: Backend, size: int) -> None:
+    """Raises Refused if `size` more bytes would reach into the reserve of a server's disk."""
+    server, spare = await backend.blobs.least_spare_bytes()
+    if spare < size:
+        where = f"the server {server}" if server else "a server"
+        raise Refused(f"the disk of {where} is almost full: free some space there")
+
+
 async def require_room(backend: Backend, size: int, *, by_program: bool) -> None:
     """Raises Refused unless `size` more bytes may be uploaded."""
     if by_program:
-        server, spare = await backend.blobs.least_spare_bytes()
-        if spare < size:
-            where = f"the server {server}" if server else "a server"
-            raise Refused(f"the disk of {where} is almost full: free some space there")
+        await require_spare(backend, size)
     if not await make_room(backend, size, by_program=by_program):
         raise Refused(describe_full(backend, by_program))
 

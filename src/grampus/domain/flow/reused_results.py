@@ -20,8 +20,10 @@ def changed_params(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
 
 def used_params(task: Task, changed: Sequence[str]) -> list[str]:
     """Returns those of the changed params that the templates of a task use."""
-    used = references_of(task).params if changed else ()
-    return [name for name in changed if name in used]
+    if not changed:
+        return []
+    used = references_of(task)
+    return [name for name in changed if used.all_params or name in used.params]
 
 
 def may_read_params(task: Task) -> bool:

@@ -87,6 +87,8 @@ class References(Struct, frozen=True):
     defaulted: tuple[str, ...] = ()
     #: Those of `tasks` whose files are used.
     folders: tuple[str, ...] = ()
+    #: True if `params` is used as a whole, as in `params | tojson` or `params[name]`.
+    all_params: bool = False
 
     @property
     def has_names(self) -> bool:
@@ -104,6 +106,7 @@ class ReferenceSets:
 
     def __init__(self) -> None:
         self._params = set[str]()
+        self._all_params = False
         self._tasks = set[str]()
         self._secrets = set[str]()
         self._files = set[str]()
@@ -133,6 +136,8 @@ class ReferenceSets:
             self.add_newer(ITEM)
         elif len(path) > 1 and path[0] == "params":
             self._params.add(str(path[1]))
+        elif path[0] == "params":
+            self._all_params = True
         elif path[0] == "tasks" and path[2:] == ("files",):
             # The folder always exists, also after a failure.
             self._tasks.add(str(path[1]))
@@ -172,6 +177,7 @@ class ReferenceSets:
 
     def add(self, found: References) -> None:
         self._params.update(found.params)
+        self._all_params |= found.all_params
         self._tasks.update(found.tasks)
         self._secrets.update(found.secrets)
         self._files.update(found.files)
@@ -197,6 +203,7 @@ class ReferenceSets:
             tuple(sorted(self._replaced)),
             tuple(sorted(fields - (self._needed_secrets - self._tested))),
             tuple(sorted(self._folders)),
+            self._all_params,
         )
 
 

@@ -21,6 +21,9 @@ MAX_NAMES, MAX_NAME_LENGTH = 200, 250
 SYSTEM = "system/"
 #: A line with text in this field is a warning for the run.
 WARNING_FIELD = "warning"
+#: A line with this field lists paths in the result, each as returned and as an absolute path.
+RETURNED_FIELD = "returned_paths"
+_MAX_REMARKS = 1_000
 _NOT_FINITE = ("NaN", "Infinity", "-Infinity")
 _MAX_WHOLE = 2**53
 _decode = msgspec.json.Decoder().decode
@@ -45,21 +48,45 @@ class StreamReader:
         self._steps: dict[str, int] = {}
         self.params: dict[str, Any] = {}
         self.tags: dict[str, Any] = {}
+        self.warnings: dict[str, None] = {}
+        self.returned_paths: dict[str, str] = {}
+        #: How many lines were not JSON objects, and the first names that gave no point.
+        self.invalid_lines = 0
+        self.skipped_names: dict[str, None] = {}
 
     def points(self, lines: Iterable[bytes | str]) -> Iterator[tuple[str, Point]]:
         """Yields each value with its name."""
         steps = self._steps
         for line in lines:
             fields = _object_of(line)
+            if not fields and line.strip() not in (b"", "", b"{}", "{}"):
+                self.invalid_lines += 1
             step, at = _whole(fields.pop("step", None)), _whole(fields.pop("at", None))
             for name, given in fields.items():
                 value = number_of(given)
                 if value is None:
-                    if name in ("params", "tags") and isinstance(given, dict):
-                        getattr(self, name).update(given)
+                    self._read_other(name, given)
                 elif name in steps or (len(steps) < MAX_NAMES and _is_name(name)):
                     steps[name] = steps.get(name, -1) + 1 if step is None else step
                     yield name, Point(steps[name], value, at, self._attempt)
+                elif len(self.skipped_names) < _MAX_REMARKS and not name.startswith(SYSTEM):
+                    self.skipped_names[name] = None
+
+    def _read_other(self, name: str, given: object) -> None:
+        if name in ("params", "tags") and isinstance(given, dict):
+            getattr(self, name).update(given)
+        elif name == RETURNED_FIELD and isinstance(given, dict):
+            self.returned_paths = {key: str(path) for key, path in given.items()}
+        elif name == WARNING_FIELD and isinstance(given, str):
+            if len(self.warnings) < _MAX_REMARKS:
+                self.warnings[given] = None
+        elif given is not None and len(self.skipped_names) < _MAX_REMARKS:
+            self.skipped_names[name] = None
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the metrics that the task itself has logged."""
+        return [name for name in self._steps if not name.startswith(SYSTEM)]
 
 
 def join_attempts(attempts: Iterable[Iterable[tuple[str, Point]]]) -> dict[str, list[Point]]:

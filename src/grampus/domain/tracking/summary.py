@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import islice
 
 import msgspec
 
-from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader
+from grampus.domain.tracking.metric_lines import MAX_NAMES, SYSTEM, Point, StreamReader
 from grampus.domain.training.outcome import (
     MAX_PARAM_TEXT,
     MAX_SUMMARY_NAME,
@@ -18,10 +18,10 @@ from grampus.domain.training.outcome import (
 )
 
 
-def summarize(lines: Iterable[bytes | str]) -> Summary:
+def summarize(lines: Iterable[bytes | str], reader: StreamReader | None = None) -> Summary:
     """Returns the summary of a stream: its first `MAX_SUMMARY_NAMES` metrics, and as many params.
-    The least and greatest values are NaN only if all values are."""
-    reader = StreamReader()
+    The least and greatest values are NaN only if all values are. `reader` collects the rest."""
+    reader = reader or StreamReader()
     metrics: dict[str, MetricSummary] = {}
     for name, point in reader.points(lines):
         if name in metrics:
@@ -30,6 +30,29 @@ def summarize(lines: Iterable[bytes | str]) -> Summary:
             metrics[name] = _of_point(point)
     params = ((name, param_text(value)) for name, value in reader.params.items() if _fits(name))
     return Summary(metrics, dict(islice(params, MAX_SUMMARY_NAMES)))
+
+
+def find_omissions(reader: StreamReader, summary: Summary) -> Iterator[str]:
+    """Yields a warning for each kind of thing in a stream that curves or summary lack."""
+    if reader.invalid_lines:
+        yield f"skipped {reader.invalid_lines:,} of the lines in $GRAMPUS_METRICS: not JSON objects"
+    if reader.skipped_names:
+        yield (
+            f"has no curve for {_listed(list(reader.skipped_names))}: values must be numbers, and"
+            f" an attempt can log {MAX_NAMES} metrics"
+        )
+    missing = [name for name in reader.names if name not in summary.metrics]
+    missing += [name for name in reader.params if name not in summary.params]
+    if missing:
+        yield (
+            f"the comparison table lacks {_listed(missing)}: it holds {MAX_SUMMARY_NAMES} metrics"
+            f" and {MAX_SUMMARY_NAMES} params, with names of up to {MAX_SUMMARY_NAME} characters"
+        )
+
+
+def _listed(names: list[str]) -> str:
+    shown = ", ".join(name[:MAX_SUMMARY_NAME] for name in names[:3])
+    return f"{shown} and {len(names) - 3:,} more" if len(names) > 3 else shown
 
 
 def join_summaries(attempts: Iterable[Summary]) -> Summary:

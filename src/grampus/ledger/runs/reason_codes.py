@@ -46,6 +46,7 @@ Code = Literal[
     "no-room",  # others have booked or reserved the memory, processors or GPUs that it needs
     "behind-others",  # other tasks come first in the queue of its group
     "unkillable",  # its processes did not end after KILL
+    "storage",  # it has ended, and its result or files can't be stored yet
     "sub-run",  # the run of another workflow that it has started has not ended
     "given-ahead",  # it is assigned to a worker and waits there for a free slot
     "deciding",  # the leader decides whether it continues, or for which elements

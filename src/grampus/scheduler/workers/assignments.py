@@ -17,7 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, task_index
-from grampus.domain.graph import read_by_servers, references_of, unsure_upstream
+from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
@@ -38,7 +38,7 @@ from grampus.domain.workflow import (
 from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users
-from grampus.ledger.apply_versions import OUTLINE_VERSION
+from grampus.ledger.apply_versions import OUTLINE_VERSION, TRIAL_VERSION
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
@@ -49,7 +49,7 @@ from grampus.ledger.runs.queries.windows import read_window
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.task_inputs import input_value
-from grampus.ledger.runs.queries.work.tracking import file_archives
+from grampus.ledger.runs.queries.work.tracking import file_archives, files_before_resume
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
@@ -110,6 +110,7 @@ class RunContext(NamedTuple):
     params: bytes
     window: Window
     graph: Graph
+    is_trial: bool
 
 
 class AssignmentBuilder:
@@ -134,6 +135,7 @@ class AssignmentBuilder:
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
+        self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
         #: Values that were read since the last change of the vault, by workflow and names.
         self._secrets: dict[tuple[str, SecretNames], dict[str, str]] = {}
 
@@ -190,6 +192,7 @@ class AssignmentBuilder:
         api = None
         if isinstance(task.action, Shell | Python | Notebook):
             api = self._contexts.make_access(order.run, order.token, has_users(self._queries))
+        read_results, read_files = self._readers(run)
         assign = Assign(
             order.session,
             order.n,
@@ -210,6 +213,9 @@ class AssignmentBuilder:
                 seen=seen,
                 outlined=self._is_outlined(run, task),
                 files=files,
+                result_is_read=task.name in read_results,
+                files_are_read=task.name in read_files,
+                holds_leftovers=run.is_trial,
             ),
         )  # fmt: skip
         return self._with_booking(assign, order, run) if run.graph.booked else assign
@@ -223,7 +229,16 @@ class AssignmentBuilder:
         )
         if found is None:
             return None
-        return replace(assign, invocation=replace(assign.invocation, **found._asdict()))
+        invocation, task = (
+            replace(assign.invocation, **found._asdict()),
+            run.graph.task(order.index),
+        )
+        if found.checkpoints and (task.files or task.mlflow):
+            archive, lost = files_before_resume(
+                self._queries, order.run, order.index, found.checkpoints
+            )
+            invocation = replace(invocation, earlier_files=archive, lost_attempts=lost)
+        return replace(assign, invocation=invocation)
 
     async def store_blobs(self) -> None:
         """Stores the blobs of all assignments that were built. Each takes an `fsync`, which must
@@ -303,10 +318,26 @@ class AssignmentBuilder:
             if graph is None:
                 return None
             window = read_window(self._queries, run, graph.workflow, tick)
-            known = self._runs[run] = RunContext(workflow, version, params, window, graph)
+            known = self._runs[run] = RunContext(
+                workflow, version, params, window, graph, self._is_trial(workflow, version)
+            )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)
         return known
+
+    def _is_trial(self, workflow: str, version: int) -> bool:
+        sql = "SELECT trial FROM workflow_version WHERE name = ? AND version = ?"
+        has_trials = self._queries.has_version(TRIAL_VERSION)
+        return has_trials and bool(self._queries.database.value(sql, (workflow, version)))
+
+    def _readers(self, run: RunContext) -> tuple[frozenset[str], frozenset[str]]:
+        """Returns `read_by_tasks` for the workflow of a run."""
+        key = run.workflow, run.version
+        if key not in self._read:
+            if len(self._read) >= _MAX_CACHED:
+                self._read.clear()
+            self._read[key] = read_by_tasks(run.graph.workflow)
+        return self._read[key]
 
     def _spec(self, run: RunContext, index: int) -> tuple[bytes, UsedTasks]:
         """Returns the task as JSON, and the tasks that its templates use."""

@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
-from grampus.errors import NotFound
+from grampus.errors import NotFound, Refused
 from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.upload_limits import UploadLimits
 from grampus.storage.blob_store import LocalBlobStore
@@ -81,11 +81,14 @@ class BlobHandler:
                 spare = self._blobs.spare_bytes() if message.wants_spare else -1
                 return BlobPiece(self._blobs.renew(message.hash), spare=spare)
             case GetBlob():
-                size = self._blobs.size(message.hash)
+                size = self._blobs.intact_size(message.hash)
                 if size < 0:
                     return BlobPiece(-1)
                 return BlobPiece(size, self._blobs.read(message.hash, message.offset, PIECE_BYTES))
             case PutBlob():
+                if worker and len(message.data) > self._blobs.spare_bytes():
+                    self._blobs.discard_upload(message.hash, worker)
+                    raise Refused("the leader's disk is almost full: free some space there")
                 piece = message.hash, message.offset, message.data, message.last
                 self._blobs.append(*piece, by=worker)
                 return BlobPiece(self._blobs.size(message.hash))

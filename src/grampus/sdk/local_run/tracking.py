@@ -12,10 +12,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
+from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.tracking.metric_lines import Point, StreamReader, join_attempts
 from grampus.domain.workflow import Task
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tracking import metric_writer, mlflow_launch
-from grampus.tasks.tracking.file_archive import Source, pack
+from grampus.tasks.tracking.file_archive import LeftOut, Source, describe, pack
 
 
 class LocalTracking:
@@ -44,16 +46,19 @@ class LocalTracking:
         """Yields the variables of an attempt that runs in `cwd`, and then keeps what it left."""
         path = self._folder / "metrics"
         variables, sources = {metric_writer.VARIABLE: str(path)}, [Source(str(cwd), task.files)]
+        lost: list[LeftOut] = []
         with ExitStack() as stack:
             if task.mlflow:
                 own = stack.enter_context(tempfile.TemporaryDirectory(dir=self._folder))
                 sources.append(mlflow_launch.artifact_source(own))
             stack.callback(self._read_metrics, path, name, number)
             if task.files or task.mlflow:
-                stack.callback(self._keep_files, name, sources)
+                stack.callback(lambda: lost.extend(self._keep_files(name, sources)))
             if task.mlflow:
                 variables |= stack.enter_context(_mlflow_server(str(path), own))
             yield variables
+        if lost:
+            raise TaskFailure(f"could not keep {describe(lost)}", (OUTPUT_NOT_KEPT,))
 
     def _read_metrics(self, path: Path, name: str, number: int) -> None:
         metric_writer.flush(str(path))
@@ -64,13 +69,15 @@ class LocalTracking:
             earlier = [(metric, point) for metric, curve in curves.items() for point in curve]
             self._metrics[name] = join_attempts([earlier, StreamReader(number).points(lines)])
 
-    def _keep_files(self, name: str, sources: list[Source]) -> None:
+    def _keep_files(self, name: str, sources: list[Source]) -> list[LeftOut]:
+        """Returns the files that would fail the task on a worker."""
         with tempfile.TemporaryFile(dir=self._folder) as file:
             _, left_out = pack(sources, file)
             with zipfile.ZipFile(file) as archive:
                 archive.extractall(self.files_of(name))
-        for line in left_out.splitlines():
+        for line in describe(left_out).splitlines():
             print(f"{name}: not kept: {line}", file=sys.stderr)
+        return [each for each in left_out if each.kind == "lost"]
 
 
 @contextmanager

@@ -188,7 +188,7 @@ class BlobReplicator:
         if have < needed:
             raise NoQuorum(
                 f"only {have} of {len(voters)} servers can store {what}: try again when"
-                " more of them are back"
+                " more of them are back, or have free disk space"
             )
 
     async def _send_to(

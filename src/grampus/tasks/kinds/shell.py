@@ -28,6 +28,8 @@ ARGUMENT_LIMIT = 128 * 1024 - 1
 _MIN_DESCRIPTOR = 100
 #: Variable of the runner with the words that it puts before the command, as JSON.
 WRAPPER = "GRAMPUS_WRAPPER"
+#: The name of a command that is run as a file in the attempt's folder.
+SCRIPT_FILE = ".script"
 
 
 class PreparedCommand(NamedTuple):
@@ -83,7 +85,7 @@ def _with_unix_line_ends(command: str) -> str:
 
 def _named_file(data: bytes, folder: str) -> str | None:
     """Writes a script to `folder`, and returns its path, or None when that fails."""
-    path = os.path.join(os.path.abspath(folder), ".script")
+    path = os.path.join(os.path.abspath(folder), SCRIPT_FILE)
     try:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o700)
     except OSError:

@@ -1,16 +1,18 @@
 """Packs the `files` of an attempt into one uncompressed zip archive.
 
-Links are not followed. A file that can't be kept is left out, and never fails the attempt.
+Links are not followed. The caller decides what follows from the files that are left out.
 """
 
 from __future__ import annotations
 
+import filecmp
 import os
 import stat
 import zipfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from fnmatch import fnmatchcase
-from typing import IO, TYPE_CHECKING, NamedTuple
+from operator import itemgetter
+from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 
@@ -24,6 +26,9 @@ _MAX_ENTRIES = 200_000
 #: Bytes that the archive needs for each file, besides its name and content, and for its end.
 _FILE_OVERHEAD, _END_OVERHEAD = 128, 128
 _PIECE_BYTES = 1024 * 1024
+_NAMES_SHOWN = 5
+#: A part of a pattern that also matches hidden names. Users cannot write it.
+_EVERYTHING = "/"
 
 
 class Source(NamedTuple):
@@ -33,25 +38,34 @@ class Source(NamedTuple):
     patterns: Sequence[str]
     #: Whether a pattern that matches nothing is worth a note.
     is_expected: bool = True
+    #: True for the files of earlier attempts, which only fill the gaps in this one's.
+    is_earlier: bool = False
 
 
 class LeftOut(NamedTuple):
     name: str
     reason: str
+    #: `lost`: its content would be gone. `skipped`: it has none, or an earlier attempt has it.
+    #: `unmatched`: `name` is a pattern that matches nothing.
+    kind: Literal["lost", "skipped", "unmatched"] = "lost"
 
 
-def pack(
-    sources: Iterable[Source], target: IO[bytes], masks: Masks | None = None
-) -> tuple[int, str]:
-    """Writes the archive to `target`. Returns the number of its files, and a line for each that
-    was left out. `masks` has the secrets that no file may contain. Raises OSError."""
+class Packed(NamedTuple):
+    #: The paths of the files in the archive.
+    kept: list[str]
+    left_out: list[LeftOut]
+
+
+def pack(sources: Iterable[Source], target: IO[bytes], masks: Masks | None = None) -> Packed:
+    """Writes the archive to `target`. `masks` has the secrets that no file may contain. Raises
+    OSError."""
     search = _Search()
     for source in sources:
         search.add(source)
-    left_out, room = search.left_out, MAX_BYTES - _END_OVERHEAD
+    kept, left_out, room = list[str](), search.left_out, MAX_BYTES - _END_OVERHEAD
     with zipfile.ZipFile(target, "w") as archive:
         # Small files go first, so that one checkpoint doesn't push out the report.
-        for name, (path, size) in sorted(search.files.items(), key=lambda item: item[1][1]):
+        for name, (is_earlier, size, path) in sorted(search.files.items(), key=itemgetter(1)):
             needed = size + _FILE_OVERHEAD + 2 * len(os.fsencode(name))
             if len(archive.filelist) >= MAX_FILES:
                 reason = f"an attempt keeps at most {MAX_FILES:,} files"
@@ -60,30 +74,40 @@ def pack(
             else:
                 reason = _add(archive, name, path, size, masks)
             if reason:
-                left_out.append(LeftOut(name, reason))
+                left_out.append(LeftOut(name, reason, "skipped" if is_earlier else "lost"))
             else:
+                kept.append(path)
                 room -= needed
-    return len(archive.filelist), _describe(left_out, str if masks is None else masks.mask_text)
+    return Packed(kept, list(dict.fromkeys(left_out)))
 
 
 class _Search:
-    """Finds the files that patterns match. `*` and `**` skip names that begin with a dot."""
+    """Finds the files that patterns match. As in a shell, `*` and `**` skip names that begin with a
+    dot, but a folder that matches is taken whole."""
 
     def __init__(self) -> None:
-        #: Path and size, by name in the archive.
-        self.files: dict[str, tuple[str, int]] = {}
+        #: `Source.is_earlier`, size and path, by name in the archive.
+        self.files: dict[str, tuple[bool, int, str]] = {}
+        self._is_earlier = False
+        self._matched = set[str]()
         self.left_out: list[LeftOut] = []
         self._entries = 0
 
     def add(self, source: Source) -> None:
+        """Add the files of earlier attempts first."""
+        self._is_earlier = source.is_earlier
         for pattern in source.patterns:
             parts = tuple(part for part in pattern.split("/") if part not in ("", "."))
             found = self._walk(source.folder, parts)
             if self._entries > _MAX_ENTRIES:
                 reason = f"the search stopped after {_MAX_ENTRIES:,} files: narrow the pattern"
                 self.left_out.append(LeftOut(pattern, reason))
-            elif not found and source.is_expected:
-                self.left_out.append(LeftOut(pattern, "no file in the task's folder matches"))
+            elif found:
+                self._matched.add(pattern)
+            elif source.is_expected and pattern not in self._matched:
+                self.left_out.append(
+                    LeftOut(pattern, "no file in the task's folder matches", "unmatched")
+                )
 
     def _walk(self, root: str, pattern: tuple[str, ...]) -> bool:
         """Adds the matches below `root`, and returns True if there are any."""
@@ -93,40 +117,51 @@ class _Search:
             part, rest = parts[0], parts[1:]
             if part == "**" and rest:
                 todo.append((folder, rest))
-            for name in self._names(os.path.join(root, folder), part):
+            for name in self._names(root, folder, part):
                 name = os.path.join(folder, name)
                 try:
                     status = os.lstat(os.path.join(root, name))
                 except OSError:
                     continue
                 if stat.S_ISDIR(status.st_mode):
-                    todo.append((name, parts if part == "**" else rest or ("**",)))
+                    todo.append((name, parts if part == "**" else rest or (_EVERYTHING,)))
                 elif not rest or (stat.S_ISLNK(status.st_mode) and part != "**"):
                     self._add_file(name, os.path.join(root, name), status)
                     found = True
         return found
 
-    def _names(self, folder: str, part: str) -> list[str]:
-        if part != ".." and os.path.lexists(os.path.join(folder, part)):
+    def _names(self, root: str, folder: str, part: str) -> list[str]:
+        if part not in ("..", _EVERYTHING) and os.path.lexists(os.path.join(root, folder, part)):
             return [part]
         try:
-            names = os.listdir(folder)
-        except OSError:
+            names = os.listdir(os.path.join(root, folder))
+        except FileNotFoundError:
+            return []
+        except OSError as error:
+            self.left_out.append(LeftOut(folder or ".", f"it can't be read: {error.strerror}"))
             return []
         self._entries += len(names)
+        if part == _EVERYTHING:
+            return sorted(names)
         shown = (name for name in names if part.startswith(".") or not name.startswith("."))
         return sorted(name for name in shown if fnmatchcase(name, part))
 
     def _add_file(self, name: str, path: str, status: os.stat_result) -> None:
         if stat.S_ISLNK(status.st_mode):
-            self.left_out.append(LeftOut(name, "it is a link, and links are not followed"))
+            self.left_out.append(
+                LeftOut(name, "it is a link, and links are not followed", "skipped")
+            )
         elif not stat.S_ISREG(status.st_mode):
-            self.left_out.append(LeftOut(name, "it is not a regular file"))
+            self.left_out.append(LeftOut(name, "it is not a regular file", "skipped"))
         elif len(name) > _MAX_NAME_LENGTH or "\\" in name or not name.isprintable():
             reason = "its name is too long, or has a backslash or an unprintable character"
             self.left_out.append(LeftOut(name, reason))
-        else:
-            self.files.setdefault(name, (path, status.st_size))
+        elif name not in self.files or self.files[name][0]:
+            self.files[name] = self._is_earlier, status.st_size, path
+        elif self.files[name][2] != path and not filecmp.cmp(
+            self.files[name][2], path, shallow=False
+        ):
+            self.left_out.append(LeftOut(name, "a file and an MLflow artifact both have this name"))
 
 
 def _add(archive: zipfile.ZipFile, name: str, path: str, size: int, masks: Masks | None) -> str:
@@ -156,15 +191,18 @@ def _pieces(fd: int, size: int) -> Iterator[bytes]:
         at += len(piece)
 
 
-def _describe(left_out: list[LeftOut], mask: Callable[[str], str]) -> str:
-    """Returns a line for each file, as far as they fit."""
-    unique, lines, room = list(dict.fromkeys(left_out)), list[str](), MAX_LEFT_OUT - 150
-    for name, reason in unique:
-        shown = "".join(each if each.isprintable() else "?" for each in name)
-        line = f"{mask(shown)[:100]}: {reason}"
-        room -= len(line) + 1
-        if room < 0:
-            lines.append(f"{len(unique) - len(lines):,} more, such as: {reason}"[:150])
-            break
-        lines.append(line)
-    return "\n".join(lines)
+def describe(left_out: Sequence[LeftOut], mask: Callable[[str], str] = str) -> str:
+    """Returns a line for each reason, with the names of its files."""
+    by_reason: dict[str, list[str]] = {}
+    for each in left_out:
+        by_reason.setdefault(each.reason, []).append(each.name)
+    lines = (f"{name_files(names, mask)}: {reason}" for reason, names in by_reason.items())
+    return "\n".join(lines)[:MAX_LEFT_OUT]
+
+
+def name_files(names: Sequence[str], mask: Callable[[str], str] = str) -> str:
+    """Returns the first names, and the number of the others."""
+    shown = ", ".join(mask(name)[-100:] for name in names[:_NAMES_SHOWN])
+    shown = "".join(each if each.isprintable() else "?" for each in shown)
+    others = len(names) - _NAMES_SHOWN
+    return f"{shown} and {others:,} more" if others > 0 else shown

@@ -23,6 +23,7 @@ from grampus.protocol import Report
 from grampus.worker.core.attempt import UNLAUNCHED, Attempt, Stage
 from grampus.worker.core.booked import cause_of, usage_of
 from grampus.worker.core.endpoint_health import HealthReports, HealthState, last_change
+from grampus.worker.core.inputs import Prepared
 from grampus.worker.core.instructions import Drop, EndAttempt, LaunchAttempt, LogLine, StepOutput
 from grampus.worker.core.interval_set import IntervalSet
 from grampus.worker.core.journal_state import (
@@ -135,17 +136,18 @@ class Attempts:
 
     # Launch and end
 
-    def launch(self, n: int, port: int, dependencies: tuple[str, ...]) -> None:
-        """Launches attempt `n` if it was being prepared. `port` is that of an endpoint, or 0, and
-        `dependencies` are for its journal entry."""
+    def launch(self, prepared: Prepared) -> None:
+        """Launches an attempt if it was being prepared."""
+        n = prepared.n
         attempt = self.live.get(n)
         if attempt is not None and attempt.stage is Stage.PREPARING:
             attempt.stage = Stage.LAUNCHED
             if attempt.health is not None:
-                attempt.health.record = replace(attempt.health.record, port=port)
+                attempt.health.record = replace(attempt.health.record, port=prepared.port)
                 attempt.record = replace(attempt.record, endpoint=attempt.health.record)
-            if dependencies:
-                attempt.record = replace(attempt.record, dependencies=dependencies)
+            attempt.record = replace(
+                attempt.record, dependencies=prepared.dependencies, folder=prepared.folder
+            )
             self.seen.add(n)
             self._step.record(attempt.record)
             if attempt.health is not None and attempt.health.change:

@@ -8,7 +8,7 @@ from msgspec import Struct
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.protocol import Invocation
-from grampus.worker.core.journal_state import BookedRecord, EndpointRecord
+from grampus.worker.core.journal_state import BookedRecord, EndpointRecord, FolderRecord
 from grampus.worker.process.warden_messages import Ended, KnownAttempt
 
 
@@ -82,6 +82,7 @@ class Prepared(Struct, frozen=True):
     port: int = 0
     #: As in `Launched`.
     dependencies: tuple[str, ...] = ()
+    folder: FolderRecord | None = None
 
 
 class PrepareFailed(Struct, frozen=True):

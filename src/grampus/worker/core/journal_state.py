@@ -68,6 +68,16 @@ class BookedRecord(Struct, frozen=True, array_like=True):
     cpu: int = 0
 
 
+class FolderRecord(Struct, frozen=True, array_like=True):
+    """The working directory of an attempt, and what depends on the files that it leaves there. The
+    flags are those of `Invocation`."""
+
+    path: str
+    result_is_read: bool = False
+    files_are_read: bool = False
+    holds_leftovers: bool = False
+
+
 class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     """Attempt `n` is given to the warden. Contains all that a new process needs to continue it."""
 
@@ -87,6 +97,7 @@ class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     #: It got values of secrets, which only the warden keeps.
     secrets: bool = False
     booked: BookedRecord | None = None
+    folder: FolderRecord | None = None
 
     @property
     def stem(self) -> str:

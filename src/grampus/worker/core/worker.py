@@ -134,11 +134,11 @@ class WorkerCore:
         match item:
             case AssignReceived():
                 self._on_assign(item)
-            case Prepared(n, port, dependencies):
+            case Prepared(n):
                 if (attempt := self.attempts.live.get(n)) and attempt.record.booked is not None:
                     self._held.setdefault(n, (item, self._step.now))
                 else:
-                    self.attempts.launch(n, port, dependencies)
+                    self.attempts.launch(item)
             case PreparationDelayed(n, reason):
                 self._checks.on_delayed(n, f"{reason} by worker {self._owner[0]}")
             case WardenStarted(n, at, ticks):
@@ -266,7 +266,7 @@ class WorkerCore:
             if attempt is not None and attempt.stage is Stage.PREPARING:
                 holder = gpu_holder(attempt, self.attempts.live.values())
                 if holder is None:
-                    self.attempts.launch(n, prepared.port, prepared.dependencies)
+                    self.attempts.launch(prepared)
                 elif self._step.now - since < MAX_HOLD_MS:
                     continue
                 else:

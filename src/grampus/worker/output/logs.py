@@ -30,6 +30,7 @@ from grampus.worker.output.failure_reason import LogEnd
 from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.output.secret_masking.finished_files import LIVE, raw_stem
+from grampus.worker.process.file_tree import remove
 from grampus.worker.process.output.files import DEFAULT_CAP, STEM, head_size, private_base
 from grampus.worker.process.output.interrupted_output import read_stem
 from grampus.worker.process.output.reading import (
@@ -206,7 +207,7 @@ class AttemptLogs:
         """Removes the files of all attempts of these runs."""
         for run in runs:
             if is_run_id(run):
-                shutil.rmtree(self._attempts / run, ignore_errors=True)
+                remove(str(self._attempts / run))  # Held folders can be read-only.
                 if self._also is not None:
                     self._also.remove_runs([run])
                 if self._scratch is not None:

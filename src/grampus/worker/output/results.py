@@ -7,10 +7,9 @@ becomes a blob.
 from __future__ import annotations
 
 import errno
-import hashlib
 import io
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import BinaryIO
 
@@ -38,7 +37,6 @@ _MAX_JSON_GROWTH = 6
 _TAIL_BYTES = 8192
 #: The same for stderr with a stack of Java, whose error is above hundreds of frames.
 _STACK_BYTES = 128 * 1024
-_PIECE_BYTES = 1024 * 1024
 _FULL_DISK = (errno.ENOSPC, errno.EDQUOT)
 
 
@@ -138,21 +136,12 @@ class Results:
         if found.data is not None and found.size <= INLINE_LIMIT:
             return Value(found.encoding, found.data, None, found.size)
         if found.data is not None:
-            return Value(found.encoding, None, self._blobs.put(found.data), found.size)
+            return Value(
+                found.encoding, None, self._blobs.put_file(io.BytesIO(found.data), 0), found.size
+            )
         with self._open(stem, ended) as file:
             file.seek(found.offset)
             if found.size <= INLINE_LIMIT:
                 return Value(found.encoding, file.read(found.size), None, found.size)
-            digest = hashlib.sha256()
-            for piece in _pieces(file):
-                digest.update(piece)
-            hash = digest.hexdigest()
-            if self._blobs.renew(hash) < 0:
-                file.seek(found.offset)
-                self._blobs.put_pieces(hash, _pieces(file))
+            hash = self._blobs.put_file(file, found.offset)
             return Value(found.encoding, None, hash, found.size)
-
-
-def _pieces(file: BinaryIO) -> Iterator[bytes]:
-    while piece := file.read(_PIECE_BYTES):
-        yield piece

@@ -9,11 +9,15 @@ their contents are ignored.
 from __future__ import annotations
 
 import os
+import stat
+from collections.abc import Iterator
 from contextlib import suppress
 
 #: In ns since the epoch. The value is arbitrary.
 UNMODIFIED_MTIME_NS = 1_000_000_000 * 10**9
 _CACHE = "__pycache__"
+#: Files by which a folder declares that it is a cache or a virtual environment.
+_CACHE_MARKS = frozenset({"CACHEDIR.TAG", "pyvenv.cfg"})
 
 
 class TreeModified(OSError):
@@ -58,6 +62,29 @@ def _is_entry_unmodified(entry: os.DirEntry[str]) -> bool:
     if entry.is_dir(follow_symlinks=False):
         return entry.name == _CACHE or is_unmodified(entry.path)
     return entry.stat(follow_symlinks=False).st_mtime_ns == UNMODIFIED_MTIME_NS
+
+
+def subfolders(folder: str) -> list[str]:
+    """Returns what to append to `folder` to get each folder of its tree, beginning with ""."""
+    found = []
+    for parent, names, _ in os.walk(folder):
+        names[:] = [name for name in names if name != _CACHE]
+        found.append(parent[len(folder) :])
+    return found
+
+
+def written_files(folder: str) -> Iterator[str]:
+    """Yields the paths of the files that were created or changed in a tree, except in caches."""
+    for parent, names, files in os.walk(folder):
+        if os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files):
+            names.clear()
+            continue
+        names.sort()
+        for name in sorted(files):
+            with suppress(OSError):
+                status = os.lstat(f"{parent}/{name}")
+                if stat.S_ISREG(status.st_mode) and status.st_mtime_ns != UNMODIFIED_MTIME_NS:
+                    yield f"{parent}/{name}"
 
 
 def copy(source: str, target: str) -> int:

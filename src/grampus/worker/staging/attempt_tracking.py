@@ -2,13 +2,12 @@
 
 An attempt that keeps or uses files has a folder in the worker's folder `files`. It holds a copy of
 each upstream task's files, and a record of what to keep, because the attempt may outlive this
-process. Nothing that goes wrong after the end of an attempt changes its state.
+process. An attempt that resumes from a checkpoint also has the files of its earlier attempts there.
 """
 
 from __future__ import annotations
 
 import asyncio
-import hashlib
 import os
 import tempfile
 from collections.abc import Awaitable, Callable, Collection
@@ -21,8 +20,9 @@ from msgspec.structs import replace
 
 from grampus.domain.run import Value
 from grampus.domain.templates.references import FILES_INPUT
+from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
-from grampus.domain.training.outcome import KeptFiles, Summary
+from grampus.domain.training.outcome import Summary
 from grampus.domain.workflow import Task
 from grampus.protocol import Invocation
 from grampus.storage.blob_store import LocalBlobStore
@@ -30,7 +30,7 @@ from grampus.system.side_work import contained
 from grampus.tasks.launch import Process
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.tracking import mlflow_launch
-from grampus.tasks.tracking.file_archive import Source, pack
+from grampus.tasks.tracking.file_archive import Packed, Source, pack
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
@@ -38,8 +38,8 @@ from grampus.worker.staging.needed_blobs import NeededBlob
 
 #: Time between two checks of the sizes of metrics files, in seconds.
 CAP_INTERVAL_S = 5.0
-#: No task has this name.
-_RECORD = "kept.json"
+#: No task has these names.
+_RECORD, _EARLIER = "kept.json", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
 
 
@@ -76,7 +76,16 @@ class AttemptTracking:
                 await asyncio.to_thread(unpack_archive, archive, root / "next.aside", target)
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
-        return replace(invocation, inputs=inputs, files={})
+        if hash := invocation.earlier_files:
+            lost = (
+                "the files of its earlier attempts are lost: no server has them any more. To start"
+                f" over, run: grampus run retry {invocation.run}"
+                f" --from {invocation.task.partition('.')[0]}"
+            )
+            await fetch(NeededBlob(hash, "the files of its earlier attempts", lost))
+            archive = Path(path_of(hash))
+            await asyncio.to_thread(unpack_archive, archive, root / "next.aside", root / _EARLIER)
+        return replace(invocation, inputs=inputs, files={}, earlier_files="")
 
     def prepare(self, stem: str, task: Task, process: Process, folder: str) -> Process:
         """Returns the process of a task with `files` or `mlflow`, and records what to keep of it.
@@ -94,36 +103,49 @@ class AttemptTracking:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""
         return os.path.exists(self._folder_of(stem) / _RECORD)
 
-    def summary(self, stem: str) -> Summary | None:
-        """Returns the summary of an attempt whose metrics are collected and masked."""
+    def held_folder(self, stem: str) -> str:
+        """Returns where the working directory of an attempt stays if its files can't be kept."""
+        return f"{self._folder.parent}/attempts/{stem}.files"
+
+    def recorded_folder(self, stem: str) -> str:
+        """Returns the working directory from which an attempt keeps files; "" if its `cwd` is not
+        one of the worker's folders."""
+        with suppress(OSError, msgspec.DecodeError):
+            folder = self._sources(stem)[0].folder
+            if folder.startswith(f"{self._folder.parent}/copies/"):
+                return folder
+        return ""
+
+    def summary(self, stem: str, reader: StreamReader) -> Summary:
+        """Returns the summary of an attempt whose metrics are collected and masked. `reader`
+        collects the rest of the stream."""
         with (
             contained("summarizing metrics"),
             suppress(FileNotFoundError),
             open(self.metrics.finished_path(stem), "rb") as file,
         ):
-            found = summarize(iter(partial(file.readline, _PIECE_BYTES), b""))
-            return found if found.metrics or found.params else None
-        return None
+            return summarize(iter(partial(file.readline, _PIECE_BYTES), b""), reader)
+        reader.warnings["the worker could not read its metrics and warnings"] = None
+        return Summary()
 
-    def keep_files(self, stem: str, masks: Masks | None, blobs: LocalBlobStore) -> KeptFiles | None:
-        """Stores the files of an ended attempt as a blob of this machine."""
-        root = self._folder_of(stem)
-        try:
-            sources = msgspec.json.decode((root / _RECORD).read_bytes(), type=list[Source])
-            with tempfile.TemporaryFile(dir=root) as archive:
-                count, left_out = pack(sources, archive, masks)
-                if not count:
-                    return KeptFiles(None, 0, 0, left_out) if left_out else None
-                size = archive.seek(0, os.SEEK_END)
-                archive.seek(0)
-                hash = hashlib.file_digest(archive, "sha256").hexdigest()
-                if blobs.renew(hash) < 0:
-                    archive.seek(0)
-                    blobs.put_pieces(hash, iter(partial(archive.read, _PIECE_BYTES), b""))
-                return KeptFiles(hash, size, count, left_out)
-        except (OSError, msgspec.DecodeError) as error:
-            why = error.strerror if isinstance(error, OSError) else error
-            return KeptFiles(None, 0, 0, f"all files: the worker could not store them: {why}")
+    def keep_files(
+        self, stem: str, masks: Masks | None, blobs: LocalBlobStore
+    ) -> tuple[str | None, int, Packed]:
+        """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
+        without files, its size and its contents. Raises OSError and DecodeError."""
+        root, sources = self._folder_of(stem), self._sources(stem)
+        patterns = [pattern for source in sources for pattern in source.patterns]
+        earlier = Source(str(root / _EARLIER), patterns, is_expected=False, is_earlier=True)
+        with tempfile.TemporaryFile(dir=root) as archive:
+            packed = pack([earlier, *sources], archive, masks)
+            if not packed.kept:
+                return None, 0, packed
+            size = archive.seek(0, os.SEEK_END)
+            return blobs.put_file(archive, 0), size, packed
+
+    def _sources(self, stem: str) -> list[Source]:
+        record = self._folder_of(stem) / _RECORD
+        return msgspec.json.decode(record.read_bytes(), type=list[Source])
 
     def release(self, stem: str) -> None:
         """Removes the folder of an attempt in the background."""

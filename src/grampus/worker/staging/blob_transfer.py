@@ -39,12 +39,12 @@ class BlobTransfer:
         return self._blobs
 
     def has(self, hash: str) -> bool:
-        """Returns True if the blob is in the worker's store."""
-        return self._blobs.size(hash) >= 0
+        """Returns True if the blob is in the worker's store, and known to be intact."""
+        return self._blobs.is_checked(hash)
 
     def path(self, hash: str) -> str:
         """Returns the path of the blob, and marks it as recently used."""
-        self._blobs.renew(hash)
+        self._blobs.touch(hash)
         return str(self._blobs.path(hash))
 
     async def read(self, request: GetBlob) -> BlobPiece:
@@ -59,7 +59,7 @@ class BlobTransfer:
         """Fetches a blob into the worker's store unless it is there. Raises NotFound if the server
         does not have it."""
         async with self._locks.setdefault(hash, asyncio.Lock()):
-            if not self.has(hash):
+            if not self.has(hash) and await asyncio.to_thread(self._blobs.intact_size, hash) < 0:
                 await self._fetch(hash)
         self._locks.pop(hash, None)
 

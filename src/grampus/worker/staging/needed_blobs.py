@@ -60,7 +60,7 @@ class NeededBlobs:
             try:
                 await self._transfer.fetch(hash)
                 return
-            except (NotFound, InvalidInput):
+            except (NotFound, InvalidInput, OSError):
                 raise
             except GrampusError as error:
                 on_failure(error)

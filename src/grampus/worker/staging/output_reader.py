@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 
 from msgspec.structs import replace
 
-from grampus.domain.training.outcome import KeptFiles
+from grampus.domain.tracking.metric_lines import StreamReader
+from grampus.domain.tracking.summary import find_omissions
 from grampus.errors import GrampusError
-from grampus.system.side_work import contained
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
+from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.preparation import PREPARE_TIMEOUT_S, StagedAttempt
 
 log = logging.getLogger("grampus.worker")
@@ -32,7 +34,10 @@ class OutputReader:
         masked: MaskedResults,
         transfer: BlobTransfer,
         tracking: AttemptTracking,
+        set_waiting: Callable[[int, str], None] = lambda n, what: None,
     ) -> None:
+        """`set_waiting` gets the number of an attempt and what its report waits for, or ""."""
+        self._set_waiting = set_waiting
         self._tracking = tracking
         self._results = results
         self._masked = masked
@@ -49,11 +54,16 @@ class OutputReader:
         self._tracking.release_unknown(known)
         self._masked.remove_unknown()
 
+    def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
+        """Returns True if an ended attempt may have metrics, files or warnings to report."""
+        is_cut = max(ended.stdout, ended.stderr) > DEFAULT_CAP
+        return bool(staged.metrics or staged.keeps_files or staged.has_written or is_cut)
+
     def read_now(self, staged: StagedAttempt, ended: Ended) -> ResultRead | None:
         """Returns the result of an ended attempt, or None if reading it would take long, or if it
         may have to be uploaded."""
         staged.ran = ended.cause == "exit"
-        if staged.metrics or staged.keeps_files:
+        if self.has_left_more(staged, ended):
             return None
         if staged.has_secrets and not self._masked.is_small(ended, staged.masks):
             return None
@@ -82,40 +92,46 @@ class OutputReader:
     async def read(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         """Reads a result. If the disk is full, tries again for as long as a preparation does. A
         large result is first uploaded to a server, however long that takes."""
+        try:
+            return await self._read_all(staged, ended)
+        finally:
+            self._set_waiting(staged.n, "")
+
+    async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         read = await self._read_patiently(staged, ended)
-        delays = retry_delays()
         while (value := read.output or read.partial) is not None and value.blob is not None:
-            try:
-                await self._transfer.upload(value.blob)
+            if await self._upload(staged, value.blob):
                 break
-            except GrampusError:
-                await asyncio.sleep(next(delays))
-            if not self._transfer.has(value.blob):
-                # The blob was deleted. The output file from which it was made may still exist.
-                read = await self._read_patiently(staged, ended)
+            # The output file from which the blob was made may still exist.
+            read = await self._read_patiently(staged, ended)
+        stream, warnings = StreamReader(), _cut_streams(staged, ended)
         if staged.metrics:
-            summary = await asyncio.to_thread(self._tracking.summary, staged.stem)
-            read = replace(read, summary=summary)
-        # Without the values of its secrets, its files can't be checked.
-        if staged.keeps_files and (staged.masks is not None or not staged.has_secrets):
-            with contained("keeping the files of an attempt"):
-                read = replace(read, files=await self._keep_files(staged))
+            summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
+            warnings += [*find_omissions(stream, summary), *stream.warnings]
+            read = replace(read, summary=summary if summary.metrics or summary.params else None)
+        if staged.masks is not None:
+            warnings = [staged.masks.mask_text(text) for text in warnings]
+        read = replace(read, warnings=tuple(warnings))
+        if staged.keeps_files or staged.has_written:
+            keeper, upload = (
+                FileKeeper(self._tracking, staged, ended),
+                partial(self._upload, staged),
+            )
+            read = await keeper.keep(read, stream.returned_paths, self._transfer.blobs, upload)
         return read
 
-    async def _keep_files(self, staged: StagedAttempt) -> KeptFiles | None:
-        """Packs the files of an attempt, and uploads them to a server, however long that takes."""
-        pack = partial(self._tracking.keep_files, staged.stem, staged.masks, self._transfer.blobs)
+    async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
+        """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
         delays = retry_delays()
-        files = await asyncio.to_thread(pack)
-        while files is not None and files.blob is not None:
+        while True:
             try:
-                await self._transfer.upload(files.blob)
-                break
-            except GrampusError:
+                await self._transfer.upload(hash)
+                return True
+            except GrampusError as error:
+                self._set_waiting(staged.n, f"its output can't be uploaded yet: {error}")
                 await asyncio.sleep(next(delays))
-            if not self._transfer.has(files.blob):
-                files = await asyncio.to_thread(pack)
-        return files
+            if self._transfer.blobs.size(hash) < 0:
+                return False
 
     def collect_metrics(self, staged: StagedAttempt) -> int:
         """Moves the metrics of an attempt that is over to its logs. Returns their size in bytes."""
@@ -137,6 +153,7 @@ class OutputReader:
             try:
                 return await asyncio.to_thread(self._read, staged, ended, may_repeat=True)
             except OSError as error:
+                self._set_waiting(staged.n, f"its result can't be stored yet: {error.strerror}")
                 if not is_logged:
                     log.warning("the result of %s cannot be stored yet: %s", staged.stem, error)
                     is_logged = True
@@ -148,3 +165,13 @@ class OutputReader:
         self.collect_metrics(staged)  # Its end may never have been reported.
         if staged.has_secrets:
             self._masked.release(staged.stem, staged.masks, is_clean=staged.is_clean)
+
+
+def _cut_streams(staged: StagedAttempt, ended: Ended) -> list[str]:
+    """Returns a warning for each stream of a task that has outgrown its cap."""
+    sizes = {"stdout": ended.stdout, "stderr": ended.stderr, "metrics": staged.metrics or 0}
+    return [
+        f"wrote more than {DEFAULT_CAP >> 20} MiB to {name}, so the middle was dropped"
+        for name, size in sizes.items()
+        if size > DEFAULT_CAP and not staged.port
+    ]

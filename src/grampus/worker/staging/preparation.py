@@ -35,12 +35,13 @@ from grampus.protocol import Invocation, MakeEnvironment
 from grampus.system.side_work import log_failure
 from grampus.tasks.launch import LaunchSettings, Process, TaskFailure, TemplateError, plan, prepare
 from grampus.tasks.masking.masks import Masks
+from grampus.tasks.run_warnings import append_warning
 from grampus.worker.core.inputs import PrepareFailed
-from grampus.worker.core.journal_state import Launched, SparkAccess
+from grampus.worker.core.journal_state import FolderRecord, Launched, SparkAccess
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
-from grampus.worker.process.file_tree import TreeModified
+from grampus.worker.process.file_tree import TreeModified, is_top_unmodified
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
@@ -113,6 +114,11 @@ class StagedAttempt(Struct):
     #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.
     keeps_files: bool = False
     has_files_folder: bool = False
+    #: Unlike `folder`, it is also known if an earlier process has launched the attempt. None for
+    #: endpoints.
+    folder_record: FolderRecord | None = None
+    #: Whether it has written into its working directory; None until that is checked at its end.
+    has_written: bool | None = None
 
     @property
     def repeats(self) -> bool:
@@ -269,7 +275,7 @@ class Preparation:
             self._shared.set_waiting(staged.n, "")
         for blob in needed_inputs(invocation):
             await self._needed.fetch_for(staged.n, blob)
-        if invocation.files:
+        if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
             staged.invocation = await self.tracking.unpack_inputs(
                 staged.stem,
@@ -444,6 +450,15 @@ class Preparation:
         if task.endpoint is None:
             path = self.tracking.metrics.live_path(staged.stem, staged.has_secrets)
             process.env["GRAMPUS_METRICS"] = path
+            staged.folder_record = FolderRecord(
+                folder,
+                result_is_read=staged.invocation.result_is_read,
+                files_are_read=staged.invocation.files_are_read,
+                holds_leftovers=staged.invocation.holds_leftovers,
+            )
+            for lost in staged.invocation.lost_attempts:
+                text = f"resumes without the files of attempt {lost}, which was lost"
+                append_warning(path, text)
         if task.files or task.mlflow:
             staged.keeps_files = staged.has_files_folder = True
             staged.process = self.tracking.prepare(staged.stem, task, process, folder)
@@ -461,6 +476,7 @@ class Preparation:
         """Keeps bundle and port of an attempt that an earlier process has launched until its
         end."""
         staged.has_files_folder = not staged.port
+        staged.folder_record = record.folder
         staged.keeps_files = self.tracking.keeps_files(staged.stem)
         if staged.port:
             self._ports.add_used(staged.port)
@@ -471,6 +487,19 @@ class Preparation:
         if record.dependencies:
             self._shared.keep(record.dependencies)
             staged.dependencies = Dependencies(names=record.dependencies)
+
+    def check_folder(self, staged: StagedAttempt) -> None:
+        """Finds out whether an ended attempt has written into its working directory."""
+        if staged.folder_record is None:
+            return
+        path = staged.folder_record.path
+        if staged.process is None:
+            staged.has_written = True  # Its bundle may be large, so a thread has to look.
+        elif staged.process.is_shared:
+            staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
+        else:
+            bundle = None if staged.bundle is None else self._bundles.folder(staged.bundle)
+            staged.has_written = self._work_folders.is_written(path, bundle)
 
     def remove_old_folders(self) -> None:
         """Removes the working directories of earlier processes: all their attempts are over."""
@@ -489,7 +518,7 @@ class Preparation:
                     self._work_folders.release_unused(staged.folder, bundle)
                 else:
                     function = _function(staged) if staged.ran and bundle is not None else ""
-                    self._work_folders.release(staged.folder, bundle, function)
+                    self._work_folders.release(staged.folder, bundle, function, staged.has_written)
             staged.folder = None
         if staged.has_files_folder:
             self.tracking.release(staged.stem)

@@ -258,6 +258,12 @@ class StagedAttempts:
         """See `OutputReader.collect_metrics`."""
         return self._output.collect_metrics(staged)
 
+    def has_left_more(self, staged: StagedAttempt, ended: Ended) -> bool:
+        """Returns True if an ended attempt has more to report than its result. Call it after
+        `collect_metrics`."""
+        self._preparation.check_folder(staged)
+        return self._output.has_left_more(staged, ended)
+
     def set_slot(self, n: int, slot: int | None) -> None:
         staged = self._staged.get(n)
         if staged is not None:
@@ -322,7 +328,7 @@ class StagedAttempts:
 
 def _prepared(staged: StagedAttempt) -> Prepared:
     used = staged.dependencies
-    return Prepared(staged.n, staged.port, () if used is None else used.names)
+    return Prepared(staged.n, staged.port, () if used is None else used.names, staged.folder_record)
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:

@@ -24,6 +24,7 @@ from grampus.worker.process.file_tree import (
     is_top_unmodified,
     is_unmodified,
     remove,
+    subfolders,
 )
 from grampus.worker.staging.write_history import WriteHistory
 
@@ -47,6 +48,8 @@ class WorkFolders:
         self._idle: dict[str, str] = {}
         #: Number of entries of each bundle.
         self._sizes: dict[str, int] = {}
+        #: The folders of each large bundle, relative to it.
+        self._subfolders: dict[str, list[str]] = {}
         self._history = history
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -79,6 +82,8 @@ class WorkFolders:
         target = self._next()
         try:
             self._sizes[bundle] = await asyncio.to_thread(copy, bundle, target)
+            if self._sizes[bundle] > _MAX_ENTRIES_INLINE and bundle not in self._subfolders:
+                self._subfolders[bundle] = await asyncio.to_thread(subfolders, target)
         except BaseException:
             self._start_task(_remove(target))
             raise
@@ -90,12 +95,25 @@ class WorkFolders:
         self._count += 1
         return f"{self._current}/{self._count}"
 
-    def release(self, path: str, bundle: str | None, function: str) -> None:
+    def is_written(self, path: str, bundle: str | None) -> bool:
+        """Returns True if an attempt has changed its folder. The report waits for this, so in the
+        copy of a large bundle, it only notices files that were created, renamed or removed."""
+        names = self._subfolders.get(bundle or _NO_BUNDLE)
+        if names is None:
+            return not is_unmodified(path)
+        return not all(is_top_unmodified(path + name) for name in names)
+
+    def release(
+        self, path: str, bundle: str | None, function: str, is_written: bool | None = None
+    ) -> None:
         """Reuses or removes the folder of an attempt that is over. `function` is the Python
-        function that has run there; "" for other tasks."""
+        function that has run there; "" for other tasks. `is_written` is what that method has
+        returned, if it was called."""
         bundle = _NO_BUNDLE if bundle is None else bundle
         if self._sizes.get(bundle, 0) > _MAX_ENTRIES_INLINE:
             self._start_task(self._check_in_thread(path, bundle, function))
+        elif is_written is not None:
+            self._recycle(path, bundle, function, not is_written)
         else:
             self._recycle(path, bundle, function, is_unmodified(path))
 

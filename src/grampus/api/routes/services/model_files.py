@@ -9,6 +9,7 @@ from fastapi import Path, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, new_router
+from grampus.api.notes.note_room import require_spare
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.uploads import TheUploads
@@ -30,10 +31,12 @@ _BODY = {RAW: {"schema": {"type": "string", "format": "binary"}}}
     summary="Store a part of a file of a model",
     description=f"The body is the part, at most {PART_BYTES} bytes. It is durable by the time the"
     " server responds. A part that no version of a model uses is deleted after a day.",
-    responses=responses("malformed", "request-timeout", "too-large"),
+    responses=responses("malformed", "request-timeout", "too-large", "conflict"),
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
 async def put_file(backend: TheBackend, uploads: TheUploads, hash: Hash, request: Request) -> None:
+    length = request.headers.get("content-length", "")
+    await require_spare(backend, min(int(length), PART_BYTES) if length.isdecimal() else PART_BYTES)
     await backend.blobs.put(hash, read_body(request, PART_BYTES, "a part"))
     await uploads.record(hash)
 

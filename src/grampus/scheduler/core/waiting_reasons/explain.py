@@ -307,6 +307,10 @@ def _live_attempt(
     if task.endpoint is not None:
         yield answers(task, last, now)
         return
+    if worker is not None and (what := worker.preparing.get(last.n)):
+        text = f"{task.name}/{last.attempt} has ended on {last.worker}, but {what}"
+        yield Reason(code="storage", text=text, names=(last.worker,))
+        return
     since = last.running or last.started
     names: tuple[str, ...] = (last.worker,)
     missing = ""

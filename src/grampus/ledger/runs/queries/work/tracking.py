@@ -132,3 +132,23 @@ def file_archives(
         (run, element_index(index, 0), element_index(index + 1, 0), limit * (index in graph.maps)),
     )
     return {name: own or ""} | {f"{name}.{element_number(each)}": hash for each, hash in elements}
+
+
+def files_before_resume(
+    queries: RunQueries, run: str, index: int, checkpoints: str
+) -> tuple[str, tuple[int, ...]]:
+    """Returns `Invocation.earlier_files` and `lost_attempts`. Only attempts that share the folder
+    `checkpoints` count, whose name ends with the fencing token of the first of them."""
+    rows = queries.database.query(
+        "SELECT a.attempt, a.state, o.hash FROM attempt a"
+        " LEFT JOIN outcome o USING (run, task, attempt)"
+        " WHERE a.run = ? AND a.task = ? AND a.token >= ? ORDER BY a.attempt DESC LIMIT 1000",
+        (run, index, int(checkpoints.rpartition("-")[2])),
+    )
+    lost: list[int] = []
+    for attempt, state, hash in list(rows):
+        if hash is not None:
+            return hash, tuple(lost)
+        if state == "LOST":
+            lost.append(attempt)
+    return "", tuple(lost)

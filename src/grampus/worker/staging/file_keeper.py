@@ -1,0 +1,165 @@
+"""Keeps the files of an ended attempt, and reports those that it doesn't keep.
+
+A folder with files that must not be lost moves next to the attempt's logs, as `<stem>.files`, and
+is deleted with the run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+import shutil
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from itertools import islice
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.definition.polling import NOT_YET_EXIT
+from grampus.domain.run import OUTPUT_NOT_KEPT, Value
+from grampus.domain.templates.template import texts_in
+from grampus.domain.training.outcome import KeptFiles
+from grampus.storage.blob_store import LocalBlobStore
+from grampus.tasks.kinds.shell import SCRIPT_FILE
+from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
+from grampus.worker.core.inputs import ResultRead
+from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.process.file_tree import written_files
+from grampus.worker.process.warden_messages import Ended
+from grampus.worker.staging.attempt_tracking import AttemptTracking
+from grampus.worker.staging.left_files import find_dangling, judge
+from grampus.worker.staging.preparation import StagedAttempt
+
+_MAX_WRITTEN_FILES, _MAX_RETURNED_PATHS = 100_000, 100
+#: Files that nobody has asked for stay only while this share of the disk is free.
+_FREE_SHARE = 0.1
+
+
+class FileKeeper:
+    """Handles the files of one attempt."""
+
+    def __init__(self, tracking: AttemptTracking, staged: StagedAttempt, ended: Ended) -> None:
+        self._tracking, self._staged, self._ended = tracking, staged, ended
+        self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
+        self._held = tracking.held_folder(staged.stem)
+        # A worker of an earlier release didn't record the folder in its journal.
+        folder = staged.folder_record or FolderRecord(tracking.recorded_folder(staged.stem))
+        path = folder.path and os.path.realpath(folder.path)
+        # A reused process runs in the renamed folder of its first attempt, and hands that back.
+        self._names = re.compile(rf"{re.escape(os.path.dirname(path))}/\d+(\.kept)?(?=/|$)")
+        if staged.process is not None and staged.process.is_shared:
+            path += "/.used" if os.path.isdir(f"{path}/.used") else ""
+        self._folder = replace(folder, path=path)
+
+    async def keep(
+        self,
+        read: ResultRead,
+        returned: Mapping[str, str],
+        blobs: LocalBlobStore,
+        upload: Callable[[str], Awaitable[bool]],
+    ) -> ResultRead:
+        """Returns `read` with the kept files, and with a failure or warnings for the others.
+        `returned` has the paths in a pickled result. `upload` returns False if the blob is gone."""
+        with suppress(OSError):  # An earlier process may have moved it just before it died.
+            os.rename(self._held, self._folder.path)
+        files, packed = await asyncio.to_thread(self._pack, blobs)
+        while files is not None and files.blob is not None and not await upload(files.blob):
+            files, packed = await asyncio.to_thread(self._pack, blobs)
+        return await asyncio.to_thread(self._settle, replace(read, files=files), packed, returned)
+
+    def _pack(self, blobs: LocalBlobStore) -> tuple[KeptFiles | None, Packed]:
+        staged = self._staged
+        if not staged.keeps_files:
+            return None, Packed([], [])
+        blob, size = None, 0
+        if staged.has_secrets and staged.masks is None:
+            packed = _nothing_kept("the worker could not check them for secrets")
+        else:
+            try:
+                blob, size, packed = self._tracking.keep_files(staged.stem, staged.masks, blobs)
+            except (OSError, msgspec.DecodeError) as error:
+                why = error.strerror if isinstance(error, OSError) else error
+                packed = _nothing_kept(f"the worker could not store them: {why}")
+        if not packed.kept and not packed.left_out:
+            return None, packed
+        left_out = describe(packed.left_out, self._mask)
+        return KeptFiles(blob, size, len(packed.kept), left_out), packed
+
+    def _settle(self, read: ResultRead, packed: Packed, returned: Mapping[str, str]) -> ResultRead:
+        folder, ended, staged = self._folder, self._ended, self._staged
+        if ended.exit == NOT_YET_EXIT:
+            return read  # A task with `poll` has thousands of such attempts.
+        has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
+        written = list(islice(written_files(folder.path), _MAX_WRITTEN_FILES))
+        kept = {f"{folder.path}/{SCRIPT_FILE}", *map(os.path.realpath, packed.kept)}
+        returned = self._returned_paths(read.output, returned)
+        dangling = find_dangling(folder, returned, written, kept)
+        left_out = packed.left_out
+        if staged.invocation is not None and staged.invocation.rank:
+            # Usually only the first member of a gang saves anything.
+            left_out = [each for each in left_out if each.kind != "unmatched"]
+        loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
+        leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
+        if loss and written:
+            loss += f". Its files are still on its worker, in {self._hold()}"
+        elif leftovers:
+            # A pattern that matches nothing may be a misspelling of one of these.
+            is_wanted = folder.holds_leftovers or (has_succeeded and bool(left_out or dangling))
+            warnings += self._leave(leftovers, is_wanted, has_succeeded)
+        if loss and has_succeeded:
+            # Notebooks are shown after a failure, too. A cleanup task may need the other results.
+            output, partial = read.output, None
+            if output is not None and output.encoding != "notebook":
+                output, partial = None, output if output.encoding == "json" else None
+            read = replace(read, output=output, partial=partial)
+            read = replace(read, error=loss, exception=(OUTPUT_NOT_KEPT,), broken=True)
+        elif loss:
+            warnings.insert(0, loss)
+        return replace(read, warnings=(*warnings, *read.warnings))
+
+    def _leave(self, leftovers: list[str], is_wanted: bool, has_succeeded: bool) -> list[str]:
+        """Returns the warning for files that were not asked for. Holds them if `is_wanted`."""
+        names = name_files(leftovers, self._mask)
+        disk = shutil.disk_usage(self._folder.path)
+        if is_wanted and not self._staged.has_secrets and disk.free > _FREE_SHARE * disk.total:
+            return [
+                f"left {names} on its worker, in {self._hold()}. To keep files with the run, list"
+                " them in `files`, or pass --files to grampus submit"
+            ]
+        if not has_succeeded:
+            return []
+        return [
+            f"its folder was deleted with {names}. To keep files, list them in `files`. Write"
+            " temporary ones to a temporary directory, or delete them"
+        ]
+
+    def _hold(self) -> str:
+        """Saves the folder from being deleted, and returns where it is."""
+        try:
+            os.makedirs(os.path.dirname(self._held), 0o700, exist_ok=True)
+            os.rename(self._folder.path, self._held)
+        except OSError:
+            self._staged.folder = None  # Then it isn't released.
+            return f"{self._folder.path}, until the worker restarts"
+        self._staged.has_written = True
+        return self._held
+
+    def _returned_paths(self, output: Value | None, pickled: Mapping[str, str]) -> dict[str, str]:
+        """Returns the paths in a result that lead into the working directory, each with its present
+        location. In a small JSON result, texts count if they are absolute paths below it."""
+        paths = dict(pickled)
+        if output is not None and output.encoding == "json" and output.data is not None:
+            texts = texts_in(msgspec.json.decode(output.data))
+            below = (text for text in texts if self._names.match(os.path.dirname(text)))
+            paths = {text: os.path.normpath(text) for text in islice(below, _MAX_RETURNED_PATHS)}
+        return {
+            given: self._folder.path + path[found.end() :]
+            for given, path in paths.items()
+            if (found := self._names.match(path))
+        }
+
+
+def _nothing_kept(reason: str) -> Packed:
+    return Packed([], [LeftOut("any file", reason)])

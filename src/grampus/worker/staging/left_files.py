@@ -1,0 +1,62 @@
+"""Decides what follows from the files that an ended attempt leaves without keeping them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
+
+from grampus.tasks.tracking.file_archive import LeftOut, describe, name_files
+from grampus.worker.core.journal_state import FolderRecord
+
+
+class Verdict(NamedTuple):
+    #: Why the attempt must not succeed, or "".
+    loss: str
+    warnings: list[str]
+
+
+def judge(
+    folder: FolderRecord,
+    left_out: Sequence[LeftOut],
+    dangling: Sequence[str],
+    has_succeeded: bool,
+    mask: Callable[[str], str],
+) -> Verdict:
+    """A requested file that can't be kept is a loss. A link, or a `dangling` path in the result, is
+    one only if another task would miss it."""
+    fatal = ("lost", "skipped") if folder.files_are_read and has_succeeded else ("lost",)
+    lost = describe([each for each in left_out if each.kind in fatal], mask)
+    losses = [f"could not keep {line}" for line in lost.splitlines()]
+    if not has_succeeded:
+        return Verdict("; ".join(losses), [])  # It may not have got as far as writing its files.
+    others = describe([each for each in left_out if each.kind not in fatal], mask)
+    warnings = [f"did not keep {line}" for line in others.splitlines()]
+    if dangling:
+        text = (
+            f"its result points to {name_files(dangling, mask)} in its own folder, which other"
+            " tasks can't see. List that in `files`, and pass it on with files(TASK) or"
+            " {{ tasks.TASK.files }}"
+        )
+        if folder.result_is_read:
+            losses.append(text)
+        else:
+            warnings.append(text)
+    return Verdict("; ".join(losses), warnings)
+
+
+def find_dangling(
+    folder: FolderRecord, returned: Mapping[str, str], written: Sequence[str], kept: set[str]
+) -> list[str]:
+    """Returns the paths in a result that lead to files which the attempt has written, relative to
+    its folder. `returned` maps each path, as returned, to its absolute form."""
+    found = []
+    for given, path in returned.items():
+        below = [each for each in written if each == path or each.startswith(path + "/")]
+        # A relative path still names its file among the kept ones, for a task that asks for them.
+        is_usable = not os.path.isabs(given) and kept.issuperset(below)
+        if folder.result_is_read and not folder.files_are_read:
+            is_usable = False
+        if below and not is_usable:
+            found.append(os.path.relpath(path, folder.path))
+    return found

@@ -1,0 +1,270 @@
+"""No output disappears behind a success: the task fails, or the run has a warning."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from grampus.errors import GrampusError, Refused
+from tests.acceptance.node import Ground, until
+
+pytestmark = pytest.mark.faults
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("kept"))
+    with ground.up(slots=2):
+        yield ground
+
+
+@pytest.fixture
+def client(ground):
+    with ground.client(timeout=30) as client:
+        yield client
+
+
+@pytest.fixture
+def run_tasks(ground, client):
+    def run_tasks(params=None, **tasks):
+        text = json.dumps({"workflow": "flow", "params": params or {}, "tasks": tasks})
+        return client.start(ground.write("flow.yaml", text), wait=True)
+
+    return run_tasks
+
+
+def printed(client, run, task):
+    return "".join(piece.text for piece in client.logs(run, task))
+
+
+def held_folder(text):
+    return Path(re.search(r"on its worker, in (\S+\.files)", text)[1])
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        ("truncate -s 300M out/weights", "weights"),
+        ("cd out && seq 1200 | xargs touch", "1200"),
+        (r"touch 'out/a\b'", r"a\b"),
+        ('echo "$KEY" > out/config', "config"),
+    ],
+)
+def test_a_requested_file_that_cannot_be_kept_fails_once_and_stays(
+    client, run_tasks, command, name
+):
+    client.secrets.put("key", "correct horse battery")
+    env = {"KEY": "{{ secrets.key }}"} if "KEY" in command else {}
+    run = run_tasks(a={"shell": f"mkdir out; {command}", "files": ["out"], "retry": 2, "env": env})
+    assert run.state == "FAILED"
+    [attempt] = client.task(run, "a").attempts
+    held = held_folder(attempt.error)
+    assert (held / "out" / name).exists()
+    client.delete(run)
+    until(lambda: not held.exists())
+
+
+def test_a_link_fails_only_a_task_whose_files_are_read(run_tasks):
+    task = {"shell": "mkdir out; touch out/a; ln -s a out/last", "files": ["out"]}
+    assert run_tasks(a=task, b={"shell": "ls {{ tasks.a.files }}"}).state == "FAILED"
+    run = run_tasks(a=task)
+    assert run.state == "SUCCEEDED"
+    assert "out/last: it is a link" in run.warnings[0].text
+
+
+def test_a_misspelled_name_warns_and_holds_the_file(run_tasks):
+    run = run_tasks(a={"shell": "touch model.pth", "files": ["model.pt"]})
+    assert "model.pt: no file" in run.warnings[0].text
+    assert (held_folder(run.warnings[1].text) / "model.pth").exists()
+
+
+def test_a_task_that_loses_nothing_has_no_warning(client, run_tasks):
+    run = run_tasks(
+        script={"shell": "#!/bin/bash\ntouch scratch; rm scratch; mkdir empty"},
+        cache={"shell": "mkdir c; touch c/CACHEDIR.TAG c/x"},
+        zarr={"shell": "mkdir z; touch z/.zarray z/0", "files": ["z"]},
+    )
+    assert [each.name for each in client.files(run, "zarr").items] == ["z/.zarray", "z/0"]
+    assert (run.state, run.warnings) == ("SUCCEEDED", ())
+
+
+def test_every_view_shows_the_same_warning(ground, client, run_tasks):
+    run = run_tasks(a={"shell": "echo {{ item }} > rows.csv", "map": [1, 2, 3]})
+    [warning] = run.warnings
+    assert "deleted with rows.csv" in warning.text
+    assert warning.count == 3
+    assert warning.text in ground.cli("run", "wait", run.id).stderr
+    assert warning.text in ground.cli("run", "show", run.id).stdout
+    parent = ground.write("parent.yaml", "workflow: parent\ntasks: {sub: {workflow: flow}}")
+    assert "sub-run has warnings" in client.start(parent, wait=True).warnings[0].text
+
+
+def test_one_task_cannot_crowd_out_the_warnings_of_another(run_tasks):
+    run = run_tasks(
+        a={"shell": "touch {{ item }}", "map": list(range(15))},
+        b={"shell": "touch last", "after": ["a"]},
+    )
+    assert len(run.warnings) == 12
+    assert (run.warnings[10].count, run.warnings[11].task) == (5, "b")
+
+
+def test_a_job_leaves_its_new_files_on_the_worker(ground):
+    done = ground.cli("submit", "--no-folder", "--", "touch", "ckpt.pt")
+    assert done.returncode == 0
+    assert (held_folder(done.stderr) / "ckpt.pt").exists()
+
+
+@pytest.mark.parametrize(
+    ("command", "words"),
+    [
+        ("head -c 70M /dev/zero", "64 MiB to stdout"),
+        ('echo loss=1 >> "$GRAMPUS_METRICS"', "skipped 1 of the lines"),
+        ("""echo '{"loss": "0.3"}' >> "$GRAMPUS_METRICS" """, "no curve for loss"),
+        ("""seq -f '{"m%g": 1}' 51 >> "$GRAMPUS_METRICS" """, "table lacks m51"),
+    ],
+)
+def test_dropped_logs_and_metrics_are_warnings(run_tasks, command, words):
+    [warning] = run_tasks(a={"shell": command}).warnings
+    assert words in warning.text
+
+
+RETURNS = """
+from pathlib import Path
+from types import SimpleNamespace
+from grampus import files, task, workflow
+
+@task({options})
+def write():
+    out = Path("out")
+    out.mkdir()
+    (out / "a").touch()
+    return {result}
+
+@task
+def read(value, folder=None):
+    pass
+
+@workflow
+def paths():
+    value = write()
+    {reader}
+"""
+
+
+@pytest.mark.parametrize(
+    ("result", "options", "reader", "expected"),
+    [
+        ("out", "", "read(value)", "fails"),
+        ("out", "reuse=True", "read(value)", "fails"),
+        ("{'a': [SimpleNamespace(path=out.resolve() / 'a')]}", "", "read(value)", "fails"),
+        ("str(out.resolve())", "files=['out']", "read(value)", "fails"),
+        ("out", "", "", "warns"),
+        ("out", "files=['out']", "read(value, files(value))", "passes"),
+        ("Path('/usr')", "files=['out']", "read(value)", "passes"),
+    ],
+)
+def test_a_returned_path_into_the_folder(ground, client, result, options, reader, expected):
+    text = RETURNS.format(result=result, options=options, reader=reader)
+    run = client.start(ground.write("paths.py", text), wait=True)
+    assert run.state == ("FAILED" if expected == "fails" else "SUCCEEDED"), run.warnings
+    said = run.reason + "".join(each.text for each in run.warnings)
+    assert said == "" if expected == "passes" else "its result points to out" in said
+
+
+@pytest.mark.parametrize(("checkpoints", "names"), [(True, "1 2 3 last"), (False, "3 last")])
+def test_a_resumed_task_has_one_set_of_files(client, run_tasks, checkpoints, names):
+    command = (
+        "set -e; n=$GRAMPUS_ATTEMPT; mkdir out; touch out/$n; echo $n > out/last; [ $n -ge 3 ]"
+    )
+    retry = {"max": 2, "delay": "10ms"}
+    run = run_tasks(
+        a={"shell": command, "files": ["out"], "checkpoints": checkpoints, "retry": retry},
+        b={"shell": "cd {{ tasks.a.files }}/out; echo *; cat last"},
+    )
+    assert printed(client, run, "b") == f"{names}\n3\n"
+    client.retry(run, "a")
+    assert client.wait(run).warnings == ()
+    assert [each.name for each in client.files(run, "a").items] == ["out/4", "out/last"]
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        {"shell": "echo {{ params.country | lower }}"},
+        {"shell": "true", "map": ["{{ params.country }}"]},
+        {"shell": "true", "env": {"C": "{{ params['country'] }}"}},
+        {"shell": "true", "when": "{{ params.country == 'FR' }}"},
+    ],
+)
+def test_results_of_other_params_are_never_reused_silently(client, run_tasks, use):
+    run = run_tasks(
+        {"country": "FR", "style": "short"},
+        extract=use,
+        clean={"shell": "true", "after": ["extract"]},
+        report={"shell": "echo {{ params.style }}", "after": ["clean"]},
+    )
+    with pytest.raises(Refused, match="extract uses country"):
+        client.start_like(run, "report", {"country": "DE"})
+    assert client.start_like(run, "report", {"style": "long"}, wait=True).warnings == ()
+    mixed = client.start_like(run, "report", {"country": "DE"}, keep_results=True, wait=True)
+    assert [each.task for each in mixed.warnings] == ["extract"]
+    assert client.start_like(mixed, "report", wait=True).warnings == mixed.warnings
+
+
+def test_a_task_that_uses_all_params_depends_on_each(client, run_tasks):
+    run = run_tasks({"n": 1}, a={"shell": "echo {{ params }}"}, b={"shell": "true", "after": ["a"]})
+    with pytest.raises(Refused, match="a uses n"):
+        client.start_like(run, "b", {"n": 2})
+
+
+def test_a_reused_map_brings_the_files_of_its_elements(client, run_tasks):
+    run = run_tasks(
+        a={"shell": "echo {{ item }} > f", "map": [5, 6], "files": ["f"]},
+        b={"shell": "find {{ tasks.a.files }} -name f | sort | xargs cat"},
+    )
+    for _ in range(2):
+        run = client.start_like(run, "b", wait=True)
+        assert printed(client, run, "b") == "5\n6\n"
+
+
+def test_a_damaged_result_is_replaced_or_reported_but_never_used(ground, client, run_tasks):
+    tasks = {
+        "a": {"shell": "printf 'x=%020000d' 0 > $GRAMPUS_OUTPUT"},
+        "b": {"shell": "echo {{ tasks.a.output.x }} | tr -d 0"},
+    }
+
+    def damage():
+        [blob] = [p for p in ground.data.glob("blobs/??/*") if p.stat().st_size == 20_008]
+        blob.write_bytes(blob.read_bytes().replace(b"0", b"1", 1))
+
+    run_tasks(**tasks)
+    damage()
+    run = run_tasks(**tasks)
+    assert printed(client, run, "b") == "\n"
+    damage()
+    assert "the output of a is lost" in client.start_like(run, "b", wait=True).reason
+    run_tasks(**tasks)
+    damage()
+    with pytest.raises(GrampusError):
+        client.result(run, "a")
+
+
+def test_a_restarted_worker_still_notices_what_is_left(tmp_path):
+    ground = Ground(tmp_path)
+    command = f"touch rows {tmp_path}/began; until [ -e {tmp_path}/go ]; do sleep 0.05; done"
+    flow = ground.write(
+        "flow.yaml", json.dumps({"workflow": "f", "tasks": {"a": {"shell": command}}})
+    )
+    try:
+        node = ground.start()
+        node.ready()
+        with ground.client() as client:
+            run = client.start(flow)
+        until((tmp_path / "began").exists)
+        node.kill()
+        (tmp_path / "go").touch()
+        with ground.up(), ground.client() as client:
+            assert "deleted with rows" in client.wait(run).warnings[0].text
+    finally:
+        ground.kill_all()
