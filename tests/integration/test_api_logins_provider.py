@@ -113,9 +113,19 @@ def test_userinfo_is_about_the_same_person_or_missing(idp):
 
 def test_userinfo_may_fail_if_the_id_token_has_groups_and_a_name(idp):
     idp.claims, idp.faults = {"sub": "1", "email": "bo@x.org", "groups": ["a"]}, {"userinfo": 429}
-    assert log_in(idp) == oidc.Identity(idp.issuer, "1", "bo", ("a",))
+    assert log_in(idp) == oidc.Identity(idp.issuer, "1", "bo", ("a",), "bo@x.org")
     with pytest.raises(ServerUnreachable, match="HTTP 429"):
         log_in(idp, name_claim="upn")
+
+
+@pytest.mark.parametrize("status", [429, 503])
+def test_a_login_without_groups_survives_an_outage_of_entra_userinfo(idp, monkeypatch, status):
+    del idp.claims["groups"]
+    idp.faults["userinfo"] = status
+    with pytest.raises(ServerUnreachable):
+        log_in(idp)
+    monkeypatch.setattr(oidc, "ENTRA_HOSTS", ("127.0.0.1",))
+    assert log_in(idp).groups == log_in(idp, groups_claim="roles").groups == ()
 
 
 def test_only_entra_id_is_asked_for_the_description_of_the_application(idp, monkeypatch):

@@ -153,6 +153,25 @@ def test_groups_are_replaced_at_each_login_also_for_tokens(tmp_path, idp):
     play(tmp_path, scenario)
 
 
+def test_a_namesake_in_another_domain_gets_their_whole_address(tmp_path, idp):
+    async def scenario(node: Node) -> None:
+        browser = await set_up(node, idp)
+        for subject, given, name in (
+            ("1", "anna@a.example", "anna"),
+            ("2", "Anna@B.example", "anna@b.example"),
+            ("3", "CORP\\anna", "anna@corp"),
+            ("2", "anna@a.example", "anna@b.example"),
+        ):
+            idp.claims |= {"sub": subject, "preferred_username": given}
+            assert (await sign_on(browser, idp)).json().get("user") == name
+        await node.client.post("/api/v1/users/anna/disable")
+        for given in ("anna@a.example", "boss@a.example"):
+            idp.claims |= {"sub": "4", "preferred_username": given}
+            assert "is taken" in forbidden(await sign_on(browser, idp))
+
+    play(tmp_path, scenario)
+
+
 def test_a_taken_name_needs_an_invitation_which_decides_how_one_logs_in(tmp_path, idp):
     async def scenario(node: Node) -> None:
         browser, old = await set_up(node, idp), Browser(node.app)

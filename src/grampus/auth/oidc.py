@@ -65,6 +65,8 @@ class Identity(Struct, frozen=True):
     #: What the provider calls them; "" if it doesn't say.
     name: str
     groups: tuple[str, ...]
+    #: The name with its domain, for when `name` is taken; "" if the provider sends none.
+    address: str = ""
 
 
 def make_flow(key: bytes, now: int, random: bytes) -> Flow:
@@ -194,9 +196,11 @@ def needs_userinfo(claims: Claims, fields: Mapping[str, str]) -> bool:
 
 
 def is_sufficient(claims: Claims, fields: Mapping[str, str]) -> bool:
-    """Returns True if an ID token has the groups and some name, so that userinfo may fail."""
+    """Returns True if userinfo may fail, because the ID token has a name and all groups that the
+    provider would send. Entra ID's userinfo never has groups."""
     has_groups = _claim(claims, fields.get("groups_claim", "groups")) is not None
-    return has_groups and bool(_name(claims, fields))
+    is_entra = urlsplit(claims["iss"]).hostname in ENTRA_HOSTS
+    return (has_groups or is_entra) and bool(_name(claims, fields))
 
 
 def read_identity(claims: Claims, issuer: str, fields: Mapping[str, str]) -> Identity:
@@ -222,13 +226,26 @@ def read_identity(claims: Claims, issuer: str, fields: Mapping[str, str]) -> Ide
         claims["sub"],
         _name(claims, fields),
         tuple(sorted({str(each) for each in groups if each != ""})),
+        _address(claims, fields),
     )
 
 
-def _name(claims: Claims, fields: Mapping[str, str]) -> str:
+def _given_names(claims: Claims, fields: Mapping[str, str]) -> list[str]:
     wanted = [fields["name_claim"]] if "name_claim" in fields else NAME_CLAIMS
-    names = [name for each in wanted if isinstance(name := _claim(claims, each), str)]
-    return next(filter(None, map(plain_name, names)), "")
+    return [name for each in wanted if isinstance(name := _claim(claims, each), str)]
+
+
+def _name(claims: Claims, fields: Mapping[str, str]) -> str:
+    return next(filter(None, map(plain_name, _given_names(claims, fields))), "")
+
+
+def _address(claims: Claims, fields: Mapping[str, str]) -> str:
+    """Returns `zoe@example.org` for `Zoë@example.org`, and `zoe@corp` for `CORP\\zoe`."""
+    for name in _given_names(claims, fields):
+        domain = plain_name(name.partition("@")[2] or name.rpartition("\\")[0])
+        if domain and plain_name(name):
+            return f"{plain_name(name)}@{domain}"
+    return ""
 
 
 def plain_name(name: str) -> str:

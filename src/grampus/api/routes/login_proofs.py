@@ -142,18 +142,28 @@ async def by_provider(state: AppState, given: ProviderCode, invitation: str | No
         granted = (await state.access.table()).grants
         groups = sorted(groups, key=lambda each: GROUP + each not in granted)
     kept = tuple(sorted(groups[:MAX_GROUPS_PER_USER]))
-    new = _new_login(state, person.name[:64], life=PROVIDER_LOGIN_MS)
-    (answer,) = await backend.propose(
-        logins.LogInByProvider(
-            new.row.created, person.issuer, person.subject, kept, new.row, invited
+    for name in (person.name, person.address) if person.address else (person.name,):
+        new = _new_login(state, name[:64], life=PROVIDER_LOGIN_MS)
+        (answer,) = await backend.propose(
+            logins.LogInByProvider(
+                new.row.created, person.issuer, person.subject, kept, new.row, invited
+            )
         )
-    )
-    code = answer.code if isinstance(answer, Refusal) else answer
+        code = answer.code if isinstance(answer, Refusal) else answer
+        if code != logins.NO_NAME or await _awaits_link(state, new.row.person):
+            break
     if code == logins.NO_ROLE:
         raise Forbidden(_explain_no_role(kept, provider.fields.get("groups_claim", "groups")))
     if code == logins.NO_NAME:
         raise Forbidden(_explain_no_name(new.row.person))
     return _stored(new, answer)
+
+
+async def _awaits_link(state: AppState, name: str) -> bool:
+    """Returns True if the user of this name doesn't use single sign-on yet, or is disabled. That
+    may be the same person, who must not get a second account."""
+    known = (await state.access.table()).people.get(name)
+    return known is not None and known.can_login and (known.disabled or not known.issuer)
 
 
 def _explain_no_role(groups: tuple[str, ...], claim: str) -> str:
