@@ -46,10 +46,11 @@ class SessionSpawner:
     """Starts programs in sessions of their own and with no signal blocked, like `os.posix_spawn`
     with `setsid`."""
 
-    def __init__(self, opened: Sequence[tuple[int, str, int]], defaults: Iterable[int]) -> None:
-        """`opened` lists descriptors that the program gets, each with its path and the flags for
-        opening it. `defaults` are signals that get their default handler."""
-        self._opened = [(os.POSIX_SPAWN_OPEN, fd, path, flags, 0) for fd, path, flags in opened]
+    def __init__(self, streams: Sequence[int], defaults: Iterable[int]) -> None:
+        """`streams` are the descriptors that become stdout and stderr. `defaults` are signals that
+        get their default handler."""
+        self.streams = streams
+        self._actions = [(os.POSIX_SPAWN_DUP2, fd, target) for target, fd in enumerate(streams, 1)]
         self._defaults = frozenset(defaults)
         self._native: tuple[ctypes.Array[ctypes.c_char], ctypes.Array[ctypes.c_char]] | None = None
 
@@ -58,7 +59,7 @@ class SessionSpawner:
         if self._native is None:
             try:
                 return os.posix_spawn(
-                    program, argv, env, file_actions=self._opened,
+                    program, argv, env, file_actions=self._actions,
                     setsid=True, setsigmask=(), setsigdef=self._defaults,
                 )  # fmt: skip
             except NotImplementedError:
@@ -86,9 +87,8 @@ class SessionSpawner:
             libc.sigaddset(signals, int(number))
         _check(libc.posix_spawnattr_setsigdefault(attributes, signals))
         _check(libc.posix_spawn_file_actions_init(actions))
-        for _, fd, path, mode, _ in self._opened:
-            name = os.fsencode(path)  # The C library copies the name.
-            _check(libc.posix_spawn_file_actions_addopen(actions, fd, name, mode, 0))
+        for _, fd, target in self._actions:
+            _check(libc.posix_spawn_file_actions_adddup2(actions, fd, target))
         return attributes, actions
 
     def _spawn_native(self, program: str, argv: list[str], env: Mapping[str, str]) -> int:

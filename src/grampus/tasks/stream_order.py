@@ -8,9 +8,12 @@ need no clock and no lock, because readers sort them (`worker.output.log_order`)
 
 from __future__ import annotations
 
+import fcntl
 import os
+import stat
 import struct
 import sys
+import termios
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -22,14 +25,24 @@ POINT = struct.Struct("<QQB")
 UNKNOWN, STDOUT_FIRST, STDERR_FIRST, RUNNER = range(4)
 #: A file of this size gets no more points. Later output is ordered by its times.
 MAX_BYTES = 100_000 * POINT.size
+_MAX_READS = 4
 
 
-def make_point(out: os.stat_result, err: os.stat_result, tie: int = UNKNOWN) -> bytes:
-    """Returns the point for this state of the files. Their times advance only every few ms; `tie`
-    applies if they are equal."""
-    later = err.st_mtime_ns - out.st_mtime_ns
-    first = STDOUT_FIRST if later > 0 else STDERR_FIRST if later < 0 else tie
-    return POINT.pack(out.st_size, err.st_size, first)
+def unread_bytes(pipe: int) -> int:
+    """Returns how many bytes a pipe holds. `pipe` is either of its ends."""
+    return int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, b"\0\0\0\0"), sys.byteorder)
+
+
+def make_point(out: os.stat_result, err: os.stat_result) -> bytes:
+    """Returns the point for this state of the files."""
+    return POINT.pack(out.st_size, err.st_size, _first(out.st_mtime_ns, err.st_mtime_ns, UNKNOWN))
+
+
+def _first(out_time: float, err_time: float, tie: int) -> int:
+    """Times of files advance only every few ms; `tie` applies if they are equal."""
+    if out_time == err_time:
+        return tie
+    return STDOUT_FIRST if out_time < err_time else STDERR_FIRST
 
 
 def add_points(stdout: str, env: Mapping[str, str], points: bytes) -> bool:
@@ -52,6 +65,18 @@ def add_points(stdout: str, env: Mapping[str, str], points: bytes) -> bool:
         return False
 
 
+def _read_stream(fd: int, path: str) -> tuple[int, float]:
+    """Returns how much was written to a stream, and the time of its file in ns. The time is
+    infinite if the shim has not yet moved everything from the pipe `fd` to the file."""
+    found, unread = os.stat(path), 0
+    if stat.S_ISFIFO(os.fstat(fd).st_mode):
+        for _ in range(_MAX_READS):
+            unread = unread_bytes(fd)
+            if found.st_size == (found := os.stat(path)).st_size:
+                break
+    return found.st_size + unread, float("inf") if unread else found.st_mtime_ns
+
+
 class _Recorder:
     """Adds points when Python writes to stderr."""
 
@@ -61,11 +86,13 @@ class _Recorder:
         self._output = ""
         #: Size of stdout at the last point; None while no points are added.
         self._known: int | None = None
+        #: Size of stderr if no other process has written to it since the last point.
+        self._expected = 0
 
     def start(self, output: str) -> None:
         """Begins for an attempt. `output` is `$GRAMPUS_OUTPUT`, beside which the slot has the files
-        of both streams. In a fork of a process that has called it, this costs two assignments."""
-        self._output, self._known = output, -1
+        of both streams. In a fork of a process that has called it, this costs almost nothing."""
+        self._output, self._known, self._expected = output, -1, 0
         if self._write is None and sys.__stderr__ is not None:
             # The stream stays the same object, because handlers of a module may refer to it.
             raw: Any = getattr(sys.__stderr__.buffer, "raw", sys.__stderr__.buffer)
@@ -83,12 +110,14 @@ class _Recorder:
     def _add_points(self, size: int) -> None:
         """Adds the points before and after a write of `size` bytes, if stdout has grown."""
         base = self._output.removesuffix(".output")
-        out = os.stat(f"{base}.out")
-        if out.st_size != self._known:
-            err = os.stat(f"{base}.err")
-            after = POINT.pack(out.st_size, err.st_size + size, RUNNER)
-            is_added = add_points(base, os.environ, make_point(out, err, RUNNER) + after)
-            self._known = out.st_size if is_added else None
+        out, out_time = _read_stream(1, f"{base}.out")
+        if out != self._known:
+            err, err_time = _read_stream(2, f"{base}.err")
+            first = RUNNER if err == self._expected else _first(out_time, err_time, RUNNER)
+            points = POINT.pack(out, err, first) + POINT.pack(out, err + size, RUNNER)
+            self._known = out if add_points(base, os.environ, points) else None
+            self._expected = err
+        self._expected += size
 
 
 ORDER_RECORDER = _Recorder()

@@ -43,6 +43,7 @@ from grampus.worker.process.limits.spawn import spawn_in
 from grampus.worker.process.oom_score import prefer_children
 from grampus.worker.process.output.files import CollectedOutput, SlotFiles, remove_path
 from grampus.worker.process.output.order_sampler import MIN_INTERVAL_MS, OrderSampler
+from grampus.worker.process.output.pipes import OutputPipes
 from grampus.worker.process.process_tree import MARK
 from grampus.worker.process.secret_files import make_files, remove_files, write_values
 from grampus.worker.process.stderr_log import log
@@ -64,7 +65,6 @@ _RESOURCE_ERRORS = (
     *(errno.EAGAIN, errno.ENOMEM, errno.ENFILE, errno.EMFILE),
     *(errno.ENOSPC, errno.EDQUOT, errno.EIO),
 )
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW
 
 #: Why a shim has ended an attempt; `exit` if it has not.
 _Cause = Literal["exit", "timeout", "end", "memory", "stall"]
@@ -188,6 +188,9 @@ class Shim:
         self._use_files(files)
         self._clock = SystemClock()
         self._poll = select.poll()
+        #: The pipes of the process; None while there is none.
+        self._pipes: OutputPipes | None = None
+        self._spawner = SessionSpawner((), _RESET)
         self._frames = FrameReader(FRAME_LIMIT)
         self._decode = msgspec.msgpack.Decoder(Launch | Halt | WatchStall | PrepareNext).decode
         self._encode = msgspec.msgpack.Encoder().encode
@@ -206,8 +209,6 @@ class Shim:
         self._files = files
         self._base_env = {"GRAMPUS_OUTPUT": files.output, MARK: self._mark}
         self._extra_env_with_spec = {**self._base_env, "GRAMPUS_SPEC": files.spec}
-        self._opened = (1, files.stdout, _APPEND), (2, files.stderr, _APPEND)
-        self._spawner = SessionSpawner(self._opened, _RESET)
 
     def serve(self) -> None:
         """Runs attempts until the warden has gone and no process of an attempt is left."""
@@ -223,14 +224,12 @@ class Shim:
         gc.freeze()
         while self._attempt is not None or not self._warden_gone:
             attempt = self._attempt
-            wait = (
-                self._on_idle()
-                if attempt is None
-                else max(0, attempt.next_deadline() - _monotonic_ms())
-            )
+            wait = self._on_idle() if attempt is None else self._time_to_check(attempt)
             for fd, _ in poll.poll(wait):
                 if fd == wake.fileno():
                     wake.recv(4096)
+                elif self._pipes is not None and fd in self._pipes.readers:
+                    continue  # `_check_attempt` reads them.
                 elif fd != self._sock.fileno():
                     self._on_other_readable()
                 elif not self._on_readable():
@@ -240,6 +239,12 @@ class Shim:
             if self._attempt is not None:
                 self._check_attempt(self._attempt)
         signal.set_wakeup_fd(-1)  # Its socket is closed now.
+
+    def _time_to_check(self, attempt: RunningAttempt) -> int:
+        deadline = attempt.next_deadline()
+        if self._pipes is not None and self._pipes.paused_until is not None:
+            deadline = min(deadline, self._pipes.paused_until)
+        return max(0, deadline - _monotonic_ms())
 
     def _on_prepare_next(self) -> None:
         """Does nothing here: a cold attempt has nothing that could be prepared."""
@@ -302,6 +307,8 @@ class Shim:
             return
         self._check_pids(pid)
         self._attempt = RunningAttempt(launch, pid, _monotonic_ms(), self._clock.ticks())
+        assert self._pipes is not None
+        self._pipes.pause(self._attempt.started_at)
         if launch.limits is not None:
             self._attempt.meter = self._make_meter(self._attempt)
 
@@ -341,9 +348,24 @@ class Shim:
             return self._execute(program, launch.argv, env)
 
     def _execute(self, program: str, argv: list[str], env: dict[str, str]) -> int:
-        if self._cgroup is None:
-            return self._spawner.spawn(program, argv, env)
-        return spawn_in(self._cgroup, self._opened, _RESET, program, argv, env)
+        streams = self._open_pipes()
+        if self._cgroup is not None:
+            return spawn_in(self._cgroup, streams, _RESET, program, argv, env)
+        if self._spawner.streams != streams:
+            self._spawner = SessionSpawner(streams, _RESET)
+        return self._spawner.spawn(program, argv, env)
+
+    def _open_pipes(self) -> tuple[int, int]:
+        """Returns stdout and stderr for a new process. They are not reused, because an attempt can
+        hand them to a process outside, such as the master of an SSH connection."""
+        self._close_pipes()
+        self._pipes = OutputPipes(self._files, self._poll)
+        return self._pipes.writers
+
+    def _close_pipes(self) -> None:
+        if self._pipes is not None:
+            self._pipes.close()
+            self._pipes = None
 
     def _start(self, launch: Launch) -> int:
         """Starts the attempt and returns its PID. Raises OSError or ValueError."""
@@ -389,6 +411,7 @@ class Shim:
         """Reports that the attempt could not be started. With `ours` the cause is this machine, and
         the warden tries again; else it is the launch message."""
         os.chdir("/")
+        self._close_pipes()
         self._remove_secrets()
         if self._cgroup is not None:
             self._cgroup.remove()
@@ -406,6 +429,8 @@ class Shim:
             self._report(attempt)
             return
         now = _monotonic_ms()
+        assert self._pipes is not None
+        self._pipes.check(now)
         if attempt.next_kill_at is None:
             # While the attempt is being ended, all of its processes have the grace. If its main
             # process ended by itself, the others are killed immediately.
@@ -517,6 +542,10 @@ class Shim:
     def _report(self, attempt: RunningAttempt) -> None:
         self._attempt = None
         os.chdir("/")  # Leave its folder, which may be removed or unmounted now.
+        assert self._pipes is not None
+        self._pipes.drain()
+        self._pipes.pause(0)
+        self._close_pipes()
         if attempt.sampler is not None:
             attempt.sampler.sample(0)
         secrets = attempt.launch.secrets

@@ -160,6 +160,10 @@ class ReusingShim(Shim):
             self._return_folder()
         super()._report(attempt)
 
+    def _close_pipes(self) -> None:
+        if self._kept is None:
+            super()._close_pipes()
+
     def _return_folder(self) -> None:
         """Gives the folder of a process that has ended to the worker, which removes it without
         blocking the slot: within the attempt's own folder, or in place of that."""

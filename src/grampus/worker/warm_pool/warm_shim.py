@@ -35,7 +35,6 @@ from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.import_watch import FileState, file_state
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
 
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_NOFOLLOW
 #: Signal numbers with the handlers that the module's import has installed.
 Handlers = list[tuple[int, Callable[[int, FrameType | None], object] | int]]
 #: Spec, arguments if they are known already, and descriptors: stdout, stderr, and the secrets if
@@ -134,18 +133,13 @@ class WarmShim(Shim):
         given = (*launch.env.items(), *self._extra_env(launch).items())
         env = {name: text for name, text in given if name.startswith("GRAMPUS_")}
         start = AttemptStart(launch.spec, env, launch.cwd)
-        streams: list[int] = []
-        try:
-            streams.append(os.open(self._files.stdout, _APPEND))
-            streams.append(os.open(self._files.stderr, _APPEND))
-            descriptors = streams if secrets is None else [*streams, secrets]
-            process, self._preforked = self._preforked, None
-            if process is not None and process.send(start, descriptors):
-                return process.pid
-            return self._fork_for(start, descriptors)
-        finally:
-            for fd in streams:
-                os.close(fd)
+        descriptors = list(self._open_pipes())
+        if secrets is not None:
+            descriptors.append(secrets)
+        process, self._preforked = self._preforked, None
+        if process is not None and process.send(start, descriptors):
+            return process.pid
+        return self._fork_for(start, descriptors)
 
     def _fork_for(self, start: AttemptStart, streams: list[int]) -> int:
         """Forks the attempt. The spec is decoded before the fork, where that copies no memory

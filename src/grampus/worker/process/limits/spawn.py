@@ -14,13 +14,13 @@ _NOT_ENTERED = 255
 
 def spawn_in(
     cgroup: AttemptCgroup,
-    opened: Sequence[tuple[int, str, int]],
+    streams: Sequence[int],
     defaults: Iterable[int],
     program: str,
     argv: list[str],
     env: Mapping[str, str],
 ) -> int:
-    """Like `SessionSpawner.spawn`, whose constructor describes `opened` and `defaults`. The caller
+    """Like `SessionSpawner.spawn`, whose constructor describes `streams` and `defaults`. The caller
     must have one thread."""
     if "\0" in "".join((*argv, *env, *env.values())):
         raise ValueError("embedded null byte")
@@ -32,8 +32,8 @@ def spawn_in(
                 code = errno.EINVAL
                 try:
                     os.setsid()
-                    for target, path, flags in opened:
-                        os.dup2(os.open(path, flags), target)
+                    for target, fd in enumerate(streams, 1):
+                        os.dup2(fd, target)
                     for number in defaults:
                         signal.signal(number, signal.SIG_DFL)
                     code = _NOT_ENTERED

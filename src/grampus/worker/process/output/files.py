@@ -2,8 +2,8 @@
 
 The files `slot<K>.out`, `.err`, `.output`, `.spec` and `.stem` are reused by one attempt after
 another. At the end of an attempt the first three are renamed to `<stem>.*` if something was written
-to them; a small output is returned as bytes instead. The attempt writes to ordinary files and is
-never blocked. If the machine stops before, the next warden finds the name of the attempt in `.stem`
+to them; a small output is returned as bytes instead. stdout and stderr arrive through
+`pipes`. If the machine stops before, the next warden finds the name of the attempt in `.stem`
 (`interrupted_output`).
 
 stdout and stderr have a cap. While a stream grows, a hole is punched between its first half cap and
@@ -25,6 +25,7 @@ import ctypes
 import errno
 import os
 import stat
+import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
@@ -41,6 +42,8 @@ SMALL_OUTPUT = 4096
 #: Maximum length of a stream that is searched for secrets here.
 _MAX_SEARCHED_BYTES = 16 * 1024
 _BLOCK = 4096
+#: The times that the kernel gives to files can be this far behind the clock.
+_CLOCK_TICK_NS = 10_000_000
 #: Suffix of the file that contains the stem of the slot's newest attempt.
 STEM = ".stem"
 #: FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE
@@ -147,8 +150,7 @@ class SlotFile:
 
 
 class OutputStream:
-    """stdout or stderr of a slot. The attempt writes through its own descriptor, not through this
-    object."""
+    """The file for stdout or stderr of a slot."""
 
     def __init__(
         self, path: str, cap: int, punch: Callable[[int, int, int], None] = punch_hole
@@ -163,6 +165,8 @@ class OutputStream:
         self._hole_end = 0
         #: Number of bytes that were truncated because holes cannot be punched.
         self._truncated = 0
+        #: Number of the attempt's bytes that could not be written, and the reason.
+        self.lost, self.lost_reason = 0, ""
 
     def open(self, fresh: bool) -> None:
         """Opens the file, and makes it if necessary. With `fresh` it is empty afterwards."""
@@ -175,6 +179,31 @@ class OutputStream:
 
     def close(self) -> None:
         self._file.close()
+
+    def append(self, pipe: int, count: int) -> None:
+        """Moves `count` bytes, which the pipe must hold, to the end of the file. If the disk is
+        full, they are counted as lost, and the attempt continues."""
+        fd = self._file.fd
+        os.lseek(fd, 0, os.SEEK_END)
+        # With `splice`, the attempt finds each byte either in the pipe or in the file. Not all file
+        # systems and builds of Python have it.
+        with suppress(OSError, AttributeError):
+            count -= os.splice(pipe, fd, count, flags=os.SPLICE_F_NONBLOCK)
+        if not count:
+            return
+        data = b""
+        try:
+            os.set_blocking(pipe, False)  # The attempt may have read from /dev/stdout.
+            data = os.read(pipe, count)
+            while data:
+                data = data[os.write(fd, data) :]
+        except OSError as error:
+            self.lost += len(data)
+            self.lost_reason = error.strerror or str(error)
+
+    def set_modified(self, ns: int) -> None:
+        with suppress(OSError):
+            os.utime(self._file.fd, ns=(ns, ns))
 
     def enforce_cap(self) -> bool:
         """Frees disk space if the file has outgrown its cap. Returns True if it grows so fast that
@@ -243,7 +272,6 @@ class OutputStream:
             else:
                 self._hole_end = stop
         if self._punch is None and size > self._head:
-            # The attempt writes in append mode, so it continues at the new end.
             os.ftruncate(self._file.fd, self._head)
             self._truncated += size - self._head
             self._size = self._head
@@ -327,6 +355,17 @@ class SlotFiles:
         if size > len(spec):
             os.ftruncate(self._spec.fd, len(spec))
 
+    def append(self, pipes: tuple[int, int], counts: tuple[int, int]) -> None:
+        """Moves so many bytes from the pipes of stdout and stderr to their files."""
+        for stream, pipe, count in zip(self._streams, pipes, counts, strict=True):
+            if count:
+                stream.append(pipe, count)
+        if all(counts):
+            # The times of the files tell which stream was written last, and that isn't known.
+            now = time.time_ns() - _CLOCK_TICK_NS
+            for stream in self._streams:
+                stream.set_modified(now)
+
     def enforce_caps(self) -> bool:
         """Calls `OutputStream.enforce_cap` for both streams. Returns True if one of them grows
         fast."""
@@ -347,6 +386,9 @@ class SlotFiles:
         errors: list[str] = []
         written = [0, 0]
         for i, (stream, suffix) in enumerate(zip(self._streams, (".out", ".err"), strict=True)):
+            if stream.lost:
+                errors.append(f"{stream.lost} bytes of std{suffix[1:]}: {stream.lost_reason}")
+                stream.lost = 0
             try:
                 written[i] = stream.move_to(target + suffix)
             except OSError as error:

@@ -1,7 +1,7 @@
 """Takes samples of the sizes of stdout and stderr, from which readers learn their order.
 
-The attempt writes to its files directly and never waits for this. An attempt that is over before
-the first sample, or that writes to only one stream, leaves no file. See `tasks.stream_order`.
+The attempt never waits for this. An attempt that is over before the first sample, or that writes
+to only one stream, leaves no file. See `tasks.stream_order`.
 """
 
 from __future__ import annotations
