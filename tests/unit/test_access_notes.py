@@ -8,8 +8,9 @@ from grampus.api.notes.note_access import NoteAccess
 from grampus.domain.access.cell_secrets import usable_scopes
 from grampus.domain.access.notes import NoteRights, is_author_of, run_as_author
 from grampus.domain.access.roles import Grant, Role
+from grampus.errors import Refused
 from grampus.ledger.notes.events import NoteChanged
-from grampus.sdk.loading.note_workflow import workflow_name
+from grampus.sdk.loading.note_workflow import allowed_name, workflow_name
 from grampus.tasks.notebook.working_copy.rules import project_of
 
 
@@ -65,6 +66,27 @@ def test_in_a_team_a_project_ends_at_its_area():
 
 
 def test_the_workflow_of_a_note_is_named_within_the_patterns_of_its_user():
-    patterns = [(), ("*",), ("a", "etl_*", "hr_*"), ("nightly",)]
+    patterns = [(), ("*",), ("a", "etl_*", "hr_*"), ("hr",)]
     names = [workflow_name("hr/pay.ipynb", each) for each in patterns]
-    assert names == ["note_pay", "note_pay", "hr_note_pay", "nightly"]
+    assert names == ["note_pay", "note_pay", "hr_note_pay", "hr"]
+    assert workflow_name("home/anna/pay.ipynb", ("nightly",)) == "nightly"
+
+
+@pytest.mark.parametrize(
+    ("path", "patterns"),
+    [
+        ("hr/pay.ipynb", ("etl_*",)),
+        ("home/anna/pay.ipynb", ("etl_*", "hr_*")),
+        ("shared/pay.ipynb", ("etl_*", "payroll")),
+    ],
+)
+def test_a_note_gets_no_default_name_if_its_team_is_unclear(path, patterns):
+    with pytest.raises(Refused, match="--name etl_note_pay"):
+        workflow_name(path, patterns)
+
+
+def test_a_job_gets_no_default_name_if_its_team_is_unclear():
+    assert allowed_name("job_pay", "pay", ("etl_*",)) == "etl_job_pay"
+    assert allowed_name("job_hr_pay", "hr_pay", ("etl_*", "hr_*")) == "hr_job_hr_pay"
+    with pytest.raises(Refused, match="--name etl_job_pay or --name hr_job_pay"):
+        allowed_name("job_pay", "pay", ("etl_*", "hr_*"))

@@ -222,6 +222,14 @@ def run(
     group: Annotated[
         str | None, typer.Option(metavar="GROUP", help="Worker group to run it on.")
     ] = None,
+    name: Annotated[
+        str | None,
+        typer.Option(
+            "--name",
+            metavar="NAME",
+            help="Name of the run's workflow, which decides who can see it (default: note_NAME).",
+        ),
+    ] = None,
     output: Output = Format.text,
 ) -> None:
     """Run the cells of a notebook on a worker.
@@ -248,7 +256,7 @@ def run(
         for unused in client.notes.check_params(path, params, version):
             note(f"note: {escape(unused)}")
         warn_if_private(client, path)
-        started = client.notes.run(path, params, version=version, group=group)
+        started = client.notes.run(path, params, version=version, group=group, name=name)
         if wait:
             from grampus.cli.run.wait import follow_run, print_summary
 

@@ -9,6 +9,7 @@ from typing import Any
 
 from grampus.domain.definition.workflow_pattern import matches_workflow
 from grampus.domain.graph import canonical
+from grampus.domain.note_path import HOME, SHARED
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
 from grampus.domain.secrets.note_needs import read_needs
 from grampus.domain.validation.workflow import check_workflow
@@ -21,7 +22,7 @@ from grampus.domain.workflow import (
     Task,
     Workflow,
 )
-from grampus.errors import InvalidInput
+from grampus.errors import InvalidInput, Refused
 from grampus.sdk.loading.load import Loaded
 from grampus.tasks.notebook.param_names import read_params
 
@@ -37,15 +38,15 @@ def note_workflow(
     group: str | None,
     content: bytes = b"",
     folder: FolderAccess | None = "write",
-    patterns: Sequence[str] = (),
+    name: str | None = None,
 ) -> Loaded:
-    """Returns a workflow with one task, which executes the note. `content` is the notebook; for
-    `patterns` see `workflow_name`. Raises InvalidInput.
+    """Returns a workflow with one task, which executes the note. `content` is the notebook.
+    Raises InvalidInput.
 
     The values are params of the run, so they are not read as templates, and runs can be found by
     them."""
     workflow = Workflow(
-        workflow_name(path, patterns),
+        workflow_name(path) if name is None else name,
         (_task(path, content, params, version, group, folder),),
         params=tuple(Param(key, "json", required=True) for key in params),
         description=f"Runs the note {path}",
@@ -82,19 +83,36 @@ def runs_only(definition: Mapping[str, Any], path: str) -> bool:
 
 def workflow_name(path: str, patterns: Sequence[str] = ()) -> str:
     """Returns the default name of a note's workflow. `patterns` are those of which its user is an
-    author. If none matches `note_…`, the name begins like the one that fits the note's folder."""
+    author. If none matches `note_…`, the name begins like the one that fits the note's folder.
+    Raises Refused if it isn't clear which team may see the note."""
     stem = path.rpartition("/")[2].removesuffix(".ipynb")
     name = f"note_{_NO_NAME.sub('_', stem).strip('_') or 'run'}"[:64]
-    return allowed_name(name, path.partition("/")[0], patterns)
+    top = path.partition("/")[0]
+    return allowed_name(name, top, patterns, is_team_folder=top not in (HOME, SHARED))
 
 
-def allowed_name(name: str, top: str, patterns: Sequence[str]) -> str:
-    """Returns `name` if one of `patterns` matches it, and else one that does. A pattern that fits
-    the folder name `top` is preferred."""
+def allowed_name(
+    name: str, folder: str, patterns: Sequence[str], *, is_team_folder: bool = False
+) -> str:
+    """Returns `name` if one of `patterns` matches it, and else a name within the pattern that fits
+    `folder`, or within the only one. The name decides who sees the work, so this raises Refused
+    instead of choosing between teams, or taking work out of another team's folder."""
     if not patterns or any(matches_workflow(each, name) for each in patterns):
         return name
-    best = min(patterns, key=lambda p: (not matches_workflow(p, f"{top}_"), not p.endswith("*")))
-    return (best[:-1] + name)[:64] if best.endswith("*") else best
+    names = {p: (p[:-1] + name)[:64] if p.endswith("*") else p for p in patterns}
+    fitting = [p for p in patterns if p == folder or matches_workflow(p, f"{folder}_")]
+    if fitting:
+        return names[max(fitting, key=len)]
+    if is_team_folder:
+        problem = f"you aren't an author of {folder}, so this would run under another team's name"
+    elif len(patterns) > 1:
+        problem = (
+            f"you are an author of {', '.join(patterns)}, so it isn't clear whose work this is"
+        )
+    else:
+        return names[patterns[0]]
+    choices = " or ".join(f"--name {each}" for each in names.values())
+    raise Refused(f"{problem}. The name decides who sees its code and output. Pass {choices}")
 
 
 def _task(

@@ -164,6 +164,7 @@ class Notes:
         *,
         version: int | None = None,
         group: str | None = None,
+        name: str | None = None,
     ) -> Started:
         """Starts a run of a notebook, and returns it without waiting.
 
@@ -176,6 +177,7 @@ class Notes:
         `params`: values for the variables of the cell tagged `parameters`.
         `version`: an earlier version. Default: the newest one.
         `group`: the worker group to run on.
+        `name`: the name of the run's workflow, which decides who can see the run.
         """
         from grampus.sdk.loading.note_workflow import note_workflow, workflow_name
 
@@ -185,17 +187,21 @@ class Notes:
         content = b""
         with suppress(NotFound):  # The run says that the version is missing.
             content = self.get(path, version).content
-        workflow = partial(note_workflow, found.path, params or {}, version, group, content)
+        workflow = partial(
+            note_workflow, found.path, params or {}, version, group, content, name=name
+        )
         try:
             return self._submit(workflow(), params)
         except VersionMismatch:
             # In a cluster of an earlier release, the cells start in an empty folder.
             return self._submit(workflow(folder=None), params)
         except Refused:
-            patterns = self.whose().patterns
-            if workflow_name(found.path, patterns) == workflow_name(found.path):
+            if name is not None:
                 raise
-            return self._submit(workflow(patterns=patterns), params)
+            allowed = workflow_name(found.path, self.whose().patterns)
+            if allowed == workflow_name(found.path):
+                raise
+            return self._submit(workflow(name=allowed), params)
 
     def whose(self) -> NoteUser:
         """Returns the user of this client, as far as notes depend on them."""

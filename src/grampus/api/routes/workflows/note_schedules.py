@@ -51,7 +51,10 @@ async def draft_schedule(
     path: Annotated[str, Query(max_length=PATH_LIMIT, description="Path of the notebook.")],
 ) -> NoteScheduleDraft:
     path, content = await _read_notebook(notes, path)
-    name = workflow_name(path, notes.caller.patterns(Role.AUTHOR))
+    try:
+        name = workflow_name(path, notes.caller.patterns(Role.AUTHOR))
+    except Refused:
+        name = ""  # The team isn't clear, so the form asks for a name.
     known = await _published(backend, name)
     if known is not None and not _runs_only(known, path):
         known = None
