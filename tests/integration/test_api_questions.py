@@ -1,6 +1,7 @@
 """Who may answer a question through the API."""
 
 import msgspec
+import pytest
 from msgspec.structs import replace
 
 from grampus.domain.access.approvers import refuse_answer
@@ -8,6 +9,7 @@ from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.people import TokenKind
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.workflow import Approve
+from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
 from tests.integration import people
 from tests.integration.api_node import play, problem_of, shell
@@ -162,5 +164,32 @@ def test_an_operator_cannot_run_a_version_that_lacks_a_question(tmp_path):
             await ada.do("POST", "/runs", body)
         problem_of(await olga.send("POST", f"/runs/{old}/retry?from=one"), 403, "forbidden")
         await ada.do("POST", f"/runs/{old}/retry?from=one")
+
+    play(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("period", [{}, {"per": "day"}])
+def test_the_starter_of_a_run_cannot_approve_the_run_that_follows_it(tmp_path, period):
+    midnight, hour = 1_704_067_200_000, 3_600_000
+
+    async def scenario(node):
+        root = await upgrade(node)
+        olga, otto = await person(node, "olga", "operator"), await person(node, "otto", "operator")
+        true = {"type": "shell", "command": "true"}
+        await root.apply(one_task("etl_up", true) | {"schedule": {"cron": "0 3 * * *"}})
+        schedule = {"after": ["etl_up"], "overlap": "queue", **period}
+        await root.apply(asking(second=True) | {"schedule": schedule})
+        first = await olga.do("POST", "/runs", {"workflow": "etl_up", "tick": "2024-01-01T03:00Z"})
+        await root.do("POST", f"/runs/{first['id']}/tasks/one/set", {"state": "SUCCEEDED"})
+
+        sql = "SELECT seen, (SELECT value FROM meta WHERE key = 'epoch') FROM follower"
+        seen, epoch = await node.reads.query(lambda queries: queries.database.one(sql))
+        run, tick = "a" * 12, midnight if period else midnight + 3 * hour
+        await node.proposer.propose(
+            FireFollower(tick, epoch, "etl_pay", 1, seen, seen, tick, run, b"{}", "")
+        )
+        task = await decide(node, run)
+        assert "started" in await refusal(olga, task)
+        await otto.do("POST", f"{task}/answer", YES)
 
     play(tmp_path, scenario)

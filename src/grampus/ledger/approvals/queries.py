@@ -8,6 +8,8 @@ from msgspec import Struct
 from grampus.domain.access.approvers import refuse_answer, refuse_approval
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
+from grampus.domain.schedules.following import period_of
+from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Approve
 from grampus.ledger.access.rows import run_authors
 from grampus.ledger.apply_versions import APPROVAL_VERSION
@@ -67,7 +69,7 @@ def list_questions(
             continue  # The run was deleted meanwhile.
         barred = refuse_answer(caller, name, approve)
         refusal = barred or refuse_approval(
-            caller, approve, _find_starters(db, id) if approve.second else ()
+            caller, approve, _find_starters(queries, id) if approve.second else ()
         )
         if not (only_mine and refusal):
             asked = (event.task, str(event.question), approve, event.at, due)
@@ -99,8 +101,9 @@ def _is_within(db: Database, run: str, top: str) -> bool:
     return bool(run)
 
 
-def _find_starters(db: Database, run: str) -> set[str]:
+def _find_starters(queries: RunQueries, run: str) -> set[str]:
     """Returns the users who started or retried a run, or a run or backfill that led to it."""
+    db = queries.database
     users, seen, left = set[str](), {"", None, run}, [run]
     while left:
         id = left.pop()
@@ -110,7 +113,25 @@ def _find_starters(db: Database, run: str) -> set[str]:
             name for (name,) in db.query("SELECT author FROM backfill WHERE id = ?", (id,))
         )
         owner = db.value("SELECT owner FROM origin WHERE run = ?", (id,))
-        causes = {owner, *(sender for _, _, sender in authors)} - seen
+        causes = {owner, *(sender for _, _, sender in authors), *_followed_runs(queries, id)} - seen
         seen |= causes
         left += causes
     return users
+
+
+def _followed_runs(queries: RunQueries, run: str) -> list[str]:
+    """Returns the runs whose success started this one through a schedule with `after`."""
+    db = queries.database
+    row = db.one(
+        "SELECT workflow, version, tick, request FROM run WHERE id = ? AND request GLOB 'after:*'",
+        (run,),
+    )
+    if row is None or (graph := queries.graph(row[0], row[1])) is None:
+        return []
+    tick, request = row[2:]
+    name = request.removeprefix("after:").rpartition(":")[0]
+    if (schedule := schedules_of(graph.workflow).get(name)) is None:
+        return []
+    first, last = (tick, tick) if schedule.per is None else period_of(schedule, tick)
+    sql = "SELECT run FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
+    return [id for each in schedule.after for (id,) in db.query(sql, (each, first, last))]
