@@ -62,3 +62,4 @@ KEPT_OUTPUT_VERSION = 9  # An output that can't be kept is not retried. Reused m
 ANCESTRY_VERSION = (
     9  # Deployments are ordered by the ancestry of their commits, before their times.
 )
+OWNER_VERSION = 9  # Jobs and invitations end with their owner. The first user turns on `hide_data`.

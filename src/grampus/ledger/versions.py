@@ -75,6 +75,7 @@ SUBJECTS: tuple[Subject, ...] = (
     heartbeat_calls.HEARTBEATS,
     access.ACCESS,
     logins.LOGINS,
+    access.OWNERS,
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES,
     windows.WINDOWS,
@@ -82,6 +83,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.GPUS,
     publishing.PUBLISHING,
     deployments.DEPLOYMENTS,
+    access.LEAVERS,
     access.ACTORS,
 )  # fmt: skip
 #: The scripts of each version, as (package, file name), in the order in which they run.
@@ -132,6 +134,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     9: (
         ("grampus.ledger.deployments", "schema_9.sql"),
         ("grampus.ledger.run_warnings", "schema_9.sql"),
+        ("grampus.ledger.access", "schema_9.sql"),
     ),
 }
 

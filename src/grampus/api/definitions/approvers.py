@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.api.backend import Backend
+from grampus.api.notes.note_access import check_repeated_notes
 from grampus.api.rights.rights import Rights
 from grampus.domain.access.people import is_group
 from grampus.domain.access.roles import Role, role_on
@@ -40,8 +41,12 @@ def check_approvers(queries: RunQueries, workflow: Workflow) -> list[Problem]:
 
 async def check_version(backend: Backend, rights: Rights, name: str, version: int | None) -> None:
     """Raises Forbidden if the newest version of a workflow has a question that `version` lacks, or
-    puts to other people. Authors may run that one, because they could apply it again."""
-    if version is None or rights.caller.may(Role.AUTHOR, name):
+    puts to other people. Authors may run that one, because they could apply it again. Also checks
+    the notes that only this version runs."""
+    if version is None:
+        return
+    await check_repeated_notes(backend, rights.caller, name, version)
+    if rights.caller.may(Role.AUTHOR, name):
         return
     if task := await backend.reads.query(_find_lacking, name, version):
         why = f"version {version} of {name} doesn't have the approval {task} as it is now"

@@ -18,16 +18,18 @@ from grampus.api.dependencies import TheCaller, TheState
 from grampus.api.directory import Directory
 from grampus.api.requests.recording import record
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
-from grampus.domain.access.notes import NoteRights, home_of, run_as_author
+from grampus.domain.access.notes import NoteRights, home_of, is_author_of, run_as_author
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.domain.note_path import HOME, SHARED, area_of
-from grampus.domain.workflow import Notebook, Workflow
+from grampus.domain.workflow import Notebook, Task, Workflow
 from grampus.errors import Forbidden, NotFound
+from grampus.ledger.access.queries import has_users, read_table
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.queries import NoteView, find_note, list_deleted, list_notes
 from grampus.ledger.notes.rights_queries import find_versions
 from grampus.ledger.notes.sync_queries import sizes_of_versions
+from grampus.ledger.runs.queries.queries import RunQueries
 
 #: More deleted notes than this are not kept.
 _MAX_DELETED = 10_000
@@ -161,16 +163,68 @@ def _access(backend: Backend, table: AccessTable, caller: Caller) -> NoteAccess:
 async def check_named_notes(
     backend: Backend, directory: Directory, caller: Caller, workflow: Workflow
 ) -> None:
-    """Raises Forbidden unless the caller may read all notes that a workflow runs."""
-    for task in workflow.tasks:
-        if isinstance(task.action, Notebook) and task.action.path is not None:
-            notes, path = _access(backend, await directory.table(), caller), task.action.path
+    """Raises Forbidden unless the caller may read all notes that a workflow runs. A
+    published task may stay as it is after the owner of its note has left."""
+    for task, path in _notes_of(workflow):
+        notes = _access(backend, await directory.table(), caller)
+        if notes.rights.may_read(path):
+            await notes.record_reads([path])
+            continue
+        text = (
+            f"the task {task.name} of {workflow.name} runs the note {path}, which"
+            f" {caller.name} may not read"
+        )
+        if not _is_left_behind(notes.table, workflow.name, path):
+            raise Forbidden(text)
+        # With other options or files, the task could run the caller's code in that home.
+        known = await backend.reads.query(RunQueries.workflow, workflow.name)
+        published = None if known is None else known.definition
+        if published is None or task not in published.tasks or published.bundle != workflow.bundle:
+            raise Forbidden(
+                f"{text}. To change this task or the workflow's files, ask an admin to move the"
+                " notebook to a folder of your team"
+            )
+
+
+def _is_left_behind(table: AccessTable, workflow: str, path: str) -> bool:
+    """Returns True if a note is in the home of someone who is no longer an author of a workflow."""
+    owner = area_of(path).partition("/")[2]
+    return bool(owner) and not is_author_of(workflow, owner, table.grants_of(owner))
+
+
+async def check_repeated_notes(backend: Backend, caller: Caller, name: str, version: int) -> None:
+    """Raises Forbidden if running this version would open a folder that the caller may not read.
+    Only the newest published version opens its notes to all operators."""
+    if paths := await backend.reads.query(_find_unpublished_notes, name, version):
+        notes = _access(backend, await backend.reads.query(read_table), caller)
+        for path in paths:
             if not notes.rights.may_read(path):
                 raise Forbidden(
-                    f"the task {task.name} of {workflow.name} runs the note {path}, which"
-                    f" {caller.name} may not read"
+                    f"version {version} of {name} runs the note {path}, which {caller.name} may"
+                    " not read. Ask its author to run it again"
                 )
-            await notes.record_reads([path])
+        await notes.record_reads(paths)
+
+
+def _find_unpublished_notes(queries: RunQueries, name: str, version: int) -> list[str]:
+    """Returns the notes outside `shared/` that a version runs, unless the newest one runs them in
+    the same way."""
+    chosen = queries.graph(name, version) if has_users(queries) else None
+    if chosen is None:
+        return []
+    notes = [(t.action, path) for t, path in _notes_of(chosen.workflow) if area_of(path) != SHARED]
+    newest = queries.workflow(name) if notes else None
+    published = [] if newest is None else [task.action for task, _ in _notes_of(newest.definition)]
+    return sorted({path for action, path in notes if action not in published})
+
+
+def _notes_of(workflow: Workflow) -> list[tuple[Task, str]]:
+    """Returns the tasks that run a stored note, each with the note's path."""
+    return [
+        (task, task.action.path)
+        for task in workflow.tasks
+        if isinstance(task.action, Notebook) and task.action.path is not None
+    ]
 
 
 TheNotes = Annotated[NoteAccess, Depends(get_note_access)]

@@ -18,6 +18,7 @@ from grampus.domain.note_path import HOME, SHARED, area_of, folder_of, is_within
 from grampus.domain.note_sync import FolderChanges
 from grampus.errors import Forbidden
 from grampus.ids import content_hash
+from grampus.ledger.access.former_authors import saved_as_author
 from grampus.ledger.notes.rights_queries import find_project, find_strangers, follows_notes
 from grampus.ledger.notes.sync_queries import folder_changes
 
@@ -77,7 +78,9 @@ async def _check_savers(notes: NoteAccess, project: str, found: FolderChanges) -
     savers = {each.author for each in files}
     strangers = await notes.backend.reads.query(find_strangers, workflow, savers)
     for each in files:
-        if each.author in strangers:
+        if each.author in strangers and not await notes.backend.reads.query(
+            saved_as_author, workflow, each.path, each.version, each.hash
+        ):
             raise Forbidden(
                 f"{each.author} has saved {each.path}, and is not an author of {workflow}. Cells"
                 " could run that file with the workflow's secrets. An author can review it, and"

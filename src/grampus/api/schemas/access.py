@@ -43,6 +43,15 @@ class GrantAnswer(Answer):
     pattern: str = Field(description=_PATTERN, examples=["etl_*"])
 
 
+class OwnedAnswer(Answer):
+    kind: Literal["job", "invitation", "token", "webhook"] = Field(
+        description="`job` stands for every trial, including the run of a single notebook."
+    )
+    id: str = Field(description="The ID of the run, invitation or token, or the webhook's name.")
+    name: str = Field(description="The workflow of a job, or the name of a token or webhook.")
+    user: str = Field(description='Whom a token or invitation is for, or "".')
+
+
 class UserAnswer(Answer):
     name: str = Field(examples=["anna"])
     grants: list[GrantAnswer] = Field(description="Their own grants, without those of groups.")
@@ -56,6 +65,11 @@ class UserAnswer(Answer):
     last_login: Time | None
     disabled: bool
     created: Time
+    owned: list[OwnedAnswer] = Field(
+        description="What they have started or issued that still runs or works, apart from their"
+        " own tokens. Empty in lists of users."
+    )
+    ended: list[OwnedAnswer] = Field(description="What this request ended by disabling them.")
 
 
 class GroupAnswer(Answer):

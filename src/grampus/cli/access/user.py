@@ -15,7 +15,7 @@ from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import UsageError
 
 if TYPE_CHECKING:
-    from grampus.sdk.access.answers import Grants, Invitation
+    from grampus.sdk.access.answers import Grants, Invitation, OwnedInfo
 
 app = CommandGroup("user")
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the user.")]
@@ -33,6 +33,12 @@ Patterns = Annotated[
     ),
 ]
 _CHANGES = "This changes the following:"
+_END_COMMANDS = {
+    "job": "grampus run cancel",
+    "invitation": "grampus token revoke",
+    "token": "grampus token revoke",
+    "webhook": "grampus webhook delete",
+}
 
 
 @app.command()
@@ -138,7 +144,7 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
 
 @app.command()
 def show(connect: Connect, name: Name, output: Output = Format.text) -> None:
-    """Show a user with their roles, groups and tokens."""
+    """Show a user with their roles, groups, tokens, jobs, invitations and webhooks."""
     from grampus.cli.access.token import print_tokens
 
     with connect() as client:
@@ -158,6 +164,22 @@ def show(connect: Connect, name: Name, output: Output = Format.text) -> None:
     if tokens:
         print()
         print_tokens(tokens)
+    if user.owned:
+        print()
+        _print_owned(user.owned)
+
+
+def _print_owned(items: tuple[OwnedInfo, ...]) -> None:
+    """Prints lines instead of a table, which could cut off the commands."""
+    for item in items:
+        print(f"{_describe(item)}; to end it: {_END_COMMANDS[item.kind]} {item.id}")
+
+
+def _describe(item: OwnedInfo) -> str:
+    if item.kind == "job":
+        return f"job {item.id} of {item.name}"
+    what = f"{item.kind} {item.name}".rstrip()
+    return f"{what} for {item.user}" if item.user else what
 
 
 @app.command()
@@ -224,14 +246,20 @@ def _print_grants(found: Grants, output: Format) -> None:
 def disable(connect: Connect, name: Name, output: Output = Format.text) -> None:
     """Disable a user, and revoke all their tokens and logins.
 
-    Use this when someone leaves. The workflows that they have applied keep running. Users are never
-    deleted, so a name in the audit log always means the same person."""
+    Use this when someone leaves. It also cancels their jobs and trials, and revokes the invitations
+    that they sent. Their webhooks and the tokens that they created for others keep working, and are
+    listed for you to review. Workflows that they applied keep running."""
     with connect() as client:
         user = client.users.disable(name)
     if output is Format.json:
         print_json(user)
-    else:
-        note(f"{name} is disabled, and all their tokens and logins are revoked")
+        return
+    note(f"{name} is disabled, and all their tokens and logins are revoked")
+    for item in user.ended:
+        note(f"ended the {_describe(item)}")
+    if user.owned:
+        note(f"warning: these still work, and {name} may have kept their secrets:")
+        _print_owned(user.owned)
 
 
 @app.command()

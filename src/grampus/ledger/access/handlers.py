@@ -8,7 +8,7 @@ import msgspec
 
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.people import TokenKind
-from grampus.ledger.access import audit, people, tokens
+from grampus.ledger.access import audit, owners, people, tokens
 from grampus.ledger.access.commands import (
     AddPerson,
     CreateApiToken,
@@ -19,14 +19,17 @@ from grampus.ledger.access.commands import (
     RevokeApiToken,
     RevokeRole,
 )
+from grampus.ledger.access.former_authors import remember_lost_roles
+from grampus.ledger.access.logins import LogInByProvider, SetPassword
 from grampus.ledger.access.rows import node_token_number
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
-from grampus.ledger.apply_versions import ACCESS_VERSION
+from grampus.ledger.apply_versions import ACCESS_VERSION, OWNER_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import RetryRun
 from grampus.ledger.runs.events import RunRetried, RunSubmitted, WorkflowApplied
-from grampus.ledger.subject import Handlers, Subject, decoder_of
+from grampus.ledger.subject import Handlers, Subject, after, around, decoder_of
 from grampus.storage.sqlite import Database
 
 #: The tags of the commands that publish several definitions. Their package imports this one.
@@ -128,5 +131,15 @@ ACCESS = Subject(
         ForgetAccess: audit.forget,
     },
 )
+OWNERS = Subject(
+    OWNER_VERSION,
+    wraps=[
+        after(owners.store_creator, CreateApiToken),
+        around(owners.refuse_orphaned_retry, RetryRun),
+        around(remember_lost_roles, GrantRole, RevokeRole, LogInByProvider, SetPassword),
+        around(people.hide_data_by_default, AddPerson, GrantRole),
+    ],
+)
+LEAVERS = Subject(OWNER_VERSION, contains={DisablePerson: owners.disable_owner})
 #: The last subject of all, because `As` can contain any other command.
 ACTORS = Subject(ACCESS_VERSION, contains={As: apply_as})

@@ -70,6 +70,11 @@ def has_users(queries: RunQueries) -> bool:
     return queries.has_version(ACCESS_VERSION) and rows.has_users(queries.database)
 
 
+def hides_data_by_default(queries: RunQueries) -> bool:
+    """See `people.hide_data_by_default`."""
+    return queries.database.one("SELECT 1 FROM meta WHERE key = 'hides_data'") is not None
+
+
 def list_renewals(queries: RunQueries) -> list[tuple[int, int]]:
     """Returns the revision and the time of each renewal of the node's token, oldest first."""
     if not queries.has_version(ACCESS_VERSION):

@@ -69,7 +69,17 @@ def grants_of(db: Database, name: str) -> tuple[Grant, ...]:
     person = find_person(db, name)
     if person is None or person.disabled:
         return ()
-    holders = (name, *(GROUP + group for group in person.groups))
+    return _with_groups(db, person)
+
+
+def held_grants(db: Database, name: str) -> tuple[Grant, ...] | None:
+    """Like `grants_of`, even for a disabled user. Returns None if there is no such user."""
+    person = find_person(db, name)
+    return None if person is None else _with_groups(db, person)
+
+
+def _with_groups(db: Database, person: Person) -> tuple[Grant, ...]:
+    holders = (person.name, *(GROUP + group for group in person.groups))
     return tuple(dict.fromkeys(grant for who in holders for grant in own_grants(db, who)))
 
 

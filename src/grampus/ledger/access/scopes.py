@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.roles import EVERYTHING, Role
 from grampus.domain.definition.workflow_pattern import best_pattern
+from grampus.ledger.access.owners import find_disabled_owner
 from grampus.ledger.access.rows import actor_grants, has_users
 from grampus.ledger.apply_versions import ACCESS_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -43,6 +44,9 @@ def scope_of_run(db: Database, run: str) -> Scope:
 
 
 def read_scope(queries: RunQueries, run: str) -> Scope:
+    """Like `scope_of_run`. A disabled user's trial has no rights while it is being ended."""
+    if find_disabled_owner(queries.database, run):
+        return Scope(_NOTHING, "")
     return scope_of_run(queries.database, run)
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Sequence
 from shlex import quote
 
 from grampus.domain.access.notes import is_author_of
-from grampus.domain.access.people import GROUP
 from grampus.domain.note_path import area_of, folder_of
-from grampus.ledger.access.rows import find_person, own_grants
+from grampus.ledger.access.former_authors import saved_as_author
+from grampus.ledger.access.rows import held_grants
 from grampus.ledger.notes.queries import find_note
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -37,15 +37,8 @@ def find_project(queries: RunQueries, note: str) -> str:
 def find_strangers(queries: RunQueries, workflow: str, savers: Iterable[str]) -> set[str]:
     """Returns those authors of notes who are no authors of the workflow. Users who were disabled
     count with their grants, so that their notebooks keep running after they have left."""
-    db, found = queries.database, set[str]()
-    for saver in set(savers):
-        grants = None
-        if (person := find_person(db, saver)) is not None:
-            holders = (saver, *(GROUP + group for group in person.groups))
-            grants = [grant for who in holders for grant in own_grants(db, who)]
-        if not is_author_of(workflow, saver, grants):
-            found.add(saver)
-    return found
+    db = queries.database
+    return {each for each in set(savers) if not is_author_of(workflow, each, held_grants(db, each))}
 
 
 def follows_notes(queries: RunQueries, run: str) -> bool:
@@ -60,12 +53,14 @@ def follows_notes(queries: RunQueries, run: str) -> bool:
 def refuse_note(queries: RunQueries, run: str, index: int, workflow: str, path: str) -> str:
     """Returns why a task must not run its note once there are users, or ""."""
     row = queries.database.one(
-        "SELECT version, author FROM run_note WHERE run = ? AND task = ?", (run, index)
+        "SELECT version, author, hash FROM run_note WHERE run = ? AND task = ?", (run, index)
     )
     if row is None or not follows_notes(queries, run):
         return ""
-    version, saver = row
+    version, saver, hash = row
     if not find_strangers(queries, workflow, [saver]):
+        return ""
+    if saved_as_author(queries, workflow, path, version, hash):
         return ""
     return (
         f"{saver} has saved version {version} of {path}, and is not an author of {workflow}. An"

@@ -17,11 +17,26 @@ class GrantInfo(Struct, frozen=True, kw_only=True):
         return self.role if self.role == "admin" else f"{self.role} for {self.pattern}"
 
 
+class OwnedInfo(Struct, frozen=True, kw_only=True):
+    """A "job", "invitation", "token" or "webhook" that a user has started or issued.
+
+    `name`: the workflow of a job, or the name of a token or webhook.
+    `user`: whom a token or invitation is for.
+    """
+
+    kind: str
+    id: str
+    name: str
+    user: str
+
+
 class UserInfo(Struct, frozen=True, kw_only=True):
     """A user.
 
     `grants`: their own, without those of their `groups`.
     `login`: "password", "oidc", "invited", "not-invited", or "none" if they have only tokens.
+    `owned`: what they have started or issued that still runs or works. Empty in lists of users.
+    `ended`: what `users.disable` has just ended.
     """
 
     name: str
@@ -31,6 +46,8 @@ class UserInfo(Struct, frozen=True, kw_only=True):
     last_login: datetime | None
     disabled: bool
     created: datetime
+    owned: tuple[OwnedInfo, ...] = ()
+    ended: tuple[OwnedInfo, ...] = ()
 
 
 class GroupInfo(Struct, frozen=True, kw_only=True):

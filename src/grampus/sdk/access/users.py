@@ -79,7 +79,7 @@ class Users:
         return self._api.delete("/grants", Grants, query, idempotent=False)
 
     def disable(self, name: str) -> UserInfo:
-        """Disables a user, and revokes all their tokens and logins."""
+        """Disables a user, and ends their tokens, logins, jobs and open invitations."""
         return self._api.post(f"/users/{segment(name)}/disable", UserInfo)
 
     def enable(self, name: str) -> UserInfo:

@@ -24,6 +24,7 @@ from grampus.api.schemas.access import (
     GrantRequest,
     GrantsAnswer,
     GroupAnswer,
+    OwnedAnswer,
     RoleName,
     UserAnswer,
     UserList,
@@ -33,6 +34,9 @@ from grampus.domain.access.people import GROUP, Person, TokenKind, check_user_na
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.table import AccessTable
 from grampus.ledger.access.commands import AddPerson, DisablePerson, GrantRole, RevokeRole
+from grampus.ledger.access.owners import list_owned
+from grampus.ledger.apply_versions import OWNER_VERSION
+from grampus.ledger.runs.queries.queries import RunQueries
 
 router = new_router("/api/v1", wait_until_current, tags=["users"])
 
@@ -50,14 +54,21 @@ def _answer(person: Person, grants: tuple[Grant, ...], is_invited: bool) -> User
     login = "invited" if is_invited else "not-invited" if person.can_login else "none"
     login = "oidc" if person.issuer else "password" if person.has_password else login
     return UserAnswer.of(
-        person, grants=grant_answers(grants), groups=list(person.groups), login=login
+        person,
+        grants=grant_answers(grants),
+        groups=list(person.groups),
+        login=login,
+        owned=[],
+        ended=[],
     )
 
 
-def user_answer(state: AppState, table: AccessTable, name: str) -> UserAnswer:
+async def user_answer(state: AppState, table: AccessTable, name: str) -> UserAnswer:
     """Raises NotFound."""
     person = find_person(table, name)
-    return _answer(person, table.grants.get(name, ()), name in _invited(state, table))
+    answer = _answer(person, table.grants.get(name, ()), name in _invited(state, table))
+    owned = await state.backend.reads.query(list_owned, name, state.backend.clock.now())
+    return answer.model_copy(update={"owned": [OwnedAnswer.of(each) for each in owned]})
 
 
 async def _first_notices(state: AppState, table: AccessTable, request: Request) -> list[str]:
@@ -117,7 +128,7 @@ async def add_user(
         return AddedUser(user=_answer(person, grants, False), notices=said)
     command = AddPerson(now, asked.name, grants, asked.login, asked.issuer, asked.subject)
     return AddedUser(
-        user=user_answer(state, await change(state, command), asked.name), notices=said
+        user=await user_answer(state, await change(state, command), asked.name), notices=said
     )
 
 
@@ -125,18 +136,27 @@ async def add_user(
     "/users/{name}", operation_id="getUser", summary="Show a user", responses=responses("not-found")
 )
 async def get_user(state: TheState, name: Name) -> UserAnswer:
-    return user_answer(state, await state.access.table(), name)
+    return await user_answer(state, await state.access.table(), name)
 
 
 @router.post(
     "/users/{name}/disable",
     operation_id="disableUser",
     summary="Disable a user, and revoke all their tokens and logins",
-    description="What they have applied keeps running. Their name stays taken.",
+    description="Also ends their jobs, trials and open invitations. `owned` lists the webhooks and"
+    " tokens for others that keep working. Workflows that they applied keep running, and their name"
+    " stays taken.",
     responses=_CHANGES,
 )
 async def disable_user(state: TheState, name: Name) -> UserAnswer:
-    return await _set_disabled(state, name, True)
+    before = await user_answer(state, await state.access.table(), name)
+    after = await _set_disabled(state, name, True)
+    if not await state.backend.reads.query(RunQueries.has_version, OWNER_VERSION):
+        return after
+    ended = [each for each in before.owned if each.kind in ("job", "invitation")]
+    # A cancelled job stays active until its worker has stopped it.
+    left = [each for each in after.owned if each.kind != "job"]
+    return after.model_copy(update={"owned": left, "ended": ended})
 
 
 @router.post(
@@ -153,7 +173,7 @@ async def enable_user(state: TheState, name: Name) -> UserAnswer:
 async def _set_disabled(state: AppState, name: str, disabled: bool) -> UserAnswer:
     find_person(await state.access.table(), name)
     command = DisablePerson(state.backend.clock.now(), name, disabled)
-    return user_answer(state, await change(state, command), name)
+    return await user_answer(state, await change(state, command), name)
 
 
 def _check_holder(table: AccessTable, who: str) -> None:
