@@ -25,6 +25,8 @@ from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.run import AttemptState, Value
 from grampus.errors import NoQuorum
 from grampus.ids import run_id
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
@@ -203,7 +205,8 @@ def alone(log: SingleNodeReplica, ledger: Ledger, snapshots: Snapshots) -> Stand
 
 
 @asynccontextmanager
-async def a_node(folder: Path) -> AsyncIterator[Node]:
+async def a_node(folder: Path, version: int | None = None) -> AsyncIterator[Node]:
+    """The ledger has the newest apply version, unless you pass `version`."""
     for part in ("ledger", "log"):
         (folder / part).mkdir()
     ledger = Ledger(folder / "ledger" / "ledger.db")
@@ -214,7 +217,7 @@ async def a_node(folder: Path) -> AsyncIterator[Node]:
         RunReaders(folder / "ledger" / "ledger.db"),
         RunNotifier(),
     )
-
+    await proposer.propose(RaiseVersion(1, version or versions.newest()))
     log.subscribe(notifier.on_commit)
     key_reads = KeyReaders(folder / "ledger" / "ledger.db")
     keys = ClusterServer(log, key_reads, SystemClock(), "h1", os.urandom)
@@ -254,11 +257,13 @@ async def a_node(folder: Path) -> AsyncIterator[Node]:
         ledger.close()
 
 
-def play(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
+def play(
+    folder: Path, scenario: Callable[[Node], Awaitable[None]], version: int | None = None
+) -> None:
     """Runs the scenario with a new node, and calls the application without a socket."""
 
     async def go() -> None:
-        async with a_node(folder) as node:
+        async with a_node(folder, version) as node:
             await asyncio.wait_for(scenario(node), PATIENCE)
 
     asyncio.run(go())
@@ -268,11 +273,12 @@ def play_live(
     folder: Path,
     scenario: Callable[[Node, httpx.AsyncClient], Awaitable[None]],
     tls: ssl.SSLContext | None = None,
+    version: int | None = None,
 ) -> None:
     """Like `play`, but over a real socket, which streams need."""
 
     async def go() -> None:
-        async with a_node(folder) as node, asyncio.TaskGroup() as tasks:
+        async with a_node(folder, version) as node, asyncio.TaskGroup() as tasks:
             server = ApiServer(node.app, "127.0.0.1", 0, tls)
             await server.start()
             tasks.create_task(server.run())

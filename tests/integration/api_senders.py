@@ -11,16 +11,13 @@ import httpx
 from api_node import Node, play
 
 from grampus.clock import SystemClock
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 from grampus.scheduler.starts.event_driver import EventDriver
 
 HOOKS = "/api/v1/hooks"
 
 
-def play_newest(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
+def play_staffed(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
     async def go(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         await node.staff()
         await scenario(node)
 

@@ -27,6 +27,8 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Listener
 from grampus.domain.run import FINAL_RUN, AttemptState, TaskState, Value
 from grampus.errors import NoQuorum, Refused
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
@@ -135,9 +137,12 @@ class _Direct:
 class Node:
     """Serves from its own thread until the `with` block ends."""
 
-    def __init__(self, folder: Path, port: int = 0) -> None:
+    def __init__(self, folder: Path, port: int = 0, version: int | None = None) -> None:
+        """The ledger has the newest apply version, unless you pass `version`."""
         self._folder = folder
         self._ledger = Ledger(folder / "ledger.db")
+        raised = encode_command(RaiseVersion(1, version or versions.newest()))
+        self._ledger.apply(self._ledger.applied_index + 1, 1, [raised])
         self._lock = threading.Lock()
         self.blobs = LocalBlobStore(folder / "blobs")
         self.reads = RunReaders(folder / "ledger.db")
@@ -384,20 +389,20 @@ def caller(captured: pytest.CaptureFixture[str] | pytest.CaptureFixture[bytes]) 
 
 
 @contextmanager
-def found(folder: Path, patch: pytest.MonkeyPatch) -> Iterator[Node]:
+def found(folder: Path, patch: pytest.MonkeyPatch, version: int | None = None) -> Iterator[Node]:
     """Starts a node that commands find, and clears all variables that name another one."""
     for name in list(os.environ):
         if name.startswith("GRAMPUS_"):
             patch.delenv(name)
     patch.setenv("GRAMPUS_STATE", str(folder / "state"))
     patch.setenv("XDG_CONFIG_HOME", str(folder / "etc"))
-    with published(folder, folder / "state") as node:
+    with published(folder, folder / "state", version) as node:
         yield node
 
 
 @contextmanager
-def published(folder: Path, state: Path) -> Iterator[Node]:
+def published(folder: Path, state: Path, version: int | None = None) -> Iterator[Node]:
     """Starts a node that clients with this state folder find."""
-    with Node(folder) as node:
+    with Node(folder, version=version) as node:
         publish(state, node.url, TOKEN, os.getpid())
         yield node

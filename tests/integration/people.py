@@ -10,9 +10,7 @@ from grampus.auth.tokens import RANDOM_BYTES, make_secret, read_secret
 from grampus.clock import SystemClock
 from grampus.domain.access.people import DAY_MS, ApiToken, TokenKind
 from grampus.domain.access.roles import Grant, Role
-from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson, CreateApiToken
-from grampus.ledger.commands import RaiseVersion
 
 
 async def add_user(node: Node, name: str, *grants: str, **token) -> dict[str, str]:
@@ -20,7 +18,6 @@ async def add_user(node: Node, name: str, *grants: str, **token) -> dict[str, st
     token of theirs; see `add_token`."""
     pairs = [(*grant.split(), "*")[:2] for grant in grants]
     person = AddPerson(1, name, tuple(Grant(Role(role), pattern) for role, pattern in pairs))
-    await node.proposer.propose(RaiseVersion(1, versions.newest()))
     assert await node.proposer.propose(person) == ["added"]
     return await add_token(node, name, **token)
 

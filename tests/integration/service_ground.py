@@ -9,8 +9,6 @@ import msgspec
 
 from grampus.clock import SystemClock
 from grampus.domain.run import AttemptState
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     BeginLeadership,
     OpenWorkerSession2,
@@ -30,7 +28,6 @@ def definition(text: str) -> dict[str, Any]:
 
 
 #: Has to come first: the other commands need it.
-NEWEST = RaiseVersion(1, versions.newest())
 
 
 class Crew:

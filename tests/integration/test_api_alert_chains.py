@@ -12,7 +12,6 @@ from grampus.clock import SystemClock
 from grampus.ledger.actor import without_actor
 from grampus.ledger.alerts.chains import find_requesting_chain
 from grampus.ledger.alerts.commands import AfterAlert
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.sdk.client import Client
 
@@ -26,7 +25,6 @@ def test_a_run_has_the_chain_of_who_starts_it(tmp_path, monkeypatch, sender, cha
     file = tmp_path / "w.yaml"
     file.write_text("workflow: w\ntasks: {a: {shell: 'true'}}\n")
     with found(tmp_path, monkeypatch) as node, Client() as client:
-        node.apply([encode_command(RaiseVersion(1, 8))])
         client.apply(file)
         now = SystemClock().now()
         node.command(SubmitRun(now, HANDLER, "w", 1, b"{}", "alert:grampus-c-1", 0, now))
@@ -41,7 +39,6 @@ def test_a_large_event_carries_the_chain_too(tmp_path, monkeypatch):
     file = tmp_path / "w.yaml"
     file.write_text("workflow: w\ntasks: {a: {shell: 'true'}}\n")
     with found(tmp_path, monkeypatch) as node, Client() as client:
-        node.apply([encode_command(RaiseVersion(1, 8))])
         client.apply(file)
         now = SystemClock().now()
         node.command(SubmitRun(now, HANDLER, "w", 1, b"{}", "alert:grampus-c-1", 0, now))

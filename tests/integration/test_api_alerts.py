@@ -13,8 +13,6 @@ from grampus.clock import SystemClock
 from grampus.domain.run import AttemptState
 from grampus.ledger.alerts.commands import OpenNotification
 from grampus.ledger.alerts.queries import read_notification
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from grampus.scheduler.core.notifications import TryResult
 from grampus.server.alerts.message import compose
 from grampus.server.alerts.workflow_runs import AlertRuns
@@ -24,8 +22,7 @@ API = "/api/v1/alerts"
 
 
 async def ready(node: Node) -> httpx.AsyncClient:
-    """Raises the ledger to the apply version that knows alerts, and stores connections."""
-    await node.proposer.propose(RaiseVersion(1, 4))  # type: ignore[arg-type]
+    """Stores connections."""
     kinds = {"team": ("slack", "https://chat.example/x"), "dw": ("sql", "sqlite:////x.db")}
     for name, (kind, url) in kinds.items():
         body = {"kind": kind, "fields": {"url": url}}
@@ -123,7 +120,6 @@ def test_an_alert_starts_its_workflow_once(tmp_path: Path) -> None:
 def test_the_log_has_the_titles_that_receivers_saw(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = await ready(node)
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.staff()
         await api.post(f"{API}/rules", json={"on": ["failed"], "to": "team"})
         task = {"name": "a", "action": {"type": "shell", "command": "no"}}
@@ -144,7 +140,6 @@ def test_the_log_has_the_titles_that_receivers_saw(tmp_path: Path) -> None:
 def test_the_run_for_an_alert_has_the_window_of_the_run_that_failed(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         api = await ready(node)
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.staff()
         task = {"name": "a", "action": {"type": "shell", "command": "true"}}
         params = [

@@ -10,8 +10,6 @@ from typing import Any
 from api_node import Node, play, problem_of, shell
 
 from grampus.clock import SystemClock
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 from grampus.scheduler.starts.backfill_driver import BackfillDriver
 
 BACKFILLS = "/api/v1/backfills"
@@ -19,9 +17,8 @@ DAILY = {"cron": "0 2 * * *", "tz": "Europe/Paris"}
 WEEK = {"workflow": "load", "first": "2026-01-01", "last": "2026-01-07"}
 
 
-def play_newest(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
+def play_staffed(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
     async def go(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         await node.staff()
         await scenario(node)
 
@@ -75,7 +72,7 @@ def test_a_backfill_runs_its_ticks_and_says_what_it_waits_for(tmp_path: Path) ->
         assert view["failures"][0]["reason"] == f"cancelled by user with {id}"
         problem_of(await node.client.post(f"{BACKFILLS}/{id}/retry"), 409, "conflict")
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_what_cannot_be_a_backfill_is_refused(tmp_path: Path) -> None:
@@ -97,4 +94,4 @@ def test_what_cannot_be_a_backfill_is_refused(tmp_path: Path) -> None:
         problem_of(await node.client.get(f"{BACKFILLS}/x~"), 404, "not-found")
         assert (await node.client.get(BACKFILLS)).json() == {"items": [], "next": None}
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)

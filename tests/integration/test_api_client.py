@@ -13,8 +13,6 @@ from api_node import TOKEN, Node, json_value, play_live, shell
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import Param, Sleep, Sql, Task, Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused, VersionMismatch
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import Loaded
 
@@ -95,7 +93,6 @@ def test_a_new_server_is_not_called_too_old_for_a_definition(tmp_path: Path) -> 
     """Only the server knows that this connection is not a database."""
 
     async def scenario(node: Node, http: httpx.AsyncClient) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
 
         def ask() -> None:
             with Client(str(http.base_url), TOKEN) as client:
@@ -131,4 +128,4 @@ def test_a_server_that_is_too_old_for_a_definition_is_named_as_the_reason(
                 with pytest.raises(wanted, match=text):
                     await asyncio.to_thread(client.apply_loaded, loaded)
 
-    play_live(tmp_path, scenario)
+    play_live(tmp_path, scenario, version=1)

@@ -10,14 +10,13 @@ import random
 from contextlib import asynccontextmanager
 
 from api_node import play, problem_of, shell
-from api_senders import HOOKS, play_newest, post, start_runs
+from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api import refused_deliveries
 from grampus.api.event_bodies import FORM
 from grampus.api.routes.workflows import deliveries
 from grampus.clock import SystemClock
 from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.queries.queries import RunQueries
 
 SECRET = "whsec_made-up-secret"
@@ -60,7 +59,7 @@ def test_stripe_starts_one_run_for_each_event(tmp_path):
         problem_of(await post(node, "pay", body, signed("stripe", body, 400)), 401, "unauthorized")
         assert await params_of(node, "pay", 1) == ["evt_1"]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_slack_gets_the_answers_that_it_needs(tmp_path):
@@ -78,7 +77,7 @@ def test_slack_gets_the_answers_that_it_needs(tmp_path):
         assert await params_of(node, "bot", 2) == ["hi", "load it"]
         assert (await node.client.get(HOOKS)).json()["items"][0]["events"] == 2
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_headers_and_query_reach_the_run_and_the_token_no_file(tmp_path):
@@ -96,7 +95,7 @@ def test_headers_and_query_reach_the_run_and_the_token_no_file(tmp_path):
         waiting = "SELECT value FROM meta WHERE key = 'topic_bytes'"
         assert await node.reads.query(lambda queries: queries.database.value(waiting)) == 0
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_a_large_push_starts_a_run(tmp_path, monkeypatch):
@@ -115,12 +114,11 @@ def test_a_large_push_starts_a_run(tmp_path, monkeypatch):
         problem_of(await post(node, url, noise, {}), 429, "overloaded")
         assert (await post(node, url, b" " * 2000, {})).status_code == 202
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_a_cluster_with_released_servers_takes_what_it_took(tmp_path):
     async def scenario(node):
-        await node.proposer.propose(RaiseVersion(1, 7))
         url = f"a?token={(await follow(node, 'a'))['token']}"
         assert (await post(node, url, b"1", {})).status_code == 202
         large = await post(node, url, json.dumps("x" * 70_000).encode(), {})
@@ -129,7 +127,7 @@ def test_a_cluster_with_released_servers_takes_what_it_took(tmp_path):
         problem_of(answer, 409, "version-mismatch")
         assert await params_of(node, "a", 1) == [1]
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=7)
 
 
 @asynccontextmanager
@@ -172,7 +170,7 @@ def test_each_refused_request_leaves_a_trace(tmp_path):
         await post(node, url, b"7", {})
         assert await params_of(node, "git", 6) == [7]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_strangers_cannot_fill_the_log(tmp_path, monkeypatch):
@@ -192,7 +190,7 @@ def test_strangers_cannot_fill_the_log(tmp_path, monkeypatch):
             assert (await refused(node, 50))["refused"] == 50
         assert status.applied_index() == before + 3
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_a_sender_may_compress_and_is_told_to_post(tmp_path):
@@ -203,4 +201,4 @@ def test_a_sender_may_compress_and_is_told_to_post(tmp_path):
         answer = await node.client.get(f"{HOOKS}/logs", headers=token)
         assert "only by POST" in problem_of(answer, 401, "unauthorized")["detail"]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)

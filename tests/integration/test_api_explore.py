@@ -3,16 +3,9 @@
 from api_node import play, problem_of, shell
 
 from grampus.domain.run import AttemptState
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 
 SEARCH = "/api/v1/workflows:search"
 COUNTS = ("planned", "succeeded", "failed", "running", "missing")
-
-
-async def upgrade(node):
-    await node.proposer.propose(RaiseVersion(1, versions.newest()))
-    await node.staff()
 
 
 async def calendar(node, name, **query):
@@ -27,7 +20,7 @@ def counts(day):
 
 def test_workflows_are_found_by_name_task_description_tag_and_owner(tmp_path):
     async def scenario(node):
-        await upgrade(node)
+        await node.staff()
         daily = {"cron": "0 2 * * *"}
         await node.apply(shell("crm", "dbt_build", tags=["sales"], owners=["data"], schedule=daily))
         await node.apply(shell("dbt_docs", "a", tags=["sales", "docs"]))
@@ -54,7 +47,7 @@ def test_workflows_are_found_by_name_task_description_tag_and_owner(tmp_path):
 
 def test_the_calendar_has_the_outcome_of_each_day_in_the_zone_of_the_schedule(tmp_path):
     async def scenario(node):
-        await upgrade(node)
+        await node.staff()
         # In UTC, each tick is on the day before.
         await node.apply(shell("load", schedule={"cron": "0 2 * * *", "tz": "Pacific/Auckland"}))
         assert not any(day["missing"] for day in (await calendar(node, "load")).values())
@@ -84,7 +77,7 @@ def test_the_calendar_has_the_outcome_of_each_day_in_the_zone_of_the_schedule(tm
 
 def test_the_calendar_counts_hourly_and_weekly_ticks_across_clock_changes(tmp_path):
     async def scenario(node):
-        await upgrade(node)
+        await node.staff()
         zone = {"tz": "Europe/Berlin", "start": "2025-03-01"}
         both = {"hourly": {"cron": "0 * * * *", **zone}, "weekly": {"cron": "0 6 * * 1", **zone}}
         await node.apply(shell("load", schedules=both))

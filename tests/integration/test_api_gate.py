@@ -142,7 +142,7 @@ def test_a_lone_node_is_a_member_of_the_version_that_its_ledger_has(tmp_path: Pa
         told = (await node.client.get("/api/v1/cluster")).json()
         assert [each["apply_version"] for each in told["members"]] == [told["apply_version"]] == [1]
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def test_what_is_not_there_is_a_problem_document_too(tmp_path: Path) -> None:

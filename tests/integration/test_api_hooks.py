@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 from api_node import Node, play, problem_of, shell
-from api_senders import HOOKS, play_newest, post, start_runs
+from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api.http import request_guard
 from grampus.clock import SystemClock
@@ -82,7 +82,7 @@ def test_github_starts_a_workflow(tmp_path: Path) -> None:
         secrets = (await node.client.get("/api/v1/secrets")).json()["items"]
         assert secrets == [], "that of the hook is gone with it"
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_standard_webhooks_sign_with_a_stored_secret(tmp_path: Path) -> None:
@@ -111,7 +111,7 @@ def test_standard_webhooks_sign_with_a_stored_secret(tmp_path: Path) -> None:
         document = problem_of(await post(node, "paid", body, signed("msg_4")), 503, "not-ready")
         assert "grampus secret put pay" in document["detail"]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 @pytest.mark.parametrize("asked", [{"scheme": "standard", "secret": "pay"}, {"scheme": "token"}])
@@ -126,7 +126,7 @@ def test_a_hook_that_is_checked_otherwise_leaves_no_secret_behind(
             names = ["pay"] if request is asked else ["hook_paid", "pay"]
             assert [each["name"] for each in items] == names
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_a_token_opens_one_hook_and_nothing_else(tmp_path: Path) -> None:
@@ -147,7 +147,7 @@ def test_a_token_opens_one_hook_and_nothing_else(tmp_path: Path) -> None:
         assert (await node.client.delete(f"{HOOKS}/orders")).status_code == 204
         problem_of(await node.client.delete(f"{HOOKS}/orders"), 404, "not-found")
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_events_start_runs_in_order_or_say_why_not(tmp_path: Path) -> None:
@@ -169,7 +169,7 @@ def test_events_start_runs_in_order_or_say_why_not(tmp_path: Path) -> None:
         runs = [(await node.reads.query(RunQueries.run, each["run"])) for each in ticks[1::2]]
         assert [run.params for run in runs if run] == [{"n": 7}, {"n": 9}]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_an_expression_that_takes_too_long_stops_nothing(tmp_path: Path) -> None:
@@ -185,7 +185,7 @@ def test_an_expression_that_takes_too_long_stops_nothing(tmp_path: Path) -> None
         (tick,) = await start_runs(node, "quick", 1)
         assert tick["outcome"] == "run"
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_wrong_events_are_refused(tmp_path: Path) -> None:
@@ -201,7 +201,7 @@ def test_wrong_events_are_refused(tmp_path: Path) -> None:
         answer = await node.client.put(f"{HOOKS}/a", json={"scheme": "github", "secret": "none"})
         assert "grampus secret put none" in answer.json()["detail"]
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)
 
 
 def test_a_cluster_with_older_servers_says_so(tmp_path: Path) -> None:
@@ -211,7 +211,7 @@ def test_a_cluster_with_older_servers_says_so(tmp_path: Path) -> None:
         assert "webhooks and published events need a newer version" in detail
         assert (await node.client.get(HOOKS)).json() == {"items": []}
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def test_too_many_events_are_told_to_come_later(
@@ -231,4 +231,4 @@ def test_too_many_events_are_told_to_come_later(
         assert "are being received" in problem_of(busy, 429, "overloaded")["detail"]
         assert (await node.client.get(HOOKS)).status_code == 200, "others go on"
 
-    play_newest(tmp_path, scenario)
+    play_staffed(tmp_path, scenario)

@@ -130,7 +130,7 @@ def test_a_write_follows_a_change_between_its_check_and_apply(tmp_path, is_key):
         assert await write(anna) == 403
         before_next(node, "propose", RevokeApiToken(1, token_id(bert)))
         assert await write(bert) == 401
-        assert [row[::3] for row in await audit(node)] == [("anna", 1)]
+        assert [row[::3] for row in await audit(node)] == [("user", 1), ("anna", 1)]
 
     play(tmp_path, scenario)
 

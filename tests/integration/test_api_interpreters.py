@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 from urllib.parse import quote
 
@@ -14,8 +13,6 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workbench import InterpreterSetup
 from grampus.domain.workflow import Resources
 from grampus.ids import run_id_of_key
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession2, StartAttempts
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import ReportHealth
@@ -30,16 +27,6 @@ SESSIONS = f"{INTERPRETERS}/sessions"
 ID = "0d3b9a52-6c1f-4a43-9d57-2f0e6a1b8c11"
 PYTHON = b'{"kernels": [{"name": "python3", "display_name": "Python 3", "language": "python"}]}'
 GONE = "1111aaaa-6c1f-4a43-9d57-2f0e6a1b8c11"
-
-
-def play_newest(folder: Path, scenario: Callable[[Node], Awaitable[None]]) -> None:
-    """Like `play`, with the newest apply version."""
-
-    async def newest(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))
-        await scenario(node)
-
-    play(folder, newest)
 
 
 async def staff(node: Node) -> None:
@@ -94,7 +81,7 @@ def test_an_interpreter_is_started_once_and_has_its_id_until_it_ends(tmp_path):
         answer = await node.client.get(f"{INTERPRETERS}/{GONE}")
         assert "grampus kernel list" in problem_of(answer, 404, "not-found")["detail"]
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_an_interpreter_knows_its_note_and_may_use_notes_but_no_interpreters(tmp_path):
@@ -113,7 +100,7 @@ def test_an_interpreter_knows_its_note_and_may_use_notes_but_no_interpreters(tmp
         for path, status in (("notes", 200), ("models", 200), ("interpreters", 401), ("runs", 401)):
             assert (await node.client.get(f"/api/v1/{path}", headers=own)).status_code == status
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_people_who_open_a_note_at_once_get_one_interpreter(tmp_path):
@@ -122,7 +109,7 @@ def test_people_who_open_a_note_at_once_get_one_interpreter(tmp_path):
         assert len({(each["id"], each["interpreter"]["id"]) for each in found}) == 1
         assert len((await node.client.get(INTERPRETERS)).json()["items"]) == 1
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_an_interpreter_is_started_by_the_next_who_opens_the_note(tmp_path, monkeypatch):
@@ -143,7 +130,7 @@ def test_an_interpreter_is_started_by_the_next_who_opens_the_note(tmp_path, monk
         assert one == other
         assert len((await node.client.get(INTERPRETERS)).json()["items"]) == 1
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_a_note_gets_a_new_interpreter_with_a_new_id(tmp_path):
@@ -160,7 +147,7 @@ def test_a_note_gets_a_new_interpreter_with_a_new_id(tmp_path):
         third = await open_note(node)
         assert third["interpreter"]["id"] != second["interpreter"]["id"]
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_a_session_follows_its_note_and_gets_other_kernels(tmp_path):
@@ -181,7 +168,7 @@ def test_a_session_follows_its_note_and_gets_other_kernels(tmp_path):
         assert (await node.client.get(SESSIONS)).json()["items"] == []
         problem_of(await node.client.delete(at), 404, "not-found")
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_pages_that_open_a_note_at_once_end_with_one_interpreter(tmp_path):
@@ -203,7 +190,7 @@ def test_pages_that_open_a_note_at_once_end_with_one_interpreter(tmp_path):
         listed = (await node.client.get(INTERPRETERS)).json()["items"]
         assert [each["note"] for each in listed] == ["b.ipynb", "random-2"]
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 async def write_kernels(node: Node, place: str, value: bytes = PYTHON) -> None:
@@ -221,7 +208,7 @@ def test_kernels_are_those_that_workers_have(tmp_path):
             ("default", "python3", ["w1"]), ("gpu", "python3", ["w2"]),
         ]  # fmt: skip
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_a_notebook_server_may_use_interpreters_while_it_runs_and_nothing_else(tmp_path):
@@ -263,7 +250,7 @@ def test_a_notebook_server_may_use_interpreters_while_it_runs_and_nothing_else(t
         await node.finish(n, AttemptState.FAILED)
         assert await status(INTERPRETERS, valid) == 401
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_an_interpreter_that_waits_says_why_no_worker_takes_it(tmp_path):
@@ -276,7 +263,7 @@ def test_an_interpreter_that_waits_says_why_no_worker_takes_it(tmp_path):
         # This server has no scheduler, and that is why.
         assert found["reason"] == "no scheduler runs on this server now: nothing starts"
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_notes_of_a_synced_folder_get_its_worker(tmp_path: Path) -> None:
@@ -292,7 +279,7 @@ def test_notes_of_a_synced_folder_get_its_worker(tmp_path: Path) -> None:
             found = (await open_note(node, note, group=group))["interpreter"]
             assert (found["folder"], found["group"]) == wanted
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_an_interpreter_prefers_the_worker_with_the_newest_copy(tmp_path):
@@ -309,7 +296,7 @@ def test_an_interpreter_prefers_the_worker_with_the_newest_copy(tmp_path):
         assert pick_worker(workers, graph.endpoints[0]).name == "w2"
         assert pick_worker(workers[:1], graph.endpoints[0]).name == "w1"
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_working_copies_are_listed_without_damaged_keys(tmp_path: Path) -> None:
@@ -333,7 +320,7 @@ def test_a_kernel_gets_the_memory_and_gpus_that_it_asks_for(tmp_path):
         (task,) = (await node.reads.query(RunQueries.graph, name, version)).tasks
         assert task.resources == Resources(memory=2 << 30, gpu=500, enforce=True)
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)
 
 
 def test_a_notebook_is_scheduled_with_what_it_asks_for(tmp_path):
@@ -362,4 +349,4 @@ def test_a_notebook_is_scheduled_with_what_it_asks_for(tmp_path):
         wrong = await node.client.post(schedules, json=body | {"cron": "often"})
         problem_of(wrong, 422, "invalid-input")
 
-    play_newest(tmp_path, scenario)
+    play(tmp_path, scenario)

@@ -1,7 +1,5 @@
 """Tags and owners over the HTTP API."""
 
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from tests.integration.api_node import play, problem_of
 
 API = "/api/v1"
@@ -11,7 +9,6 @@ TASKS = [{"name": "a", "action": {"type": "shell", "command": "true"}}]
 def test_lists_and_rules_select_by_tags_and_owners(tmp_path):
     async def scenario(node):
         api = node.client
-        await node.proposer.propose(RaiseVersion(1, newest()))
         for name, labels in {"a": {"tags": ["y", "x", "x"]}, "b": {"owners": ["data"]}}.items():
             definition = {"name": name, "tasks": TASKS, **labels}
             (await api.post(f"{API}/workflows", json={"definition": definition})).raise_for_status()

@@ -26,12 +26,6 @@ def manifest(*texts: bytes, **more: Any) -> dict[str, Any]:
     return {**msgspec.to_builtins(made), **more}
 
 
-async def ready(node: Node) -> httpx.AsyncClient:
-    """Raises the ledger to the apply version that knows models."""
-    await node.proposer.propose(RaiseVersion(1, 4))  # type: ignore[arg-type]
-    return node.client
-
-
 async def act_as(node: Node, run: str) -> None:
     """Sends the credential of the newest attempt of a run with all further requests."""
     token = await node.reads.query(
@@ -52,7 +46,7 @@ async def add(api: httpx.AsyncClient, text: bytes, **more: Any) -> httpx.Respons
 
 def test_files_are_stored_before_the_version(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         hashes = [content_hash(text) for text in (b"one", b"two")]
         body = {"manifest": manifest(b"one", b"two"), "metrics": {"auc": 0.9, "n": 3}}
         await api.put(f"{FILES}/{hashes[0]}", content=b"one")
@@ -78,7 +72,7 @@ def test_files_are_stored_before_the_version(tmp_path: Path) -> None:
 
 def test_a_version_is_strict_when_its_client_asks_and_all_servers_can(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
 
         async def added() -> tuple[int, bool]:
             made = (await add(api, b"one")).json()
@@ -94,12 +88,12 @@ def test_a_version_is_strict_when_its_client_asks_and_all_servers_can(tmp_path: 
         del api.headers["Grampus-Strict"]
         assert await added() == (1, False)
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=4)
 
 
 def test_aliases_and_deletion(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         await add(api, b"one", alias="prod", if_version=0)
         await add(api, b"two")
         url = f"{MODELS}/delay/aliases/prod"
@@ -149,7 +143,7 @@ def test_aliases_and_deletion(tmp_path: Path) -> None:
 )  # fmt: skip
 def test_what_is_wrong_with_a_manifest(tmp_path: Path, change: dict[str, Any], field: str) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         answer = await api.post(
             f"{MODELS}/delay/versions", json={"manifest": manifest(b"x", **change)}
         )
@@ -162,7 +156,7 @@ def test_what_is_wrong_with_a_manifest(tmp_path: Path, change: dict[str, Any], f
 
 def test_names_that_are_refused(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         body = {"manifest": manifest(b"x")}
         named = await api.post(f"{MODELS}/a.b/versions", json=body)
         assert (
@@ -179,7 +173,7 @@ def test_names_that_are_refused(tmp_path: Path) -> None:
 
 def test_a_task_adds_versions_while_it_runs_and_can_do_nothing_else(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         await node.staff()
         await node.apply(shell("train", "fit"))
         run = await node.start("train")
@@ -209,7 +203,7 @@ def test_a_task_adds_versions_while_it_runs_and_can_do_nothing_else(tmp_path: Pa
 
 def test_a_server_that_is_behind_accepts_no_write_of_an_attempt_that_has_ended(tmp_path):
     async def scenario(node):
-        api = await ready(node)
+        api = node.client
         await node.staff()
         await node.apply(shell("train", "fit"))
         run = await node.start("train")
@@ -229,7 +223,7 @@ def test_a_server_that_is_behind_accepts_no_write_of_an_attempt_that_has_ended(t
 
 def test_a_task_that_scores_tables_only_reads_models(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         await node.staff()
         await add(api, b"one", alias="prod")
         action = {"type": "score", "model": "delay@prod", "source": ["/in.csv"], "target": "/out"}
@@ -257,4 +251,4 @@ def test_a_cluster_with_an_older_server_has_no_models(tmp_path: Path) -> None:
             "models need a newer version" in problem_of(refused, 409, "version-mismatch")["detail"]
         )
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)

@@ -11,7 +11,6 @@ import httpx
 import pytest
 
 from grampus.ledger.backup import unpack
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.notes.queries import note_history
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -23,15 +22,9 @@ NOTES = "/api/v1/notes"
 NOTEBOOK = b'{"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}'
 
 
-async def ready(node: Node) -> httpx.AsyncClient:
-    """Raises the ledger to the apply version that knows notes."""
-    await node.proposer.propose(RaiseVersion(1, 3))  # type: ignore[arg-type]
-    return node.client
-
-
 def test_save_read_and_save_again(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         made = await api.put(
             f"{NOTES}/a/b.txt", content=b"one", headers={"Grampus-Author": "J%C3%B6"}
         )
@@ -55,7 +48,7 @@ def test_save_read_and_save_again(tmp_path: Path) -> None:
 
 def test_a_save_that_has_not_seen_the_newest_one(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api, url = await ready(node), f"{NOTES}/n.ipynb"
+        api, url = node.client, f"{NOTES}/n.ipynb"
         await api.put(url, content=NOTEBOOK)
         tags = [(await api.get(url)).headers["etag"] for _ in range(2)]
         assert tags[0] != tags[1]
@@ -81,7 +74,7 @@ def test_a_save_that_has_not_seen_the_newest_one(tmp_path: Path) -> None:
 )
 def test_names_that_people_and_systems_use(tmp_path: Path, name: str) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         url = f"{NOTES}/{quote(name, safe='')}"
         assert (await api.put(url, content=b"x")).status_code == 200
         assert (await api.get(url)).content == b"x"
@@ -94,7 +87,7 @@ def test_names_that_people_and_systems_use(tmp_path: Path, name: str) -> None:
 
 def test_names_that_are_refused(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         for path in ("a%00b", "a%07b", "%FF", "a/%2E%2E/b", "x" * 256, "a/" * 40 + "b"):
             answer = await api.put(f"{NOTES}/{path}", content=b"x")
             assert problem_of(answer, 422, "invalid-input")["problems"][0]["field"] == "path.path"
@@ -116,7 +109,7 @@ def test_names_that_are_refused(tmp_path: Path) -> None:
 
 def test_folders_moves_deletes_and_restores(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         assert (await api.post(f"{NOTES}/a/create-folder")).json() == {"path": "a", "created": True}
         assert (await api.post(f"{NOTES}/a/create-folder")).json()["created"] is False
         for number in range(3):
@@ -148,12 +141,11 @@ def test_before_all_servers_know_notes(tmp_path: Path) -> None:
         answer = await node.client.put(f"{NOTES}/n", content=b"x")
         assert "notes" in problem_of(answer, 409, "version-mismatch")["detail"]
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def test_the_stream_of_changes(tmp_path: Path) -> None:
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
-        await ready(node)
         await client.put(f"{NOTES}/old", content=b"x")
         seen: list[dict[str, object]] = []
         last = ""
@@ -188,7 +180,7 @@ def test_the_stream_of_changes(tmp_path: Path) -> None:
 
 def test_a_restored_snapshot_has_the_notes(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         for text in (b"one", b"two"):
             await api.put(f"{NOTES}/a/n", params={"replace": True}, content=text)
         (tmp_path / "snapshot").write_bytes((await api.get("/api/v1/cluster/snapshot")).content)

@@ -14,8 +14,6 @@ from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.tasks import TaskColumns
 from grampus.domain.run import AttemptState, Value
 from grampus.ids import content_hash, run_id_of_key
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
 
 RAW = {"Accept": "application/octet-stream"}
 PARAMS = [
@@ -113,7 +111,6 @@ def test_params_are_held_to_all_that_is_declared(tmp_path: Path) -> None:
     ]
 
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         await node.apply(shell("w", params=declared))
         body = {"workflow": "w", "params": {"mode": "all", "ids": [1, "2"], "until": "today"}}
         answer = await node.client.post("/api/v1/runs", json=body)

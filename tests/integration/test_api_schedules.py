@@ -14,7 +14,6 @@ from cli_node import published
 from grampus.cli import main as cli
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     BeginLeadership,
@@ -23,7 +22,6 @@ from grampus.ledger.runs.commands import (
     SkipTicks,
     pack_definition,
 )
-from grampus.ledger.versions import newest
 
 #: 2026-11-20 in Paris, where a day begins at 23:00 in UTC.
 TICK = 1_795_129_200_000
@@ -92,7 +90,6 @@ def test_what_is_to_come_is_foretold_from_now_on(tmp_path: Path) -> None:
 def test_one_of_several_schedules_has_its_name_in_the_path(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         later = {"cron": "0 5 * * *"}
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.apply(shell("report", schedules={"eu": SIX, "us": later}))
         base = "/api/v1/schedules"
         items = (await node.client.get(base)).json()["items"]
@@ -118,7 +115,6 @@ def test_one_of_several_schedules_has_its_name_in_the_path(tmp_path: Path) -> No
 
 def test_a_schedule_after_others_says_what_it_waits_for(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         both = {"after": ["nightly", "crm"], "per": "day", "tz": "", "overlap": "queue"}
         applied = await node.apply(shell("report", schedule=both))
         assert applied["note"].splitlines() == [

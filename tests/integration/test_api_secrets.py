@@ -5,13 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-import httpx
 import pytest
 
 from grampus.cli.commands.recovery import restore_folder
 from grampus.domain.secrets.backup_key import format_backup_key
 from grampus.errors import Refused, UsageError
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -24,15 +22,9 @@ API = "/api/v1"
 TOKEN = "t0ken-of-the-crm"
 
 
-async def ready(node: Node) -> httpx.AsyncClient:
-    """Raises the ledger to the apply version that knows secrets."""
-    await node.proposer.propose(RaiseVersion(1, 4))  # type: ignore[arg-type]
-    return node.client
-
-
 def test_no_answer_has_a_value(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         made = await api.put(f"{API}/secrets/crm", json={"value": TOKEN})
         assert (made.status_code, made.json()["created"]) == (200, True), made.text
         fields = {"url": f"postgresql://etl:{TOKEN}@db/dw"}
@@ -65,7 +57,7 @@ def test_errors_name_the_field_and_not_its_content(
     tmp_path: Path, path: str, body: dict[str, Any], place: str
 ) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         answer = await api.put(f"{API}/{path}", json=body)
         problem = problem_of(answer, 422, "invalid-input")
         assert place in [each["field"] for each in problem["problems"]]
@@ -81,12 +73,12 @@ def test_a_cluster_of_an_earlier_version_says_what_to_upgrade(tmp_path: Path) ->
         problem = problem_of(answer, 409, "version-mismatch")
         assert "secrets and connections need a newer version" in problem["detail"]
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def test_the_cluster_advises_to_store_the_backup_key_until_that_is_done(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
 
         async def advice() -> list[str]:
             found: list[str] = (await api.get(f"{API}/cluster")).json()["advice"]
@@ -110,7 +102,7 @@ def test_a_restored_cluster_has_its_secrets_if_the_key_is_there(tmp_path: Path) 
     file, keys = tmp_path / "snapshot", list[str]()
 
     async def scenario(node: Node) -> None:
-        api = await ready(node)
+        api = node.client
         await api.put(f"{API}/secrets/crm", json={"value": TOKEN})
         keys.extend((await api.get(f"{API}/cluster/backup-key")).json()["keys"])
         await api.put(f"{API}/secrets/later", json={"value": TOKEN})

@@ -10,7 +10,7 @@ from typing import Any
 import httpx
 import pytest
 from api_node import TOKEN, Node, play, problem_of, shell
-from service_ground import NEWEST, Crew, definition
+from service_ground import Crew, definition
 
 from grampus.api.backend import GatewayStatus
 from grampus.api.gateway_url import service_url
@@ -27,7 +27,6 @@ class Ground:
         self.node, self.crew = node, Crew()
 
     async def begin(self) -> None:
-        await self.node.proposer.propose(NEWEST)  # type: ignore[arg-type]
         self.crew.begun(await self.node.proposer.propose(*self.crew.begin()))
 
     async def apply(self, text: str = PAGES, replicas: int | None = None) -> dict[str, Any]:

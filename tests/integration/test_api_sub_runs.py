@@ -20,7 +20,6 @@ def report(**params: str) -> dict[str, Any]:
 
 def test_publishing_says_what_will_go_wrong(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         note = (await node.apply(report(dya="2026-11-21")))["note"]
         assert note == "first will fail: there is no workflow clean yet"
         await node.apply(shell("clean", params=[{"name": "day", "required": True}]))
@@ -37,7 +36,6 @@ def test_publishing_says_which_wait_will_fail(tmp_path: Path) -> None:
         return {"name": "report", "tasks": [{"name": "first", "action": action}]}
 
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         note = (await node.apply(waits("clean/load")))["note"]
         assert note == "first will fail: there is no workflow clean yet"
         await node.apply(shell("clean"))
@@ -50,7 +48,6 @@ def test_publishing_says_which_wait_will_fail(tmp_path: Path) -> None:
 
 def test_each_run_names_the_other(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.apply(shell("clean"))
         await node.apply(report())
         run = (await node.client.post("/api/v1/runs", json={"workflow": "report"})).json()["id"]
@@ -78,7 +75,6 @@ def test_each_run_names_the_other(tmp_path: Path) -> None:
 
 def test_a_cluster_that_is_being_upgraded_ignores_what_a_workflow_returns(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, 4))  # type: ignore[arg-type]
         definition = shell("clean", "a", returns="a")
         assert (await node.apply(definition))["version"] == 1
         await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
@@ -86,4 +82,4 @@ def test_a_cluster_that_is_being_upgraded_ignores_what_a_workflow_returns(tmp_pa
         found = (await node.client.get("/api/v1/workflows/clean")).json()["definition"]
         assert found["returns"] == "a"
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=4)

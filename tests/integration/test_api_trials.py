@@ -30,7 +30,6 @@ async def raise_version(node: Node) -> None:
 
 def test_a_definition_runs_and_is_not_published(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await raise_version(node)
         await node.apply(shell("w", "a"))
         params = [{"name": "n", "type": "int", "default": 3}]
         body = {"definition": shell("w", "a", "b", params=params), "id": an_id(7)}
@@ -83,7 +82,7 @@ def test_what_is_wrong_with_a_trial_is_told_and_nothing_is_there(tmp_path: Path)
         assert (await node.client.get("/api/v1/runs")).json()["items"] == []
         assert await node.reads.query(RunQueries.workflow, "w", 1) is None
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def in_a_thread(folder: Path, ask: Callable[[Client, Node], None]) -> None:
@@ -116,7 +115,7 @@ def test_the_client_tries_a_file_or_a_function(tmp_path: Path) -> None:
             with pytest.raises(UsageError, match="not the name 'w'"):
                 client.start("w", trial=True)
 
-    play_live(tmp_path, scenario)
+    play_live(tmp_path, scenario, version=1)
 
 
 def test_a_start_from_python_that_is_refused_has_published_nothing(tmp_path: Path) -> None:

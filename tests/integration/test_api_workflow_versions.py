@@ -6,13 +6,9 @@ from pathlib import Path
 
 from api_node import Node, play, problem_of, shell
 
-from grampus.ledger import versions
-from grampus.ledger.commands import RaiseVersion
-
 
 def test_versions_are_told_newest_first_also_after_the_workflow_was_deleted(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         for tasks in ("a", "ab", "abc"):
             await node.apply(shell("w", *tasks))
         trial = await node.client.post("/api/v1/runs:trial", json={"definition": shell("w", "t")})

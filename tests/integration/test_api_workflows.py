@@ -59,12 +59,11 @@ def test_what_the_cluster_cannot_read_yet_is_refused_with_the_reason(
         await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         assert (await node.apply(definition))["version"] == 2
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, version=1)
 
 
 def test_a_client_of_an_earlier_release_gets_no_marks_that_it_cannot_read(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         wait = {"type": "wait", "file": "/in/a", "strict": True}
         task = {"name": "a", "action": wait, "when": "{{ true }}", "strict": True}
         schedule = {"event": "a", "where": "{{ event.ok }}", "overlap": "queue", "strict": True}
@@ -349,7 +348,6 @@ def test_secret_values_of_env_are_hidden_like_passwords_in_urls(tmp_path: Path) 
 
 def test_a_sql_task_with_a_file_server_is_refused(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, 4))  # type: ignore[arg-type]
         connection = {"kind": "sql", "fields": {"url": "ftp://u:pa55word@files.example.org/"}}
         await node.client.put("/api/v1/connections/files?workflows=w*", json=connection)
         by_name = sql_task("{{ connections.files.url }}")
@@ -402,7 +400,6 @@ def test_a_run_can_be_started_with_the_params_of_another_one(tmp_path: Path) -> 
 
 def test_a_note_names_secrets_that_do_not_exist_yet(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, versions.newest()))  # type: ignore[arg-type]
         key = AddVaultKey(1, "k", "root", b"x", "")
         items = [
             PutItem(1, name, scope, kind, {}, "k", b"x", None, "user")

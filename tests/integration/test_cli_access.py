@@ -9,24 +9,21 @@ import pytest
 from cli_node import caller, found
 
 from grampus.errors import Forbidden, NotFound
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import OpenWorkerSession
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 
 
 @pytest.fixture
-def node(tmp_path, monkeypatch):
+def node(request, tmp_path, monkeypatch):
     (tmp_path / "etl.yaml").write_text("workflow: etl_a\ntasks: {a: {shell: 'true'}}\n")
     monkeypatch.chdir(tmp_path)
-    with found(tmp_path, monkeypatch) as node:
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         yield node
 
 
 @pytest.fixture
 def grampus(node, capsys):
     """Runs a command that has to end with `code`, and returns all that it has printed."""
-    node.command(RaiseVersion(1, newest()))
     call = caller(capsys)
 
     def run(line, code=0):
@@ -37,6 +34,7 @@ def grampus(node, capsys):
     return run
 
 
+@pytest.mark.parametrize("node", [7], indirect=True)
 def test_the_first_user_waits_for_the_upgrade_of_all_servers(node, capsys):
     code, _, err = caller(capsys)("user", "add", "anna", "--role", "viewer", "--yes")
     assert code == 4

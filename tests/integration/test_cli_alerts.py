@@ -11,7 +11,6 @@ from cli_node import Call, Node, Puppet, caller, found
 
 from grampus.domain.run import AttemptState
 from grampus.ledger.alerts.commands import OpenNotification
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.sdk.client import Client
 
@@ -22,7 +21,6 @@ def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     file.write_text("workflow: etl_nightly\ntasks: {a: {shell: 'true'}}\n")
     node: Node
     with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 4))])
         with Client() as client:
             client.apply(file)
             client.connections.put("team", "https://chat.example/services/x", kind="slack")

@@ -10,9 +10,8 @@ from cli_node import caller, found
 
 from grampus.domain.workflow import Notebook, Sql, Task, Workflow
 from grampus.errors import InvalidInput, Refused
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import OpenWorkerSession
-from grampus.ledger.versions import RELEASED, newest
+from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
 
@@ -25,8 +24,7 @@ CALLING = "tasks:\n  a:\n    python: vacuum_lake:run\n"
 @pytest.fixture
 def node(request, tmp_path, monkeypatch):
     version = getattr(request, "param", newest())
-    with found(tmp_path, monkeypatch) as node:
-        node.command(RaiseVersion(0, version))
+    with found(tmp_path, monkeypatch, version) as node:
         status = json.loads(node.cluster._status()) | {"apply_version": version}
         monkeypatch.setattr(node.cluster, "_status", lambda: json.dumps(status).encode())
         (tmp_path / "flows").mkdir()
@@ -45,7 +43,7 @@ def client(node):
         yield client
 
 
-both_releases = pytest.mark.parametrize("node", [newest(), RELEASED], indirect=True)
+both_releases = pytest.mark.parametrize("node", [newest(), 7], indirect=True)
 
 
 def write(name, body, kind="workflow"):
@@ -106,7 +104,7 @@ def test_invalid_definitions_and_refusals_are_reported_together(grampus, client)
         assert text in err
 
 
-@pytest.mark.parametrize("node", [RELEASED], indirect=True)
+@pytest.mark.parametrize("node", [7], indirect=True)
 def test_an_old_cluster_that_stops_half_way_says_what_is_published(grampus, client):
     grampus("service", "apply", write("b", "shell: x\nreplicas: 2", "service"))
     crowded = write("b", "shell: x\nexclusive: true", "service")

@@ -16,7 +16,6 @@ from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.templates.template import render
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.errors import SecretMissing, UsageError
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.local_run.secrets import local_secrets
 from grampus.tasks.secret_values import SecretValues
 
@@ -26,8 +25,7 @@ KEY = "0123456789abcdef0123456789abcdef"
 
 @pytest.fixture
 def node(request, tmp_path, monkeypatch):
-    with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, getattr(request, "param", 8)))])
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         yield node
 
 

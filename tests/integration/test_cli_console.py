@@ -20,7 +20,6 @@ import pytest
 from api_node import TOKEN, play_live
 from api_node import Node as ApiNode
 from cli_node import Call, Node, caller, found
-from service_ground import NEWEST
 
 from grampus.api.backend import GatewayStatus
 from grampus.cli.console import relay
@@ -118,7 +117,6 @@ def test_the_tunnel_also_has_the_port_of_services(
 ) -> None:
     monkeypatch.setenv("SSH_CONNECTION", "192.0.2.1 50000 192.0.2.2 22")
     node.gateway = GatewayStatus(9002)
-    node.command(NEWEST)  # type: ignore[arg-type]
     (tmp_path / "a.yaml").write_text("service: a\nshell: serve\n")
     assert grampus("service", "apply", str(tmp_path / "a.yaml"))[0] == 0
     assert " -L 9002:127.0.0.1:9002 HOST\n" in grampus("console")[2]
@@ -248,7 +246,6 @@ def test_the_printed_call_of_a_hook_trusts_the_authority_of_the_cluster(
     env |= {"GRAMPUS_STATE": str(tmp_path / "state"), "GRAMPUS_TOKEN": TOKEN}
 
     async def scenario(node: ApiNode, client: httpx.AsyncClient) -> None:
-        await node.proposer.propose(NEWEST)
         server = str(client.base_url).rstrip("/")
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", "grampus.cli.main",

@@ -104,7 +104,7 @@ def test_a_story_has_a_line_for_everything(node: Node, grampus: Call) -> None:
     assert code == 0
     lines = out.splitlines()
     clock = r"\d\d:\d\d:\d\d\.\d{3}  "
-    assert re.fullmatch(clock + r" {7}  submitted: etl version 1", lines[0])
+    assert re.fullmatch(clock + r" {7}  submitted by \S+: etl version 1", lines[0])
     ended = r"\+[\d.]+s  load/1 FAILED on w1 after [\d.]+s: exit code 3: no rows"
     assert [line for line in lines if re.fullmatch(clock + " *" + ended, line)]
     assert "report is UPSTREAM_FAILED: load did not succeed" in out

@@ -6,8 +6,6 @@ import pytest
 from cli_etl import ETL, Loaded, load_fails, play
 from cli_node import caller, found
 
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 
 DAILY = 'workflow: daily\nschedule: {cron: "0 2 * * *"}\ntasks:\n  a: {shell: "true"}\n'
@@ -40,7 +38,6 @@ def test_start_and_retry_stop_waiting_and_the_run_continues(node, client, grampu
 
 
 def test_a_backfill_continues(node, grampus, tmp_path):
-    node.command(RaiseVersion(1, newest()))
     (tmp_path / "daily.yaml").write_text(DAILY)
     grampus("workflow", "apply", str(tmp_path / "daily.yaml"))
     start = ("start", "daily", "--from", "2026-01-01", "--to", "2026-01-02", "--wait")

@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 from cli_node import caller, found
 
-from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 
 PLAIN = "workflow: {}\ntasks: {{a: {{shell: x}}}}\n"
@@ -18,8 +16,7 @@ PLAIN = "workflow: {}\ntasks: {{a: {{shell: x}}}}\n"
 @pytest.fixture
 def grampus(tmp_path, monkeypatch, capsys):
     """Runs commands in a new project."""
-    with found(tmp_path, monkeypatch) as node:
-        node.command(RaiseVersion(0, newest()))
+    with found(tmp_path, monkeypatch):
         (tmp_path / "shop").mkdir()
         monkeypatch.chdir(tmp_path / "shop")
         call = caller(capsys)

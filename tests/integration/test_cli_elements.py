@@ -9,11 +9,9 @@ from pathlib import Path
 import pytest
 from cli_node import Call, Node, caller, found
 
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import BeginLeadership
 from grampus.ledger.runs.flow_commands import AddItems, DecideTasks, Decision, FillMap
 from grampus.ledger.runs.queries.work.open_work import open_work
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 
 YAML = """
@@ -26,7 +24,6 @@ tasks:
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     with found(tmp_path, monkeypatch) as node:
-        node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         yield node
 
 

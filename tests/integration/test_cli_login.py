@@ -16,7 +16,6 @@ from cli_node import TOKEN, caller, found
 from identity_provider import SECRET, providing
 
 from grampus.auth import passwords
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 from grampus.sdk.http.discovery import find_servers, publish
 from grampus.sdk.http.saved_logins import SavedLogin, write_logins
@@ -27,7 +26,6 @@ def node(tmp_path, monkeypatch):
     monkeypatch.setattr(passwords, "COSTS", CHEAP)
     monkeypatch.delenv("SSH_CONNECTION", raising=False)
     with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 8))])
         yield node
 
 

@@ -35,9 +35,8 @@ class MakesFolder:
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
-    with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 4))])
+def node(request, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         monkeypatch.chdir(tmp_path)
         for number in (1, 2, 3):
             (tmp_path / f"{number}.onnx").write_bytes(linear_onnx([[1], [2], [3]], [number]))
@@ -226,6 +225,7 @@ def test_a_service_says_when_workers_may_lack_the_packages_of_its_replicas(
     assert (code, "serving extra" in err) == (0, False), err
 
 
+@pytest.mark.parametrize("node", [4], indirect=True)
 def test_an_alias_is_rolled_back_step_by_step(node: Node, grampus: Call) -> None:
     for number in (1, 2):
         grampus("model", "add", "delay", f"{number}.onnx", "--alias", "prod")
@@ -241,6 +241,7 @@ def test_an_alias_is_rolled_back_step_by_step(node: Node, grampus: Call) -> None
     assert "delay@prod" in grampus("model", "rollback", "delay@2")[2]
 
 
+@pytest.mark.parametrize("node", [4], indirect=True)
 def test_a_version_whose_columns_are_guessed_has_a_warning(grampus: Call, node: Node) -> None:
     Path("m.pkl").write_bytes(pickle.dumps([1]))
     with Client() as client:
@@ -260,6 +261,7 @@ def test_show_lists_the_declared_columns(grampus: Call) -> None:
     assert "columns    zip (text), day (datetime)\n" in grampus("model", "show", "m")[1]
 
 
+@pytest.mark.parametrize("node", [7], indirect=True)
 def test_an_earlier_matrix_without_names_has_a_warning(grampus: Call) -> None:
     grampus("model", "add", "bare", "1.onnx")
     grampus("model", "add", "named", "1.onnx", "--columns", "a,b,c")

@@ -15,7 +15,6 @@ from cli_node import Call, Node, Puppet, caller, found, newest
 
 from grampus.domain.run import AttemptState
 from grampus.errors import ConditionFailed, InvalidInput, NotFound, TooLarge
-from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 
@@ -23,9 +22,8 @@ NOTEBOOK = '{"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}'
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
-    with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 3))])
+def node(request, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         monkeypatch.chdir(tmp_path)
         yield node
 
@@ -86,6 +84,7 @@ def test_deleting_and_bringing_back(grampus: Call, tmp_path: Path) -> None:
     assert grampus("note", "get", "c/n.ipynb")[1] == NOTEBOOK
 
 
+@pytest.mark.parametrize("node", [7], indirect=True)
 def test_wrong_input_is_one_clear_error(grampus: Call, tmp_path: Path) -> None:
     (tmp_path / "n.ipynb").write_text("text")
     (tmp_path / "large").write_bytes(bytes(16 * 1024 * 1024 + 1))
@@ -114,8 +113,6 @@ def test_the_client(node: Node) -> None:
         for path, error in (("none", NotFound), ("", InvalidInput), ("a/../b", InvalidInput)):
             with pytest.raises(error):
                 notes.get(path)
-        with pytest.raises(TooLarge):
-            notes.put("large", bytes(16 * 1024 * 1024 + 1))
         with closing(notes.changes(after=0)) as changes:
             assert [next(changes).change for _ in range(3)] == ["created", "saved", "saved"]
 
@@ -175,6 +172,7 @@ def test_a_workflow_with_a_param_without_effect_is_applied(
     assert err.count("note: task a: n.ipynb has no param `rws` (did you mean `rows`?)") == 1
 
 
+@pytest.mark.parametrize("node", [3], indirect=True)
 def test_large_files_are_streamed(node, grampus, tmp_path):
     data = os.urandom(1 << 20) * 40
     (tmp_path / "large.bin").write_bytes(data)
@@ -207,7 +205,6 @@ def test_a_download_that_fails_leaves_the_file_as_it_was(node, grampus, tmp_path
 
 
 def test_scheduling_again_names_the_params_that_are_dropped(node, grampus, tmp_path):
-    node.apply([encode_command(RaiseVersion(1, 8))])
     (tmp_path / "n.ipynb").write_text(with_params("rows = 2\nstop = 9", "print(rows, stop)"))
     assert grampus("note", "put", "n.ipynb")[0] == 0
     assert "print(rows, stop)" in grampus("note", "get", "n.ipynb", "-")[1]
@@ -218,7 +215,6 @@ def test_scheduling_again_names_the_params_that_are_dropped(node, grampus, tmp_p
 
 
 def test_moving_or_deleting_a_scheduled_notebook_names_its_workflow(node, grampus, tmp_path):
-    node.apply([encode_command(RaiseVersion(1, versions.newest()))])
     (tmp_path / "n.ipynb").write_text(NOTEBOOK)
     for folder in ("a/", "ab/"):
         grampus("note", "put", "n.ipynb", folder)
@@ -229,3 +225,9 @@ def test_moving_or_deleting_a_scheduled_notebook_names_its_workflow(node, grampu
     for path, code in (("c/n.ipynb", 0), ("x/n.ipynb", 4)):
         assert grampus("note", "schedule", path, "0 6 * * *", "--name", "note_n")[0] == code
     assert "note_n runs c/n.ipynb" in grampus("note", "delete", "c/n.ipynb")[2]
+
+
+@pytest.mark.parametrize("node", [7], indirect=True)
+def test_an_older_cluster_refuses_a_large_note(node):
+    with Client() as client, pytest.raises(TooLarge):
+        client.notes.put("large", bytes(16 * 1024 * 1024 + 1))

@@ -10,11 +10,9 @@ import pytest
 from cli_node import Call, Node, caller, found
 
 from grampus.domain.workflow import PoolClaim
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession, StartAttempts
 from grampus.ledger.runs.flow_commands import AddItems, DecideTasks, Decision, FillMap
 from grampus.ledger.runs.queries.work.open_work import open_work
-from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.yaml.dump import dump
@@ -39,7 +37,6 @@ def etl():
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     with found(tmp_path, monkeypatch) as node:
-        node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         yield node
 
 

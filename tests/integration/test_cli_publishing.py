@@ -23,9 +23,9 @@ tasks: {{a: {{shell: "{command}"}}}}
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+def node(request, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     monkeypatch.delenv("GRAMPUS_RUN", raising=False)
-    with found(tmp_path, monkeypatch) as node:
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         yield node
 
 
@@ -65,6 +65,7 @@ def test_a_start_of_a_file_says_that_it_publishes_and_when_it_runs_by_itself(
     assert first(err).startswith("report v3 published (v2 before); no longer scheduled; to run")
 
 
+@pytest.mark.parametrize("node", [1], indirect=True)
 def test_a_trial_publishes_nothing_and_is_called_one(
     node: Node, grampus: Call, tmp_path: Path
 ) -> None:
@@ -96,7 +97,6 @@ def test_a_trial_publishes_nothing_and_is_called_one(
 def test_a_start_that_is_refused_has_published_nothing(
     node: Node, grampus: Call, tmp_path: Path, trial: tuple[str, ...]
 ) -> None:
-    node.command(RaiseVersion(1, 2))  # type: ignore[arg-type]
     for options, why in (
         (("-p", "day=soon"), "day"),
         (("-p", "dya=2026-01-01"), "did you mean `day`"),

@@ -13,7 +13,7 @@ import pytest
 from cli_node import Call, Node, caller, found, published
 
 from grampus.errors import ConditionFailed, NotFound, Refused
-from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.commands import encode_command
 from grampus.ledger.vault.commands import AddVaultKey, PutItem
 from grampus.sdk.client import Client
 
@@ -30,7 +30,6 @@ class Type(Protocol):
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 4))])
         yield node
 
 
@@ -218,7 +217,6 @@ def test_what_another_server_can_read_is_not_deleted(
     lose_key(node, ("secrets.crm", "*", "secret", {}))
     (tmp_path / "n2").mkdir()
     with published(tmp_path / "n2", tmp_path / "state") as other:
-        other.apply([encode_command(RaiseVersion(1, 4))])
         server = ("--server", node.url)
         node.cluster.others.append(other.url.removeprefix("http://"))
         lose_key(other, ("secrets.crm", "*", "secret", {}))

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import httpx
 from api_node import TOKEN, Node, play_live
-from service_ground import NEWEST, definition
+from service_ground import definition
 
 from grampus.api.backend import GatewayStatus
 from grampus.clock import SystemClock
@@ -31,7 +31,6 @@ def test_requests_of_the_browser_are_passed_on_to_the_gateway(tmp_path: Path) ->
     env |= {"GRAMPUS_STATE": str(tmp_path / "state"), "GRAMPUS_TOKEN": TOKEN}
 
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
-        await node.proposer.propose(NEWEST)  # type: ignore[arg-type]
         body = {"definition": definition("service: pages\nshell: serve")}
         assert (await node.client.post("/api/v1/services", json=body)).status_code == 200
         # The API itself stands for the gateway.

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 from cli_node import Call, Node, caller, found
-from service_ground import NEWEST, Crew
+from service_ground import Crew
 
 from grampus.api.backend import GatewayStatus
 from grampus.domain.cluster.lease import KEEP
@@ -39,7 +39,6 @@ class Worker:
 
     def __init__(self, node: Node) -> None:
         self._node, self._crew = node, Crew()
-        node.command(NEWEST)  # type: ignore[arg-type]
         self._crew.begun([node.command(command) for command in self._crew.begin()])
         self._numbers: dict[str, int] = {}
         self._stop = threading.Event()

@@ -11,7 +11,6 @@ from cli_node import Call, Node, Puppet, all_succeed, caller, found
 
 from grampus.domain.workflow import Param, Shell, Task, Workflow
 from grampus.errors import InvalidInput, Problem
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
@@ -29,7 +28,6 @@ ETL = Workflow(
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     with found(tmp_path, monkeypatch) as node:
-        node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         node.command(ApplyWorkflow2(1, "etl", newest(), pack_definition(ETL.content())))
         yield node
 

@@ -10,7 +10,6 @@ import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.workflow import Deadline, Schedule, Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, BeginLeadership, SubmitRun, pack_definition
 from grampus.ledger.versions import newest
 from grampus.scheduler import deadline_driver
@@ -48,7 +47,6 @@ def _no_delays(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def begin(node: Node) -> tuple[DeadlineDriver, Clock, asyncio.Task[None]]:
-    await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
     await node.staff()
     clock: Any = Clock()
     driver = DeadlineDriver(node.proposer, node.reads, clock)

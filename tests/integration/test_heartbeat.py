@@ -8,9 +8,7 @@ from pathlib import Path
 
 from grampus.clock import SystemClock
 from grampus.domain.secrets.connection import ConnectionKind
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.vault.events import VaultChanged
-from grampus.ledger.versions import newest
 from grampus.server.alerts import heartbeat_calls as heartbeat
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from tests.integration.api_node import Node, play
@@ -56,7 +54,6 @@ class Site:
 
 def with_site(folder: Path, scenario: Callable[[Site], Awaitable[None]], *answers: Answer) -> None:
     async def go(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.staff()
         with receiving(*answers) as web:
             site = Site(node, web)
@@ -181,7 +178,6 @@ def test_a_service_that_never_answers_holds_up_nothing(tmp_path: Path, monkeypat
 
 def test_only_a_leader_with_a_majority_calls(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
-        await node.proposer.propose(RaiseVersion(1, newest()))  # type: ignore[arg-type]
         await node.staff()
         with receiving() as web:
             site = Site(node, web)

@@ -17,8 +17,8 @@ from grampus.sdk.client import Client
 
 
 @pytest.fixture
-def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
-    with found(tmp_path, monkeypatch) as node:
+def node(request, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         yield node
 
 
@@ -28,7 +28,6 @@ def grampus(node: Node, capsys: pytest.CaptureFixture[str]) -> Call:
 
 
 def test_events_reach_all_listeners_or_one(node: Node) -> None:
-    node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
     heard: dict[str, list[object]] = {"w1": [], "w2": []}
     with Client() as client:
         start = client.send_event("begin").event
@@ -53,7 +52,6 @@ def test_events_reach_all_listeners_or_one(node: Node) -> None:
 
 
 def test_the_command_prints_a_line_for_each_event(node: Node, grampus: Call) -> None:
-    node.command(RaiseVersion(1, newest()))  # type: ignore[arg-type]
     code, out, err = grampus("event", "send", "stop", "--to", "w1", "--data", '{"a": "ö"}')
     assert (code, out) == (0, ""), err
     assert "starts nothing: no workflow has schedule: {event: stop/w1}" in err
@@ -66,6 +64,7 @@ def test_the_command_prints_a_line_for_each_event(node: Node, grampus: Call) -> 
     assert (line["topic"], line["data"]) == ("stop/w1", {"a": "ö"})
 
 
+@pytest.mark.parametrize("node", [1], indirect=True)
 def test_what_cannot_be_listened_to_is_refused(node: Node) -> None:
     with Client() as client:
         with pytest.raises(VersionMismatch):

@@ -12,21 +12,18 @@ from grampus.domain.note_path import NOTE_LIMIT
 from grampus.domain.note_sync import Edit
 from grampus.errors import InvalidInput, NotFound, Refused, VersionMismatch
 from grampus.ids import content_hash
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 from grampus.storage.blob_store import LocalBlobStore
 
 
 @pytest.fixture
-def node(tmp_path, monkeypatch):
-    with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 7))])
+def node(request, tmp_path, monkeypatch):
+    with found(tmp_path, monkeypatch, getattr(request, "param", None)) as node:
         yield node
 
 
 @pytest.fixture
 def notes(node):
-    node.apply([encode_command(RaiseVersion(1, 8))])
     with Client() as client:
         yield client.notes
 
@@ -117,6 +114,7 @@ def test_programs_stop_before_people(node, notes, monkeypatch):
     notes.put("more", b"f", replace=True)
 
 
+@pytest.mark.parametrize("node", [7], indirect=True)
 def test_a_cluster_before_version_8(node):
     with Client() as client:
         sync = client.notes.sync

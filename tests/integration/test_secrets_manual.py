@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 from cli_node import Node, caller, found
 
-from grampus.ledger.commands import RaiseVersion, encode_command
 from tests.pages import comes_out, commands_of
 
 PAGE = (Path(__file__).parents[2] / "docs/secrets.md").read_text()
@@ -27,7 +26,6 @@ FILES = {
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 4))])
         monkeypatch.chdir(tmp_path)
         yield node
 

@@ -19,7 +19,6 @@ from grampus.domain import note_path
 from grampus.domain.copy_status import COPIES_VARIABLE, Question, Replaced
 from grampus.domain.workbench import InterpreterSetup
 from grampus.errors import Refused, ServerUnreachable
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 from grampus.tasks.notebook.working_copy import cleanup, disk, journal, keeper, places, rules
 from grampus.tasks.notebook.working_copy import task_copy as task_module
@@ -36,8 +35,7 @@ NOTEBOOK = '{"nbformat": 4, "cells": [], "metadata": {"by": "%s"}}'
 
 @pytest.fixture(scope="module")
 def shared_notes(tmp_path_factory):
-    with pytest.MonkeyPatch.context() as patch, found(tmp_path_factory.mktemp("n"), patch) as node:
-        node.apply([encode_command(RaiseVersion(1, 8))])
+    with pytest.MonkeyPatch.context() as patch, found(tmp_path_factory.mktemp("n"), patch):
         with Client() as client:
             yield client
 
@@ -590,8 +588,7 @@ def test_a_cell_waits_for_a_download_until_it_is_interrupted(notes, kept_copy, m
 
 
 def test_older_clusters_and_workers_give_an_empty_folder_and_the_reason(tmp_path, monkeypatch):
-    with found(tmp_path, monkeypatch) as node:
-        node.apply([encode_command(RaiseVersion(1, 7))])
+    with found(tmp_path, monkeypatch, version=7) as node:
         monkeypatch.setenv("GRAMPUS_API", node.url)
         monkeypatch.setenv("GRAMPUS_API_CREDENTIAL", TOKEN)
         monkeypatch.setattr(journal, "syncfs", lambda fd: None)

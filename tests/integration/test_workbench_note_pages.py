@@ -11,7 +11,6 @@ from cli_node import Node
 from notebook_servers import TOKEN, notebook_server
 
 import grampus
-from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.sdk.client import Client
 from tests.requirements import chromium
 
@@ -38,7 +37,6 @@ def test_changes_of_others(tmp_path: Path) -> None:
     from playwright.sync_api import sync_playwright
 
     with Node(tmp_path) as node, Client(node.url, API_TOKEN) as client, sync_playwright() as play:
-        node.apply([encode_command(RaiseVersion(1, 3))])
         client.notes.author = "bob"
         client.notes.put(NOTE, notebook("first text"))
         env = {"GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": API_TOKEN}

@@ -13,8 +13,6 @@ import pytest
 from cli_node import TOKEN, Node
 from notebook_servers import Page, notebook_server
 
-from grampus.ledger.commands import RaiseVersion, encode_command
-
 pytestmark = [pytest.mark.workbench, pytest.mark.faults]
 
 EMPTY = {"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}
@@ -25,7 +23,6 @@ def pages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Page]]:
     """The pages of two users at two notebook servers of one cluster."""
     folder = tmp_path_factory.mktemp("workbench")
     with Node(folder) as node, ExitStack() as stack:
-        node.apply([encode_command(RaiseVersion(1, 8))])
         env = {"GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": TOKEN}
         made = []
         for user in ("ada", "bob"):

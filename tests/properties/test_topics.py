@@ -12,8 +12,7 @@ from hypothesis import strategies as st
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
-from grampus.ledger.apply_versions import KEY_AGE_VERSION
-from grampus.ledger.commands import RaiseVersion, Refusal
+from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     BeginLeadership,
@@ -45,7 +44,6 @@ STEP = st.one_of(PUBLISH, PUBLISH, PUBLISH, FIRE, CHANGE)
 class History(Book):
     def __init__(self) -> None:
         super().__init__()
-        self.do(RaiseVersion(0, 4))  # type: ignore[arg-type]
         self.now = 10
         self.topics: dict[str, str | None] = dict.fromkeys(FLOWS)
         #: What has to have an outcome: the events that came while a workflow followed their topic.
@@ -144,7 +142,6 @@ GAP = st.sampled_from([0, 1, 3_600_000, KEY_LIFE_MS, KEY_LIFE_MS + 1, 7 * KEY_LI
 @given(st.lists(st.tuples(st.sampled_from("abc"), GAP), min_size=10, max_size=30))
 def test_a_key_stands_for_one_event_for_a_day(events: list[tuple[str, int]]) -> None:
     book, at = Book(), 10
-    book.do(RaiseVersion(0, KEY_AGE_VERSION))  # type: ignore[arg-type]
     known: dict[str, tuple[int, int]] = {}
     for key, gap in events:
         at += gap

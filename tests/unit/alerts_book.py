@@ -15,7 +15,6 @@ from grampus.ledger.alerts.commands import (
 )
 from grampus.ledger.alerts.titles import describe
 from grampus.ledger.alerts.views import AlertView
-from grampus.ledger.commands import RaiseVersion
 from tests.unit.runs_book import Book
 
 HOUR = 3_600_000
@@ -27,7 +26,6 @@ class Alerts(Book):
 
     def __init__(self, *tasks: Task, **options: Any) -> None:
         super().__init__(*tasks, **options)
-        self.do(RaiseVersion(0, 4))  # type: ignore[arg-type]
 
     def rule(self, *events: str, to: str = "team", scope: str = "*") -> Any:
         return self.do(AddAlertRule(1, events, scope, to, "ann"))  # type: ignore[arg-type]

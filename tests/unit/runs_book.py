@@ -6,6 +6,8 @@ from typing import Any
 
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -24,13 +26,14 @@ from grampus.ledger.runs.queries.queries import RunQueries
 
 
 class Book:
-    """A ledger and its next index."""
+    """A ledger and its next index. It has the newest apply version, unless you pass `version`."""
 
-    def __init__(self, *tasks: Task, **options: Any) -> None:
+    def __init__(self, *tasks: Task, version: int | None = None, **options: Any) -> None:
         self.ledger = Ledger(None)
         self.index = 0
         self.events: list[Any] = []
-        self.epoch = self.do(BeginLeadership(0, "n", 1))
+        raised = RaiseVersion(0, version or versions.newest())
+        _, self.epoch = self.do(raised, BeginLeadership(0, "n", 1))
         self.session = self.do(OpenWorkerSession(0, "w1", "i1", "m", "b", True, "default", 4))
         tasks = tasks or (Task("a", Shell("true")),)
         self.do(ApplyWorkflow(0, "w", pack_definition(Workflow("w", tasks, **options).content())))

@@ -10,7 +10,6 @@ from grampus.api.identity.targets import target_of
 from grampus.domain.access.people import DAY_MS, MAX_TOKENS_PER_USER, ApiToken, TokenKind
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.errors import VersionMismatch
-from grampus.ledger import versions
 from grampus.ledger.access import audit, rows
 from grampus.ledger.access.commands import (
     AddPerson,
@@ -25,7 +24,6 @@ from grampus.ledger.access.commands import (
 from grampus.ledger.access.queries import AuditFilter, has_forgettable, list_audit, read_table
 from grampus.ledger.actor import As
 from grampus.ledger.approvals.commands import AnswerTask
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.commands import Put, Written
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, SubmitRun
 
@@ -39,7 +37,6 @@ def token(id, person="anna", kind=TokenKind.TOKEN, created=1, expires=DAY_MS):
 class Team(Book):
     def __init__(self):
         super().__init__()
-        self.do(RaiseVersion(0, versions.newest()))
         assert not self.table.has_users
         assert self.do(AddPerson(1, "anna", (ETL,)), token("t1")) == ["added", "created"]
 
@@ -194,7 +191,7 @@ def test_a_wrapped_command_is_as_light_as_itself():
 
 
 def test_users_wait_for_the_upgrade_of_all_servers():
-    book = Book()
+    book = Book(version=7)
     assert not read_table(book.queries).is_supported
     with pytest.raises(VersionMismatch):
         book.ledger.check_apply_version([msgspec.msgpack.encode(AddPerson(1, "anna"))])

@@ -20,7 +20,6 @@ from grampus.domain.workflow import (
 from grampus.ledger.alerts.commands import AddAlertRule, MuteAlerts
 from grampus.ledger.alerts.loops import OWN_ALERT
 from grampus.ledger.alerts.queries import read_notification
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     FireTick,
@@ -28,7 +27,6 @@ from grampus.ledger.runs.commands import (
     SubmitRun,
     pack_definition,
 )
-from grampus.ledger.versions import newest
 from grampus.server.alerts.message import compose
 from tests.family import Family, start, step
 from tests.unit.alerts_book import FAILED, HOUR, Alerts, told
@@ -83,7 +81,6 @@ def test_a_list_tells_once_that_elements_are_tried_again_or_interrupted() -> Non
 
 def test_an_event_whose_params_do_not_fit_is_told() -> None:
     book = Orders()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     book.do(AddAlertRule(1, ("failed",), "*", "team", "ann"))  # type: ignore[arg-type]
     events = [book.send()[0] for _ in range(3)]
     for event, outcome in zip(events, ("failed", "failed", "skipped"), strict=True):
@@ -97,7 +94,6 @@ def test_an_event_whose_params_do_not_fit_is_told() -> None:
 def test_an_event_whose_params_do_not_fit_starts_no_run_by_an_alert() -> None:
     """The run that the alert starts may publish the next event of this kind."""
     book = Orders()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     for channel in ("run:page", "team"):
         book.do(AddAlertRule(1, ("failed",), "*", channel, "ann"))  # type: ignore[arg-type]
     book.fire(book.send()[0], params=None, outcome="failed", reason="param `id` is no text")
@@ -107,7 +103,6 @@ def test_an_event_whose_params_do_not_fit_starts_no_run_by_an_alert() -> None:
 @pytest.mark.parametrize("schedule", ["w", "w/eu"])
 def test_a_tick_whose_params_cannot_be_computed_is_told(schedule: str) -> None:
     book = Alerts()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     book.rule("failed")
     book.rule("failed", to="run:page")
     daily = Schedule("0 0 * * *")
@@ -130,7 +125,6 @@ def test_a_tick_whose_params_cannot_be_computed_is_told(schedule: str) -> None:
 @pytest.mark.parametrize("muted_for", ["w", "*"])
 def test_who_was_not_told_of_a_failure_hears_of_no_recovery(muted_for: str) -> None:
     book = Alerts()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     book.rule("failed", "recovered")
     book.do(MuteAlerts(1, muted_for, HOUR, "ann"))  # type: ignore[arg-type]
     book.fail("r1")
@@ -143,7 +137,6 @@ def test_who_was_not_told_of_a_failure_hears_of_no_recovery(muted_for: str) -> N
 
 def test_the_channel_of_an_earlier_message_hears_of_one_that_cannot_be_reached() -> None:
     book = Alerts()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     tasks = (Task("a", Shell("true")),)
     for name, channel in (("w", "ops"), ("x", "team")):
         flow = Workflow(name, tasks, notify=(Notify(("failed",), channel),))
@@ -161,7 +154,6 @@ def test_the_channel_of_an_earlier_message_hears_of_one_that_cannot_be_reached()
 
 def test_channels_of_workflows_hear_of_one_that_cannot_be_reached() -> None:
     book = Alerts()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
     tasks = (Task("a", Shell("true")),)
     both = (Notify(("failed",), "team"), Notify(("late",), "ops"))
     for name, notify in (("w", both), ("x", (Notify(("failed",), "others"),))):

@@ -226,7 +226,7 @@ def test_an_unreachable_worker_is_reported_once() -> None:
 
 
 def test_broken_gpus_are_reported_once_until_they_have_worked_for_an_hour() -> None:
-    book, now = Alerts(), [0]
+    book, now = Alerts(version=4), [0]
     book.rule("worker")
     gpus = [Gpu(f"GPU-{n}", n, "H100", 1, "broken", problem="GPU is lost") for n in range(3)]
 

@@ -13,7 +13,6 @@ from grampus.ledger.alerts.loops import MAX_ROUNDS, OWN_ALERT
 from grampus.ledger.alerts.queries import list_notifications, list_troubled
 from grampus.ledger.alerts.subjects import BACKFILL
 from grampus.ledger.backfills.commands import StartBackfill
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -31,7 +30,6 @@ class Loop(Alerts):
 
     def __init__(self):
         super().__init__()
-        self.do(RaiseVersion(0, 8))
         schedules = {"evented": Schedule(event="t"), "follower": Schedule(after=("handler",))}
         for name in ("handler", *schedules):
             workflow = Workflow(name, (Task("a", Shell("true")),), schedule=schedules.get(name))

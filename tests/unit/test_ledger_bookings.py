@@ -7,10 +7,8 @@ import pytest
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles, MetricSummary, Summary, Usage
 from grampus.domain.workflow import PoolClaim, Resources, Retry, Shell, Task, Workflow
-from grampus.ledger import versions
 from grampus.ledger.bookings.commands import Placed, Preempt, ReportAttempt2, StartBooked
 from grampus.ledger.bookings.queries import read_membership, tasks_and_members
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -41,8 +39,6 @@ class Jobs(Book):
 
     def __init__(self, *others, **options):
         super().__init__()
-        for version in range(2, versions.newest() + 1):
-            self.do(RaiseVersion(0, version))
         self.do(SetPool(0, "db", 1, "admin"))
         self.sessions = [
             self.do(OpenWorkerSession(0, name, name, "m", "b", True, "default", 4, leased=True))

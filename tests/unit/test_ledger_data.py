@@ -28,9 +28,8 @@ from tests.unit.test_ledger_runs_schedules import Book, run_of
 class Ticks(Book):
     """The scheduled workflow `w` in a ledger of apply version 5."""
 
-    def __init__(self, version: int = 5) -> None:
-        super().__init__("allow")
-        self.do(RaiseVersion(0, version))  # type: ignore[arg-type]
+    def __init__(self, version: int | None = None) -> None:
+        super().__init__("allow", version=version)
 
     def fail(self, run: str) -> None:
         (n,) = self.do(StartAttempts(900, self.epoch, self.session, run, [(0, 1)]))

@@ -244,7 +244,7 @@ def test_cancelling_a_replica_starts_another_one() -> None:
 
 def test_a_ledger_below_version_3_has_no_services_and_goes_on_when_it_is_raised() -> None:
     """The worker has registered before, and can run endpoints after it registers again."""
-    book = Book()
+    book = Book(version=1)
     book.submit("r1")
     (n,) = book.start("r1")
     assert list_services(book.queries) == list_endpoints(book.queries) == []

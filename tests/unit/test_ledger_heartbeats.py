@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
-from grampus.ledger.versions import newest
 from tests.unit.runs_book import Book, refused
 
 
 def test_a_heartbeat_that_fails_is_known_until_it_comes_again() -> None:
     book = Book()
-    book.do(RaiseVersion(0, newest()))  # type: ignore[arg-type]
 
     def failures() -> list[tuple[object, ...]]:
         return book.ledger.database.query("SELECT * FROM heartbeat_failure ORDER BY connection")

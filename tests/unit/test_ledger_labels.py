@@ -6,7 +6,6 @@ from grampus.domain.definition.labels import Labels
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule, AddLabeledAlertRule
 from grampus.ledger.alerts.queries import list_rules, read_notification
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, DeleteWorkflow, pack_definition
 from grampus.ledger.runs.queries.run_list import RunFilter
 from grampus.server.alerts.message import compose, to_document
@@ -16,7 +15,6 @@ from tests.unit.alerts_book import Alerts
 class Labeled(Alerts):
     def __init__(self):
         super().__init__()
-        self.do(RaiseVersion(0, 8))
 
     def publish(self, name="w", **labels):
         workflow = Workflow(name, (Task("a", Shell("true")),), **labels)
@@ -58,7 +56,7 @@ def test_runs_have_the_newest_labels_of_their_workflow_even_after_its_deletion(m
 
 
 def test_a_ledger_of_an_earlier_version_has_no_labels():
-    book = Alerts()
+    book = Alerts(version=7)
     book.fail("r1")
     queries, labels = book.queries, Labels(("daily",))
     assert queries.workflows(10, labels=labels) == []

@@ -12,11 +12,9 @@ from grampus.domain.access.people import (
     TokenKind,
 )
 from grampus.domain.access.roles import ADMIN
-from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, DisablePerson, GrantRole
 from grampus.ledger.access.logins import LogIn, LogInByProvider, SetPassword, UseCode
 from grampus.ledger.access.queries import read_table
-from grampus.ledger.commands import RaiseVersion
 
 BROWSER, CLI, CODE = TokenKind.BROWSER, TokenKind.CLI, TokenKind.CODE
 
@@ -27,7 +25,6 @@ def row(id, kind=BROWSER, person="anna", expires=30 * DAY_MS, label=""):
 
 def team():
     book = Book()
-    book.do(RaiseVersion(0, versions.newest()))
     invitation = CreateApiToken(1, row("i", TokenKind.INVITATION))
     book.do(AddPerson(1, "anna", (ADMIN,)), invitation, GrantRole(1, "group:g", ADMIN))
     return book

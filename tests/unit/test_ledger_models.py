@@ -9,7 +9,6 @@ import pytest
 from grampus.domain.model import Manifest, ModelFile, ModelFormat, ModelOrigin, manifest_hash
 from grampus.domain.workflow import Score, Task, Workflow
 from grampus.ids import content_hash
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.models import apply, queries
 from grampus.ledger.models.commands import (
     AddModelVersion,
@@ -54,7 +53,6 @@ class Models(Book):
 
     def __init__(self) -> None:
         super().__init__()
-        self.do(RaiseVersion(0, 4))  # type: ignore[arg-type]
 
     def add(self, model: str, *texts: str, **more: Any) -> Any:
         return self.do(add_command(model, *texts, **more))  # type: ignore[arg-type]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.notes import history, queries, rows
 from grampus.ledger.notes.commands import (
     ANY,
@@ -28,7 +27,6 @@ class Notes(Book):
 
     def __init__(self) -> None:
         super().__init__()
-        self.do(RaiseVersion(0, 3))  # type: ignore[arg-type]
 
     def save(
         self, path: str, text: str, seen: int = ANY, tag: str = "", at: int = 1, by: str = "ann"
@@ -184,7 +182,7 @@ def test_blobs_of_kept_versions_are_needed_and_no_others() -> None:
 def test_the_number_of_notes_is_limited(monkeypatch: Any) -> None:
     monkeypatch.setattr(rows, "MAX_NOTES", 3)
     monkeypatch.setattr(history, "MAX_DELETED", 2)
-    monkeypatch.setattr(rows, "MAX_NOTES_PER_COMMAND", 2)
+    monkeypatch.setattr(rows, "MAX_NOTES_IN_FOLDER", 2)
     book = Notes()
     book.save("a/n", "1")
     refused(book.save("b/n", "2"), "too-many")
@@ -193,7 +191,8 @@ def test_the_number_of_notes_is_limited(monkeypatch: Any) -> None:
     refused(book.do(DeleteNote(1, "a", ANY, True, "ann")), "too-many")
     for at, path in enumerate(("a/n", "a/m", "a")):
         book.do(DeleteNote(at, path, ANY, True, "ann"))
-    assert [view.path for view, _ in queries.list_deleted(book.queries, 10)] == ["a/m"]
+    # Of the three, the folder is forgotten first.
+    assert [view.path for view, _ in queries.list_deleted(book.queries, 10)] == ["a/m", "a/n"]
 
 
 def test_before_notes_exist_there_are_none() -> None:

@@ -37,9 +37,8 @@ def delete(path, seen=0):
 
 
 class Notes(Book):
-    def __init__(self, version=8):
-        super().__init__()
-        self.do(RaiseVersion(0, version))
+    def __init__(self, version=None):
+        super().__init__(version=version)
 
     def type(self, path, text, at=1):
         """Saves as a person, and returns the revision."""

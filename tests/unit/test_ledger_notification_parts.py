@@ -7,7 +7,6 @@ import pytest
 from grampus.ledger.alerts import notifications
 from grampus.ledger.alerts.commands import MAX_OPEN, BeginTry, Part
 from grampus.ledger.alerts.queries import list_troubled, list_waiting, read_notification
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.vault.commands import AddVaultKey, PutItem
 from grampus.scheduler.core.notifications import TryResult, end_try
 from tests.unit.alerts_book import Alerts
@@ -16,9 +15,8 @@ OK, LATER = Part("a@x", "accepted"), Part("b@x", "deferred", "450")
 DEFERRED = TryResult("b@x was refused: 450", parts=(OK, LATER))
 
 
-def ledger(version=8):
-    book = Alerts()
-    book.do(RaiseVersion(0, version))
+def ledger(version=None):
+    book = Alerts(version=version)
     book.rule("failed")
     return book
 

@@ -22,7 +22,6 @@ from grampus.ledger.alerts.queries import (
 )
 from grampus.ledger.alerts.titles import title_of
 from grampus.ledger.alerts.views import AlertView
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import (
     DeleteRun,
 )
@@ -147,8 +146,7 @@ def test_a_test_has_no_alerts_and_tells_nobody(monkeypatch: pytest.MonkeyPatch) 
 @pytest.mark.parametrize("repair", ["test", "connection"])
 @pytest.mark.parametrize(("version", "due"), [(5, 1_800_060), (6, 100)])
 def test_what_waits_is_due_after_a_repair(repair: str, version: int, due: int) -> None:
-    book = Alerts()
-    book.do(RaiseVersion(0, version))  # type: ignore[arg-type]
+    book = Alerts(version=version)
     book.rule("failed")
     book.rule("failed", to="ops")
     book.fail("r1")
@@ -201,8 +199,7 @@ def test_only_the_newest_notifications_keep_all_alerts(monkeypatch: pytest.Monke
 def test_the_list_has_the_titles_that_receivers_saw_without_reading_all_alerts(
     monkeypatch: pytest.MonkeyPatch, version: int
 ) -> None:
-    random, book = Random(7), Alerts()
-    book.do(RaiseVersion(0, version))  # type: ignore[arg-type]
+    random, book = Random(7), Alerts(version=version)
     book.rule("failed")
     for _ in range(60):
         book.fail("r")

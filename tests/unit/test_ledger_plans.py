@@ -311,8 +311,7 @@ def test_the_runs_of_one_workflow_are_found_without_those_of_others(
 
 @pytest.mark.parametrize("version", [4, newest()])
 def test_every_statement_for_alerts_is_planned_by_an_index(version: int) -> None:
-    book = Alerts()
-    book.do(RaiseVersion(0, version))  # type: ignore[arg-type]
+    book = Alerts(version=version)
     with scans_nothing_large(book.ledger.database, "c"):
         book.rule("failed", "succeeded", "recovered")
         book.fail("r1")

@@ -6,7 +6,6 @@ from typing import Any
 
 from grampus.domain.run import AttemptState, TaskState, Value
 from grampus.domain.workflow import Notebook, Retry, Schedule, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -106,7 +105,6 @@ def test_the_notebook_of_a_failed_attempt_is_kept_until_one_succeeds() -> None:
 
 def test_a_run_that_an_event_starts_has_its_text() -> None:
     book = NoteRuns()
-    book.do(RaiseVersion(0, newest()))
     book.save(NOTE, "one")
     tasks = (Task("n", Notebook(NOTE)),)
     flow = Workflow("w", tasks, schedule=Schedule(event="orders", overlap="queue"))

@@ -195,6 +195,15 @@ def test_a_run_without_timeout_never_expires() -> None:
     refused(book.do(ExpireRun(10**12, book.epoch, "r1")), "not-due")
 
 
+def test_a_success_after_declare_lost_counts_if_the_task_has_not_started_again() -> None:
+    book = Book(Task("a", Shell("x"), max_lost=1))
+    book.submit("r1")
+    (n,) = book.start("r1")
+    book.do(DeclareLost(15, "r1", "a", "ann", 1))
+    assert book.end(n) == "done"
+    assert book.state("r1") == "SUCCEEDED"
+
+
 def test_an_attempt_is_declared_lost_by_its_number_while_it_lives() -> None:
     book = Book(Task("a", Shell("x"), max_lost=1))
     book.submit("r1")
@@ -203,9 +212,9 @@ def test_an_attempt_is_declared_lost_by_its_number_while_it_lives() -> None:
     (n,) = book.start("r1")
     refused(book.do(DeclareLost(15, "r1", "a", "ann", 2)), "conflict")
     assert book.do(DeclareLost(15, "r1", "a", "ann", 1)) == "READY"
-    assert book.end(n) == "stale"
     assert [w.busy for w in book.queries.workers()] == [0]
-    (n,) = book.start("r1", attempt=2, at=30)
+    book.start("r1", attempt=2, at=30)
+    assert book.end(n) == "stale"
     refused(book.do(DeclareLost(31, "r1", "a", "ann", 1)), "conflict")
     book.do(CancelRun(32, "r1", "ann"))
     assert book.do(DeclareLost(33, "r1", "a", "ann", 2)) == "CANCELLED"

@@ -11,6 +11,8 @@ import pytest
 
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -36,6 +38,7 @@ class Book:
     def __init__(self) -> None:
         self.ledger, self.index = Ledger(None), 0
         content = Workflow("w", (Task("a", Shell("true")),)).content()
+        self.do(RaiseVersion(0, versions.newest()))
         epoch = self.do(BeginLeadership(0, "n", 1))
         self.session = self.do(OpenWorkerSession(0, "w1", "i1", "m", "b", True, "default", 4))
         self.do(ApplyWorkflow(0, "w", pack_definition(content)))

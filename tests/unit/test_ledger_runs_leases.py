@@ -9,6 +9,8 @@ import pytest
 from grampus.domain.cluster.lease import DEFAULT_LEASE_MS, KEEP
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -36,9 +38,10 @@ FLOW = Workflow(
 class Book:
     """A run whose tasks have all started on w1, which has that many slots."""
 
-    def __init__(self, leased: bool = True, slots: int = 4) -> None:
+    def __init__(self, leased: bool = True, slots: int = 4, version: int | None = None) -> None:
         self.ledger = Ledger(None)
         self.index = 0
+        self.do(RaiseVersion(0, version or versions.newest()))
         self.epoch = self.do(BeginLeadership(1, "n1", 1))
         self.opening = OpenWorkerSession(
             2, "w1", "i", "m", "b", True, "default", slots, leased=leased

@@ -11,7 +11,6 @@ import pytest
 from grampus.domain.run import SECRET_IN_RESULT, AttemptState, RunState, Value
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.ledger.apply_versions import SECRET_VERSION
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT_8
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -132,9 +131,7 @@ def test_a_task_that_is_not_tried_again_because_the_run_stops_says_so(
     version: int, reason: str
 ) -> None:
     tasks = [Task(name, Shell("x"), retry=Retry(max=up)) for name, up in (("a", 0), ("b", 3))]
-    book = Book(*tasks, on_failure="stop")
-    if version > 1:
-        book.do(RaiseVersion(1, version))
+    book = Book(*tasks, on_failure="stop", version=version)
     book.submit("r1")
     for (n,) in [book.start("r1", index) for index in (0, 1)]:
         book.end(n, AttemptState.FAILED, error="no luck")
@@ -219,8 +216,7 @@ def test_retry_asks_what_ended_the_attempt(retry: Retry, report: Any, again: boo
 @pytest.mark.parametrize("version", [3, SECRET_VERSION])
 def test_a_result_with_a_secret_is_not_tried_again(version: int) -> None:
     """Ledgers of released versions decide as before."""
-    book = Book(Task("a", Shell("x"), retry=Retry(1, on_exit=(0,))))
-    book.do(RaiseVersion(0, version))
+    book = Book(Task("a", Shell("x"), retry=Retry(1, on_exit=(0,))), version=version)
     book.submit("r1")
     (n,) = book.start("r1")
     book.end(n, AttemptState.FAILED, exception=(SECRET_IN_RESULT,))

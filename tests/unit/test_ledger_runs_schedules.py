@@ -11,7 +11,7 @@ import pytest
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
-from grampus.ledger.apply_versions import FREE_ID_VERSION
+from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.apply.workflows.schedules import MAX_QUEUED_RUNS
@@ -44,11 +44,12 @@ from tests.backfill_world import BackfillWorld
 class Book:
     """A ledger with the scheduled workflow `w`, planned for 100, 200, ..."""
 
-    def __init__(self, overlap: Any = "skip", **options: Any) -> None:
+    def __init__(self, overlap: Any = "skip", version: int | None = None, **options: Any) -> None:
         self.ledger = Ledger(None)
         self.index = 0
         self.events: list[Any] = []
-        self.epoch = self.do(BeginLeadership(0, "n", 1))
+        raised = RaiseVersion(0, version or versions.newest())
+        _, self.epoch = self.do(raised, BeginLeadership(0, "n", 1))
         self.session = self.do(OpenWorkerSession(0, "w1", "i1", "m", "b", True, "default", 9))
         self.apply(10, schedule=Schedule(every=100, overlap=overlap), **options)
         assert self.do(self.plan(1, 100)) == "planned"
@@ -358,7 +359,7 @@ def test_params_that_cannot_be_resolved_are_a_row_that_says_why() -> None:
 
 
 def test_a_run_that_somebody_made_under_that_id_is_left_alone() -> None:
-    book = Book("allow")
+    book = Book("allow", version=7)
     book.submit(run_of(100))
     assert book.fire(100) == "failed"
     assert "another request" in book.reason()
@@ -366,7 +367,6 @@ def test_a_run_that_somebody_made_under_that_id_is_left_alone() -> None:
 
 def test_a_tick_gets_another_id_if_a_client_has_taken_its_own() -> None:
     book = Book("allow")
-    book.do(RaiseVersion(0, FREE_ID_VERSION))
     book.submit(run_of(100))
     assert book.fire(100) == "run"
     made = book.ledger.database.value("SELECT run FROM tick")

@@ -33,7 +33,6 @@ class Trials(Book):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        assert self.do(RaiseVersion(0, 2)) == 2  # type: ignore[arg-type]
 
     def attempt(self, run: str, name: str = "w", request: str = "t", **options: Any) -> Any:
         tasks = (Task("new", Shell("true")), Task("last", Shell("true"), after=("new",)))
@@ -179,7 +178,7 @@ def test_nobody_else_runs_the_version_of_a_trial() -> None:
 
 def test_old_runs_go_on_over_the_raise() -> None:
     """Runs, queued runs and definitions of apply version 1 continue under version 2."""
-    book = Book(max_active_runs=1)
+    book = Book(max_active_runs=1, version=1)
     book.submit("r1")
     book.submit("r2")
     (n,) = book.start("r1")

@@ -9,7 +9,6 @@ import pytest
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
 from grampus.ids import run_id_of_key
-from grampus.ledger.apply_versions import FREE_ID_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.apply.workflows import schedules
 from grampus.ledger.runs.commands import (
@@ -42,9 +41,8 @@ DAY = 86_400_000
 class Orders(Book):
     """A ledger whose workflow `w` follows the topic `hook/orders`."""
 
-    def __init__(self, overlap: Any = "queue", **options: Any) -> None:
-        super().__init__(Task("a", Shell("true")))
-        self.do(RaiseVersion(0, 4))  # type: ignore[arg-type]
+    def __init__(self, overlap: Any = "queue", version: int | None = None, **options: Any) -> None:
+        super().__init__(Task("a", Shell("true")), version=version)
         self.publish_version(10, overlap=overlap, **options)
 
     def publish_version(self, at: int, topic: str | None = "hook/orders", **options: Any) -> Any:
@@ -89,7 +87,7 @@ def test_each_event_starts_one_run_in_order() -> None:
 
 def test_an_event_fails_if_a_client_has_taken_the_id_of_its_run() -> None:
     """A client can choose any idempotency key, also that of the next event."""
-    book = Orders(overlap="allow")
+    book = Orders(overlap="allow", version=7)
     event, _ = book.send()
     later, _ = book.send()
     taken = run_id_of_key(f"event:w:{event}")
@@ -102,7 +100,6 @@ def test_an_event_fails_if_a_client_has_taken_the_id_of_its_run() -> None:
 
 def test_an_event_gets_another_id_if_a_client_has_taken_its_own() -> None:
     book = Orders(overlap="allow")
-    book.do(RaiseVersion(0, FREE_ID_VERSION))
     event, _ = book.send()
     taken = run_id_of_key(f"event:w:{event}")
     book.do(SubmitRun(25, taken, "w", book.version, b"{}", "of a client", 0, 25))
@@ -122,7 +119,7 @@ def test_the_same_key_is_the_same_event_for_a_day() -> None:
 
 
 def test_the_same_key_after_a_day_is_another_event_without_others_between() -> None:
-    book = Orders()
+    book = Orders(version=4)
     first, _ = book.send("weekly-report")
     assert book.send("weekly-report", at=20 + 7 * DAY) == (first, False), "as it was released"
     book.do(RaiseVersion(30, 6))  # type: ignore[arg-type]
@@ -258,7 +255,6 @@ def test_outcomes_are_read_by_schedule() -> None:
 @pytest.mark.parametrize("state", ["RUNNING", "started"])
 def test_the_run_of_a_newer_event_takes_the_place_of_the_one_that_it_cancels(state: str) -> None:
     book = Orders(overlap="cancel_old", max_active_runs=1)
-    book.do(RaiseVersion(11, 7))  # type: ignore[arg-type]
     events = [book.send()[0] for _ in range(2)]
     first, second = (run_id_of_key(f"event:w:{event}") for event in events)
     assert book.fire(events[0]) == "run"
@@ -272,7 +268,6 @@ def test_the_run_of_a_newer_event_takes_the_place_of_the_one_that_it_cancels(sta
 
 def test_a_delivered_event_starts_a_run_and_a_refused_one_leaves_a_trace():
     book = Orders()
-    book.do(RaiseVersion(11, 8))
     assert book.do(PutHook2(12, "orders", "stripe", b"", "key", "ann")) is True
     assert book.do(RecordRefusals(13, "orders", 3, "wrong signature")) == "recorded"
     delivery = DeliverEvent(20, "hook/orders", "evt_1", pack_event(b'{"id": 1}'), b"")

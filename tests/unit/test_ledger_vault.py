@@ -82,8 +82,7 @@ def test_each_change_has_an_event_without_content(book: VaultBook) -> None:
 
 
 def test_a_ledger_of_version_3_gets_secrets_when_it_is_raised() -> None:
-    book = Book()
-    book.do(RaiseVersion(0, 3))  # type: ignore[arg-type]
+    book = Book(version=3)
     assert queries.list_items(book.queries) == queries.list_keys(book.queries) == []
     command = encode_command(AddVaultKey(1, "k1", "r1", b"w", ""))  # type: ignore[arg-type]
     with pytest.raises(VersionMismatch):

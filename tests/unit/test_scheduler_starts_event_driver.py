@@ -10,7 +10,6 @@ import pytest
 
 from grampus.domain.schedules.event_schedule import EventStart
 from grampus.domain.workflow import Schedule, Shell, Task, Workflow
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
 from grampus.ledger.topics.queries import waiting_schedules
@@ -63,7 +62,6 @@ def a_book(events: int, **zones: str) -> Book:
     """Returns a ledger with events, and with workflows that follow them. `zones` has the name and
     the time zone of each."""
     book = Book(Task("a", Shell("true")))
-    book.do(RaiseVersion(0, 4))  # type: ignore[arg-type]
     for name, tz in zones.items():
         schedule = Schedule(event="orders", overlap="allow", tz=tz)
         flow = Workflow(name, (Task("a", Shell("true")),), schedule=schedule)

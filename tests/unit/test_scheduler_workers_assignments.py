@@ -10,10 +10,8 @@ from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Action, Http, Python, Score, Shell, Sleep, Task, Workflow
 from grampus.errors import SecretMissing, VaultLocked
 from grampus.ledger.access.commands import AddPerson
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.queries import KeyQueries
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
-from grampus.ledger.versions import newest
 from grampus.protocol import Invocation, ModelFiles
 from grampus.scheduler.core.decisions import SendAssign
 from grampus.scheduler.workers.assignments import AssignmentBuilder
@@ -70,7 +68,6 @@ def test_only_code_of_users_may_use_the_api() -> None:
 
 def test_the_credential_tells_clients_whether_there_are_users() -> None:
     book = Models()
-    book.do(RaiseVersion(1, newest()))
     assert invocations(book, Shell("x"))[0].api.credential.startswith("attempt.")
     assert book.do(AddPerson(1, "anna")) == "added"
     assert invocations(book, Shell("x"))[0].api.credential.startswith(SCOPED)

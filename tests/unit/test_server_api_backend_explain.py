@@ -10,7 +10,6 @@ import pytest
 
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.errors import ServerUnreachable
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
 from grampus.protocol import LogChunk, ReadLog
 from grampus.server.api_backend.explain import MAX_LINE_LENGTH, LocalExplainer, last_line
@@ -74,7 +73,6 @@ def test_an_endpoint_that_answers_is_explained_without_it() -> None:
 @pytest.mark.parametrize(("index", "is_shown"), [(1, True), (0, False)])
 def test_work_that_the_leader_cannot_do_is_explained(index: int, is_shown: bool) -> None:
     book = Book()
-    book.do(RaiseVersion(0, 5))  # type: ignore[arg-type]
     tasks = Task("a", Shell("x")), Task("b", Shell("x"), when="{{ tasks.a.output.n > 1 }}")
     flow = Workflow("flow", tasks)
     book.do(ApplyWorkflow2(1, "flow", 4, pack_definition(flow.content())))

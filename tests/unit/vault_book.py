@@ -8,7 +8,6 @@ from typing import Any
 
 from grampus.clock import SystemClock
 from grampus.cluster.credentials import Credentials, write_credentials
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.server.vault.vault import Vault
 from tests.unit.runs_book import Book
@@ -17,9 +16,8 @@ from tests.unit.runs_book import Book
 class VaultBook(Book):
     """Proposals are applied at once, in the order in which they are made."""
 
-    def __init__(self, version: int = 4) -> None:
-        super().__init__()
-        self.do(RaiseVersion(0, version))  # type: ignore[arg-type]
+    def __init__(self, version: int | None = None) -> None:
+        super().__init__(version=version)
 
     async def propose(self, *commands: Any) -> list[object]:
         answers = self.do(*commands)

@@ -8,7 +8,6 @@ from typing import Any
 
 from grampus.domain.workflow import Task, Workflow
 from grampus.errors import GrampusError, ServerUnreachable
-from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import ApplyWorkflow2, pack_definition
 from grampus.scheduler.work.work_driver import WorkDriver
 from tests.unit.runs_book import Book
@@ -25,7 +24,6 @@ class Leader:
         self.reads = 0
         self.error: GrampusError = ServerUnreachable("b could not be asked")
         self.book = Book()
-        self.book.do(RaiseVersion(0, 5))  # type: ignore[arg-type]
         self.driver: WorkDriver | None = None
         self.has_proposed = asyncio.Event()
         #: While it is not set, the servers do not answer.
