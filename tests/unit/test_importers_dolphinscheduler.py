@@ -42,6 +42,8 @@ def ran(result):
         ("week_last_day(yyyy-MM-dd,-1)", "2022-08-21"),
         ("month_end(yyyyMMdd, 1)", "20220901"),
         ("week_begin(yyyyMMdd,0)", "20220822"),
+        ("week_end(yyyyMMdd,0)", "20220828"),
+        ("week_end(yyyyMMdd,-2)", "20220826"),
         ("timestamp(yyyyMMddHHmmss)", str(FRIDAY)),
         ("timestamp(yyyyMMddHHmmss-1)", str(FRIDAY - 86_400)),
         ("1", "$[1]"),
