@@ -5,8 +5,9 @@
 It is run with a released program, and its results are `COMMIT/*.tar.xz`; `test_folders.py` says
 what is in them. 373c609 is the first release, without what `fill_services` adds. ee7786e has apply
 version 3, without what `fill_vault` adds. e246d57 has version 4, without `flows.py`. 9c57266 has
-version 5, without `alerts.py`. cef9340 has version 6, 277d7d1 version 7. A new format version gets
-folders of its own, made alike. A task in them waits for two minutes, so they pass only after that.
+version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, both without `team.py`.
+ce5ea6d has version 8, and a snapshot of its node. A new format version gets folders of its own.
+A task in them waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -32,6 +33,7 @@ from tests.acceptance.cluster import Site
 from tests.acceptance.node import Ground, until
 from tests.promises.alerts import fill_alerts
 from tests.promises.flows import fill_flows
+from tests.promises.team import fill_team
 
 #: Of the three servers, which must not meet those of other tests.
 ADDRESSES = {name: f"127.84.71.{number}:8470" for number, name in enumerate("abc", 1)}
@@ -135,6 +137,7 @@ def fill(client: Client, ground: Ground) -> None:
     fill_vault(client, ground)
     fill_flows(client, ground)
     fill_alerts(client, ground)
+    fill_team(client, ground)
 
 
 def fill_services(client: Client, ground: Ground) -> None:
@@ -189,15 +192,20 @@ def main(out: Path) -> None:
     out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="grampus-folders-") as temporary:
         ground = Ground(Path(temporary, "lone"))
+        ground.env["GRAMPUS_WORKBENCH"] = "0"
         node = ground.start(slots=SLOTS)
         try:
             node.ready()
             with ground.client() as client:
                 fill(client, ground)
+                client.save_snapshot(ground.folder / "backup.tar")
         finally:
             node.kill()
             _end(ground)
         pack({"node": ground.data}, out / "node.tar.xz")
+        with tarfile.open(out / "snapshot.tar.xz", "w:xz") as archive:
+            for name in ("backup.tar", "backup.tar.key"):
+                archive.add(ground.folder / name, name)
 
         site = Site(Path(temporary, "cluster"), "abc")
         site.ports = dict.fromkeys("abc", 8470)

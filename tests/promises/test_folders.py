@@ -23,14 +23,16 @@ from tests.acceptance.node import Ground, until
 from tests.promises.alerts import check_alerts
 from tests.promises.flows import check_flows
 from tests.promises.make_folders import ADDRESSES, MODEL, PYTHON, YAML, post_order
+from tests.promises.team import check_team
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "node.tar.xz").exists())
-OLDEST, NEWEST = "373c609", "277d7d1"
+OLDEST, NEWEST = "373c609", "ce5ea6d"
 WITHOUT_SERVICES = {"373c609"}
 WITHOUT_VAULT = {"373c609", "ee7786e"}
 WITHOUT_FLOWS = {*WITHOUT_VAULT, "e246d57"}
 WITHOUT_ALERTS = {*WITHOUT_FLOWS, "9c57266"}
+WITHOUT_TEAM = {*WITHOUT_ALERTS, "cef9340", "277d7d1"}
 READY = r"ready (http://[0-9.]+:8470)\n"
 
 
@@ -46,10 +48,10 @@ def prepare(ground: Ground) -> None:
     ground.env["GRAMPUS_RETENTION"] = "3650d"
 
 
-def check_all(release: str, client: Client, ground: Ground) -> None:
+def check_all(release: str, client: Client, ground: Ground, *, has_logs: bool = True) -> None:
     # Without NTP, a node doubts a clock that is over a day ahead of its folder.
     client.trust_clock()
-    check_what_was_there(client, ground)
+    check_what_was_there(client, ground, has_logs)
     if release not in WITHOUT_SERVICES:
         check_services(client)
     if release not in WITHOUT_VAULT:
@@ -58,9 +60,11 @@ def check_all(release: str, client: Client, ground: Ground) -> None:
         check_flows(client)
     if release not in WITHOUT_ALERTS:
         check_alerts(client)
+    if release not in WITHOUT_TEAM:
+        check_team(client, ground, has_logs=has_logs)
 
 
-def check_what_was_there(client: Client, ground: Ground) -> None:
+def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
     runs = {run.id: run for run in client.runs()}
     by_workflow = {
         name: [run for run in runs.values() if run.workflow == name]
@@ -74,7 +78,8 @@ def check_what_was_there(client: Client, ground: Ground) -> None:
     assert client.result(letters.id, "large") == "whale " * 100_000
     assert client.result(letters.id, "moment", unpickle=True) == (datetime.date(2026, 12, 18), 7)
     assert [attempt.exit for attempt in client.tasks(broken.id)[0].attempts] == [3, 3]
-    assert next(iter(client.logs(letters.id, "count"))).text == "counting hello\n"
+    if has_logs:
+        assert next(iter(client.logs(letters.id, "count"))).text == "counting hello\n"
     # One ran when the power went, one was queued behind it, one was cancelled before.
     ends = sorted(client.wait(run.id, 60).state for run in gates)
     assert ends == ["CANCELLED", "SUCCEEDED", "SUCCEEDED"]

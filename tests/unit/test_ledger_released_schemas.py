@@ -6,7 +6,7 @@ import hashlib
 
 import pytest
 
-from grampus.ledger.versions import migrations
+from grampus.ledger import versions
 
 RELEASED = {
     1: "6fdd72f39274db489ea14b27231a0064f2ed797b15f5dfad7f20c52ca6d213bd",
@@ -16,10 +16,11 @@ RELEASED = {
     5: "33a94e73f9e2169d660b6a1497ce083b546b06736d7168693072f22f8ce53f07",
     6: "4862b196907f87efac204188c3a0c38ddfe55d1a400d13228f2827eb881b9ddd",
     7: "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855",
+    8: "d829a05d9c301af06d4a0367a685940b1cbafd6e0a520ff4b899ce2c1d138139",
 }
 
 
-@pytest.mark.parametrize("version", RELEASED)
+@pytest.mark.parametrize("version", range(versions.FIRST, versions.RELEASED + 1))
 def test_the_schema_of_a_released_version_stays_as_it_is(version: int) -> None:
-    (script,) = [each for each in migrations() if each.number == version]
+    (script,) = [each for each in versions.migrations() if each.number == version]
     assert hashlib.sha256(script.script.encode()).hexdigest() == RELEASED[version]
