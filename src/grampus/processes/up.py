@@ -62,6 +62,7 @@ from grampus.server.api_backend.leader import NoLeaderClient
 from grampus.server.api_backend.members import StandaloneCluster
 from grampus.server.api_backend.snapshots import Snapshots
 from grampus.server.bootstrap.node_tokens import SEED_FILE, StandaloneTokens
+from grampus.server.bootstrap.restored_node import forget_founder
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
@@ -167,7 +168,7 @@ class StandaloneNode:
         if Generation.current(config.data).number or read_initial_members(config.data).servers:
             raise FolderError(
                 f"{config.data} is the folder of a server of a cluster: start it with grampus"
-                " server start"
+                " server start. To use `grampus up`, restore a snapshot without --name and --listen"
             )
         path = config.data / "ledger" / "ledger.db"
         path.parent.mkdir(mode=0o700, exist_ok=True)
@@ -226,6 +227,7 @@ class StandaloneNode:
                 with contained("listing Jupyter kernels"):
                     await self._publish_kernels()
                 remember_options(self._config)
+                forget_founder(self._config.data)
                 garbage_collector.end_start()
                 ready(api.url)
             await tasks.wait_for_failure()

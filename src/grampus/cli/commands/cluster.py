@@ -13,6 +13,7 @@ from grampus.cli.drill.command import drill
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json, print_table, short_duration
 from grampus.cli.service.summary import describe_endpoints
+from grampus.errors import UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ClusterInfo, LedgerCheck
@@ -268,7 +269,7 @@ def snapshot(
     """Back up the cluster to a file.
 
     The file contains all workflows, runs, keys and sessions at one point in time, with code and
-    results. `grampus cluster restore` creates a cluster from it.
+    results. `grampus cluster restore` creates a node or a cluster from it.
 
     If there are secrets, the key that opens them is written to FILE.key. Store it separately,
     because anyone with both files can read the secrets. If the cluster doesn't have that key, the
@@ -288,7 +289,7 @@ def snapshot(
     among = f", bundles and results: {count}" if count else ""
     note(
         f"{file}: {size / 2**20:.1f} MiB{among}; to restore it into an empty folder: grampus"
-        f" cluster restore {file} --data DIR --name NAME --listen HOST:PORT"
+        f" cluster restore {file} --data DIR (for a cluster, add --name NAME --listen HOST:PORT)"
     )
     if lacks_key:
         refuse_without_key(file)
@@ -329,10 +330,12 @@ def restore(
     file: Annotated[
         Path, typer.Argument(metavar="FILE", help="File made by `grampus cluster snapshot`.")
     ],
-    name: Annotated[str, typer.Option("--name", metavar="NAME", help="Name of the first server.")],
+    name: Annotated[
+        str | None, typer.Option("--name", metavar="NAME", help="Name of a cluster's first server.")
+    ] = None,
     listen: Annotated[
-        str, typer.Option("--listen", metavar="HOST:PORT", help="Address of its HTTP API.")
-    ],
+        str | None, typer.Option("--listen", metavar="HOST:PORT", help="Address of its HTTP API.")
+    ] = None,
     data: Annotated[
         str | None, typer.Option("--data", metavar="DIR", help="Empty folder for its data.")
     ] = None,
@@ -354,14 +357,18 @@ def restore(
     ] = False,
     yes: Yes = False,
 ) -> None:
-    """Restore a cluster from a snapshot into an empty folder.
+    """Restore a node or a cluster from a snapshot into an empty folder.
 
-    Without the key, secrets and connections are locked until `grampus secret unlock`. Start the
-    first server with `grampus server start`; the command prints how."""
+    You get a single node for `grampus up`. To restore the first server of a cluster, add --name and
+    --listen. The command prints how to start it.
+
+    Without the key, secrets and connections are locked until `grampus secret unlock`."""
     from grampus.cli.commands.recovery import check_snapshot, restore_folder
 
     check_snapshot(file)
-    confirm(f"Create a cluster from {file}? Servers of the old cluster cannot connect to it.", yes)
+    if (name is None) != (listen is None):
+        raise UsageError("pass both --name and --listen for a cluster, or neither for `grampus up`")
+    confirm(f"Restore {file}? The old servers and workers cannot connect to the copy.", yes)
     restore_folder(file, data, name, listen, key, quiet=quiet)
 
 

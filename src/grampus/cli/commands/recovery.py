@@ -34,7 +34,12 @@ from grampus.server.bootstrap.founding import (
     restore,
 )
 from grampus.server.bootstrap.live_servers import find_live_servers
-from grampus.server.bootstrap.restore_steps import steps_after_restore
+from grampus.server.bootstrap.restore_steps import steps_after_restore, steps_for_single_node
+from grampus.server.bootstrap.restored_node import (
+    end_worker_sessions,
+    is_from_single_node,
+    write_founder,
+)
 from grampus.server.bootstrap.startup import create_credentials
 from grampus.server.vault.restoring import unlock_ledger
 from grampus.storage.blob_store import LocalBlobStore
@@ -118,14 +123,16 @@ def recover_folder(data: str | None) -> None:
 def restore_folder(
     file: Path,
     data: str | None,
-    name: str,
-    listen: str,
+    name: str | None,
+    listen: str | None,
     key: Path | None = None,
     *,
     quiet: bool = False,
 ) -> None:
-    """Creates a cluster from a snapshot in an empty folder. Raises UsageError, Refused and
-    FolderError.
+    """Restores a snapshot into an empty folder. Raises UsageError, Refused and FolderError.
+
+    `grampus server start` can start the folder if it has a `name` and `listen`. `grampus up` can if
+    it has neither, or if the snapshot is that of a single node.
 
     `key` is the file with the backup key. By default it is FILE.key, if that exists. With `quiet`,
     no alerts are raised, and heartbeats are deleted."""
@@ -133,15 +140,17 @@ def restore_folder(
     check_snapshot(file)
     backup_key = _read_key(file, key)
     at = config.listen
-    if is_everywhere(at.host):
+    if name and is_everywhere(at.host):
         raise UsageError(
             f"--listen {at}: {at.host} stands for every address of this machine; give the one at"
-            " which the other servers can connect"
+            " which the other servers can connect, or omit --name and --listen for `grampus up`"
         )
     with _open_folder(config) as folder:
-        me = Member(raft_id(folder.identity.node), name, at.host, at.port, at.node_port)
         check_no_ledger(folder.path)
-        create_credentials(folder, me, SystemClock().now())
+        me, now = None, SystemClock().now()
+        if name:
+            me = Member(raft_id(folder.identity.node), name, at.host, at.port, at.node_port)
+            create_credentials(folder, me, now)
         aside = folder.path / "restoring"
         shutil.rmtree(aside, ignore_errors=True)
         aside.mkdir(mode=0o700)
@@ -151,11 +160,9 @@ def restore_folder(
             if not is_open and key is not None:
                 raise Refused(f"{key} does not open the secrets in {file}: nothing was restored")
             heartbeats = drop_old_alerts(aside / LEDGER, author(), quiet=quiet)
-            steps = steps_after_restore(aside / LEDGER, config.data, me)
-            made = restore(folder.path, aside / LEDGER, me, _new_history())
+            steps = _install(folder, aside / LEDGER, me, now)
         finally:
             shutil.rmtree(aside)
-        folder.adopt(folder.identity.cluster, made.history)
     if found.missing:
         note(f"{file} lacks {len(found.missing)} blobs; the first is {found.missing[0]}")
     if not is_open:
@@ -169,12 +176,31 @@ def restore_folder(
             f" {', '.join(heartbeats)}. To call one from it: grampus connection put"
             f" {heartbeats[0]} heartbeat"
         )
-    note(
-        f"{config.data} contains the state of {file}. Start it: grampus server start --data"
-        f" {config.data} --name {name} --listen {listen}"
-    )
-    for line in ("Then:", *steps):
+    note(f"{config.data} contains the state of {file}. Start it: {steps[0]}")
+    for line in steps[1:]:
         note(line)
+    note("A snapshot doesn't include the logs and metric curves of earlier runs.")
+
+
+def _install(folder: DataFolder, ledger: Path, me: Member | None, now: int) -> list[str]:
+    """Makes `ledger` that of the folder. Returns the command that starts it, followed by the lines
+    that describe the other steps."""
+    options = f"--data {folder.path}"
+    if me is not None:
+        options += f" --name {me.name} --listen {me.address}"
+    server = f"grampus server start {options}"
+    if me is None or is_from_single_node(ledger):
+        interrupted = end_worker_sessions(ledger, now)
+        steps = [f"grampus up {options}", *steps_for_single_node(folder.path, interrupted)]
+        made = restore(folder.path, ledger, None, _new_history())
+        if me is not None:
+            write_founder(folder.path, me)
+            steps.append(f"To start it as the first server of a cluster instead: {server}")
+    else:
+        steps = [server, "Then:", *steps_after_restore(ledger, folder.path, me)]
+        made = restore(folder.path, ledger, me, _new_history())
+    folder.adopt(folder.identity.cluster, made.history)
+    return steps
 
 
 def _read_key(file: Path, key: Path | None) -> list[str]:

@@ -142,10 +142,11 @@ def recover(folder: Path, me: Member, history: str, *, disk: Disk | None = None)
 
 
 def restore(
-    folder: Path, snapshot: Path, me: Member, history: str, *, disk: Disk | None = None
+    folder: Path, snapshot: Path, me: Member | None, history: str, *, disk: Disk | None = None
 ) -> FolderState:
     """Makes this server the only member of a cluster, like `recover`, but with the ledger of a
-    backup. Raises Refused if the folder has a ledger."""
+    backup. Without `me`, the folder becomes that of a single node. Raises Refused if the folder has
+    a ledger."""
     check_no_ledger(folder)
     return _install_ledger(
         Generation.current(folder), snapshot, me, history, REVISIONS_PER_HISTORY, disk
@@ -161,7 +162,7 @@ def check_no_ledger(folder: Path) -> None:
 def _install_ledger(
     generation: Generation,
     source: Path | None,
-    me: Member,
+    me: Member | None,
     history: str,
     skip: int,
     disk: Disk | None,
@@ -169,7 +170,9 @@ def _install_ledger(
 ) -> FolderState:
     """Copies the ledger `source`, applies the log of the generation `rest` to the copy, makes `me`
     the only member, and installs the copy as the next generation with an empty log. `skip` is added
-    to the revision, so that no revision of the old history is used again."""
+    to the revision, so that no revision of the old history is used again.
+
+    A single node (`me` is None) has no members, and stays in generation 0."""
     temporary = generation.folder / "founding"
     shutil.rmtree(temporary, ignore_errors=True)
     temporary.mkdir(mode=0o700)
@@ -188,15 +191,16 @@ def _install_ledger(
         if ledger.applied_index == 0:
             # Raft starts after the entry of the snapshot, so there must be one.
             ledger.apply(1, 1, [])
-        members = _only_member(me, Members.decode(ledger.members))
+        members = Members() if me is None else _only_member(me, Members.decode(ledger.members))
         index, base_term = ledger.begin_history(members.encode(), history, skip)
         ledger.checkpoint()
     finally:
         ledger.close()
     hard = HardState(max(term, base_term), 0, index)
-    install_ledger(generation.next, copy, (index, base_term), hard, disk or Disk())
+    target = generation if me is None else generation.next
+    install_ledger(target, copy, (index, base_term), hard, disk or Disk())
     shutil.rmtree(temporary, ignore_errors=True)
-    return FolderState(generation.next, members, history)
+    return FolderState(target, members, history)
 
 
 def _only_member(me: Member, before: Members) -> Members:

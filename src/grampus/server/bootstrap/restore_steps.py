@@ -47,6 +47,26 @@ def steps_after_restore(ledger_file: Path, folder: Path, me: Member) -> list[str
             " processes are gone, let them start again:",
             *(command for commands in kept.values() for command in commands),
         ])  # fmt: skip
+    return _numbered(steps)
+
+
+def steps_for_single_node(folder: Path, interrupted: int) -> list[str]:
+    """Returns what to do before and after `grampus up`. `interrupted` is the number of tasks that
+    were running when the snapshot was taken."""
+    stop = "Stop the old node and its tasks first, or work will run twice."
+    if interrupted:
+        stop += f" Tasks that were running ({interrupted}) are treated as after a reboot."
+    options = (
+        "Add the old node's options, such as --listen and --group. A snapshot has no settings."
+    )
+    clients = (
+        f"After the start, give remote clients the new API token, {folder / 'token'}, and the new"
+        f" certificate authority, {folder / 'tls' / 'ca.pem'}."
+    )
+    return _numbered([[stop], [options], [clients]])
+
+
+def _numbered(steps: list[list[str]]) -> list[str]:
     return [
         line
         for number, (first, *commands) in enumerate(steps, 1)

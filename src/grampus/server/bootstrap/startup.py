@@ -34,6 +34,7 @@ from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.bootstrap.founding import found_cluster, raft_id, read_folder_state
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity, with_public_key
 from grampus.server.bootstrap.joining import join_cluster
+from grampus.server.bootstrap.restored_node import forget_founder, read_founder
 from grampus.server.bootstrap.second_cluster_check import check_no_other_cluster
 from grampus.storage.data_folder import ENTROPY, DataFolder, read_node_id
 from grampus.storage.machine_id import machine_id
@@ -82,7 +83,7 @@ def open_folder(path: Path) -> DataFolder:
 def with_known_address(config: Config, folder: DataFolder) -> Config:
     """Returns the configuration with the name and address by which the cluster knows this server,
     unless they are configured. So a restart needs only the data folder."""
-    known = _known_member(folder.path, folder.identity.node)
+    known = _known_member(folder.path, folder.identity.node) or read_founder(folder.path)
     if known is None:
         return config
     known_values = {"name": known.name, "listen": Listen(known.host, known.port)}
@@ -124,7 +125,8 @@ async def open_or_join(
         return read_identity(folder, state.history, me)
     if read_initial_members(path).servers:
         return read_identity(folder, folder.identity.history, me)
-    if not options.init and not options.join:
+    is_restored = read_founder(path) is not None
+    if not (options.init or options.join or is_restored):
         raise UsageError(
             f"{path} does not belong to a server yet: create a cluster with --init, or join one"
             " with --join HOST:PORT --token-file FILE"
@@ -132,6 +134,8 @@ async def open_or_join(
     # Checked before the steps that cannot be undone: founding, using up a token, adding a member.
     for port in (me.port, me.node_port):
         await check_port_is_free(me.host, port)
+    if is_restored:
+        return await _found(folder, me, now)
     if options.init:
         await check_no_other_cluster(options.others, name)
         return await _found(folder, me, now)
@@ -142,6 +146,7 @@ async def _found(folder: DataFolder, me: Member, now: int) -> ServerIdentity:
     create_credentials(folder, me, now)
     me = with_public_key(folder.path, me)
     made = await found_cluster(folder.path, me, folder.identity.history)
+    forget_founder(folder.path)
     log.info("server %s has founded cluster %s", me.name, folder.identity.cluster)
     return read_identity(folder, made.history, me)
 
