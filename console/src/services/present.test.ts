@@ -45,6 +45,7 @@ const service = (name: string, fields: Partial<Service> = {}): Service => ({
   workers: ["w1"],
   url: "http://127.0.0.1:8472/services/x/",
   url_problem: "",
+  url_pending: false,
   members: [replica("a"), replica("b")],
   model: "",
   live_model: "",

@@ -332,6 +332,8 @@ class GatewayStatus(Struct, frozen=True):
     service_domain: str | None = None
     #: The gateway at the port of the Workbench; None until there are users.
     workbench: GatewayStatus | None = None
+    #: True while no process accepts clients.
+    is_starting: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,11 +19,29 @@ def service_url(
     `listener`: the address at which the server has received the request. It is used if `host` is
     local and `listener` is not: then `grampus console` has forwarded the request of a browser from
     127.0.0.1 of another machine, which has no gateway."""
-    if name == WORKBENCH:
-        gateway = gateway.workbench or gateway
+    gateway = _gateway_of(gateway, name)
     if not gateway.port:
         return None, gateway.problem or NO_GATEWAY
     scheme, at = "https" if gateway.tls else "http", host_name(host)
     if listener and is_local_host(at.strip("[]")) and not is_local_host(listener):
         at = f"[{listener}]" if ":" in listener else listener
     return f"{scheme}://{at}:{gateway.port}{service_path(name)}/", gateway.problem
+
+
+def is_starting(gateway: GatewayStatus, name: str) -> bool:
+    """Returns True if the service's gateway has neither started nor failed yet."""
+    gateway = _gateway_of(gateway, name)
+    return gateway.is_starting and not gateway.problem
+
+
+def gateway_advice(gateway: GatewayStatus) -> list[str]:
+    """Returns a sentence for each gateway process that has a problem."""
+    return [
+        f"{what} cannot be reached through this server: {status.problem}"
+        for what, status in (("Services", gateway), ("The Workbench", gateway.workbench))
+        if status is not None and status.problem
+    ]
+
+
+def _gateway_of(gateway: GatewayStatus, name: str) -> GatewayStatus:
+    return (gateway.workbench or gateway) if name == WORKBENCH else gateway

@@ -126,6 +126,15 @@ class GatewayProcess(asyncio.Protocol):
         self.is_alone.set()
 
     def data_received(self, data: bytes) -> None:
+        try:
+            self._handle(data)
+        except Exception:
+            # Otherwise the process would wait for another parent, and keep a port that it doesn't
+            # serve.
+            self._end()
+            raise
+
+    def _handle(self, data: bytes) -> None:
         for payload in self._frames.feed(data):
             match self._decode(payload):
                 case Stop():

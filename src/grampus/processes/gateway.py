@@ -65,6 +65,8 @@ class ServerGateway:
         #: Attempts that the gateway knows, as (session, n).
         self._known: frozenset[tuple[int, int]] = frozenset()
         self._feed: GatewayFeed | None = None
+        #: Why there is no feed after an error, or "".
+        self._problem = ""
         #: Counts of the requests to services since the start of the present gateway process. None
         #: before its first report.
         self.traffic: Traffic | None = None
@@ -85,12 +87,24 @@ class ServerGateway:
     def status(self) -> GatewayStatus:
         port, domain, feed = self._config.gateway_port, self._config.service_domain, self._feed
         if feed is None:
-            return GatewayStatus(port, self.tls, service_domain=domain)
+            return GatewayStatus(port, self.tls, self._problem, domain, is_starting=True)
         workbench = None
         if feed.site.team is not None:
-            workbench = GatewayStatus(feed.site.workbench_port, self.tls, feed.workbench.problem)
+            workbench = GatewayStatus(
+                feed.site.workbench_port,
+                self.tls,
+                feed.workbench.problem,
+                is_starting=not feed.workbench.pid,
+            )
         process = feed.process
-        return GatewayStatus(process.port or port, self.tls, process.problem, domain, workbench)
+        return GatewayStatus(
+            process.port or port,
+            self.tls,
+            process.problem,
+            domain,
+            workbench,
+            is_starting=not process.pid,
+        )
 
     async def ask(self, path: str, token: str) -> bytes | None:
         """Returns the body of a service's successful response to GET, or None."""
@@ -121,7 +135,9 @@ class ServerGateway:
                     running.cancel()
             except Exception:
                 log.exception("the gateway cannot run; the server continues without it")
+                self._feed, self._problem = None, "the gateway cannot run: see the server's log"
                 await asyncio.sleep(RETRY_DELAY_S)
+                self._problem = ""
 
     async def _run(self, use_code: Callable[[str], str]) -> None:
         if not await self._read_endpoints():

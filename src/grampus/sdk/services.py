@@ -115,7 +115,7 @@ class Service:
     ) -> ServiceInfo:
         """Waits until enough replicas of the newest version answer, and returns the service. An
         update that fails raises nothing: `failing` is True then, or `rejected` is not empty, and
-        `note` has the reason.
+        `note` has the reason. If the gateway cannot serve it, `url_problem` says why.
 
         `timeout`: in seconds; then TimeoutError is raised, and the update continues. Default: no
         limit.
@@ -171,11 +171,12 @@ class UpdateProgress:
         stands_still = (
             self._failing is not None and now - self._failing >= FAILING_MS and found.update is None
         )
-        if found.is_complete or stands_still or self.is_rejected:
+        if (found.is_complete and not found.url_pending) or stands_still or self.is_rejected:
             return found
         if self._timeout is not None and now - self._begun >= self._timeout * 1000:
             name = self._service.name
-            raise TimeoutError(f"{name} is not ready after {self._timeout:g} s: {found.note}")
+            why = "the gateway is still starting" if found.is_complete else found.note
+            raise TimeoutError(f"{name} is not ready after {self._timeout:g} s: {why}")
         return None
 
 

@@ -15,6 +15,7 @@ from starlette.responses import StreamingResponse
 
 from grampus.api.backend import LedgerCheck
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.gateway_url import gateway_advice
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.recording import record
 from grampus.api.responses import respond
@@ -60,8 +61,18 @@ WhichAction = Annotated[Action, Path(description="What to do with the server.")]
 async def get_cluster(backend: TheBackend, request: Request) -> Response:
     mark_stale_without_leader(request, backend)
     status = await backend.cluster.request("status", "")
-    if not rights_of(request).caller.is_admin:
-        return _json(status)  # The further advice names connections, and only admins can follow it.
+    advice = gateway_advice(backend.gateway())
+    if rights_of(request).caller.is_admin:
+        advice += await _advice_for_admins(backend)
+    if advice:
+        found = msgspec.json.decode(status)
+        found["advice"] += advice
+        status = msgspec.json.encode(found)
+    return _json(status)
+
+
+async def _advice_for_admins(backend: TheBackend) -> list[str]:
+    """This advice names connections, and only admins can follow it."""
     troubled = await backend.reads.query(list_troubled)
     advice = backend.vault.advice() + [
         f"alerts do not reach {channel}: {error}; after a repair: grampus alert test {channel}"
@@ -72,11 +83,7 @@ async def get_cluster(backend: TheBackend, request: Request) -> Response:
         f" another URL: grampus connection put {name} heartbeat"
         for name, since, error in await backend.reads.query(list_failures)
     ]
-    if advice:
-        found = msgspec.json.decode(status)
-        found["advice"] += advice
-        status = msgspec.json.encode(found)
-    return _json(status)
+    return advice
 
 
 @router.post(

@@ -269,8 +269,12 @@ def _tell_end(info: ServiceInfo, is_rejected: bool) -> bool:
     if info.is_complete and not info.replicas:
         note(f"{name} has no replicas")
         return True
+    if info.is_complete and info.url_problem:
+        note(f"{name} {newest_text(info)} is running, but cannot be reached through this server")
+        note(f"  {escape(info.url_problem)}")
+        return False
     if info.is_complete:
-        where = f" at {info.url}" if info.url and not info.url_problem else ""
+        where = f" at {info.url}" if info.url else ""
         note(f"{name} {newest_text(info)} is ready: {count_text(info.ready, 'replica')}{where}")
         if info.note:
             note(f"note: {escape(info.note)}")

@@ -50,7 +50,7 @@ class RelayProcess:
     @property
     def address(self) -> str:
         """HOST:PORT to which gateways connect; "" until the relay listens."""
-        port = self._supervisor.port
+        port = self._supervisor.served_port
         host = f"[{self._name}]" if ":" in self._name else self._name
         return f"{host}:{port}" if port else ""
 

@@ -43,12 +43,14 @@ from grampus.rpc.wire.frames import FrameReader, frame
 
 log = logging.getLogger("grampus.gateway")
 
-#: After several processes in a row that ran for less than `SHORT_LIFE_S`, the next one starts after
-#: a delay. The delay doubles each time. All three are in s.
+#: After several processes in a row that served for less than `SHORT_LIFE_S`, the next one starts
+#: after a delay. The delay doubles each time. All three are in s.
 SHORT_LIFE_S = 1.0
 FIRST_DELAY_S, MAX_DELAY_S = 1.0, 30.0
 #: Interval in s at which a port that cannot be used is tried again.
 PORT_RETRY_S = 10.0
+#: A process that doesn't serve clients after this many seconds is reported as a problem.
+START_TIMEOUT_S = 30.0
 BACKLOG = 512
 #: How long the process may take to end after `Stop`, in s. Then it is killed.
 STOP_TIMEOUT_S = 4.0
@@ -75,7 +77,7 @@ class ProcessSupervisor:
         the first of `ports` that is free; 0 is any. `greet` returns the first messages to each new
         process. `advice` says what to do about a port that is in use. `on_code` uses up the code of
         a login, and returns "" or the reason why it gives none. `on_counts` gets the counts of each
-        `messages.Counted`, and `on_listening` is called when `port` has changed."""
+        `messages.Counted`, and `on_listening` is called when `port` or `served_port` changes."""
         self._kind = kind
         self._folder = folder
         self._host = host
@@ -89,12 +91,22 @@ class ProcessSupervisor:
         self.is_left_behind = False
         #: The port in use; 0 if there is none.
         self.port = 0
-        #: Why no client can connect now, or "".
-        self.problem = ""
+        #: The port at which a process has last accepted clients; 0 before the first one does.
+        self.served_port = 0
+        self._port_problem = ""
+        self._process_problem = ""
+        self._short_lives = 0
+        #: Reports a slow start, or ends a series of crashes.
+        self._timer: asyncio.TimerHandle | None = None
         #: Id of the process that serves clients; 0 if there is none.
         self.pid = 0
         self._fork_server: ForkServer | None = None
         self._link: _Link | None = None
+
+    @property
+    def problem(self) -> str:
+        """Why clients cannot be served now, or ""."""
+        return self._port_problem or self._process_problem
 
     def send(self, message: ToGateway) -> None:
         """Sends a message to the process. Does nothing if no process is running, because the next
@@ -105,7 +117,6 @@ class ProcessSupervisor:
     async def run(self) -> None:
         """Starts the process, and starts it again when it has ended. Runs until it is cancelled,
         then ends it, unless `is_left_behind`."""
-        loop, short_lives = asyncio.get_running_loop(), 0
         listener: socket.socket | None = None
         messages: socket.socket | None = None
         try:
@@ -114,11 +125,10 @@ class ProcessSupervisor:
             while True:
                 if listener is None:
                     listener = await self._bind()
-                began = loop.time()
+                self._short_lives += 1  # Until the process has served for a while.
                 await self._run_once(listener, messages)
                 messages = None
-                short_lives = short_lives + 1 if loop.time() - began < SHORT_LIFE_S else 0
-                delay = _delay_after(short_lives)
+                delay = _delay_after(self._short_lives)
                 when = f" in {delay:.0f} s" if delay else ""
                 log.warning("the %s has ended and starts again%s", self._kind, when)
                 if delay > FIRST_DELAY_S:
@@ -126,10 +136,10 @@ class ProcessSupervisor:
                     # delay.
                     listener.close()
                     listener = None
-                    self.problem = f"the {self._kind} keeps crashing: see the log"
+                    self._process_problem = f"the {self._kind} keeps crashing: see the server's log"
                 await asyncio.sleep(delay)
         finally:
-            self.port = 0
+            self.port = self.served_port = 0
             if listener is not None:
                 listener.close()
             if self._fork_server is not None:
@@ -155,7 +165,7 @@ class ProcessSupervisor:
         return None
 
     def _use_port(self, port: int) -> None:
-        self.port, self.problem = port, ""
+        self.port, self._port_problem = port, ""
         self._on_listening()
 
     async def _bind(self) -> socket.socket:
@@ -168,7 +178,7 @@ class ProcessSupervisor:
                     listener = await _listen(self._host, port)
                 except OSError as error:
                     where = f"{self._host}:{port}"
-                    self.problem = (
+                    self._port_problem = (
                         f"{where} cannot be used: {error.strerror or error}{self._advice}"
                     )
                     continue
@@ -192,6 +202,7 @@ class ProcessSupervisor:
                 log.error("the %s cannot be started: %s", self._kind, error)
                 return
         link = _Link(self._on_code, self._on_counts, self._on_pid)
+        self._set_timer(START_TIMEOUT_S, self._on_slow_start)
         try:
             await asyncio.get_running_loop().create_connection(lambda: link, sock=messages)
             for message in self._greet():
@@ -205,6 +216,7 @@ class ProcessSupervisor:
             raise
         finally:
             self._link, self.pid = None, 0
+            self._cancel_timer()
             link.close()
 
     def _start(self, listener: socket.socket) -> socket.socket:
@@ -234,11 +246,29 @@ class ProcessSupervisor:
 
     def _on_pid(self, pid: int) -> None:
         self.pid = pid
+        self._set_timer(SHORT_LIFE_S, self._on_stable)
+        if self.served_port != self.port:
+            self.served_port = self.port
+            self._on_listening()
+
+    def _on_slow_start(self) -> None:
+        self._process_problem = f"the {self._kind} has not started within {START_TIMEOUT_S:g} s"
+
+    def _on_stable(self) -> None:
+        self._short_lives, self._process_problem = 0, ""
+
+    def _set_timer(self, seconds: float, callback: Callable[[], None]) -> None:
+        self._cancel_timer()
+        self._timer = asyncio.get_running_loop().call_later(seconds, callback)
+
+    def _cancel_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
 
 
 def _delay_after(short_lives: int) -> float:
     """Returns the delay before the next start in s. `short_lives` is the number of processes in a
-    row that ran for less than `SHORT_LIFE_S`."""
+    row that served for less than `SHORT_LIFE_S`."""
     if short_lives < 2:
         return 0.0
     return float(min(FIRST_DELAY_S * 2 ** min(short_lives - 2, 10), MAX_DELAY_S))

@@ -113,7 +113,8 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     `restarts`: how often processes of the present replicas have ended and were started again.
     `note`: what a user should know, such as "revision 4: 1 of 2 ready", or "".
     `url`: the address of the service at the server that answered, or None. `url_problem`: why it
-        cannot be reached there, or "".
+        cannot be reached there, or "". `url_pending`: whether replicas are ready, but the gateway
+        at `url` is still starting.
     `members`: its replicas, newest first.
     `definition`: its newest definition; None in a list of services.
     `model`, `live_model`: what `version` and `live` answer with, such as "delay@3"; "" without a
@@ -150,6 +151,7 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     alias_rejected: str = ""
     rolled_back: RolledBack | None = None
     rollback: RollbackPlan | None = None
+    url_pending: bool = False
 
     @property
     def is_complete(self) -> bool:

@@ -13,7 +13,7 @@ from fastapi import Path, Query, Request, Response
 
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
-from grampus.api.gateway_url import service_url
+from grampus.api.gateway_url import is_starting, service_url
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -92,6 +92,7 @@ def _fields(state: TheState, request: Request, view: ServiceView) -> dict[str, A
     return {
         **fields, "applied_at": time_text(view.applied_at), "workers": list(view.workers),
         "url": url, "url_problem": problem, "members": list(map(_replica, view.members)),
+        "url_pending": bool(view.ready) and is_starting(state.backend.gateway(), view.name),
         "update": None if view.update is None else _update(view.update),
         "rolled_back": None if back is None else RolledBackAnswer.of(back),
     }  # fmt: skip

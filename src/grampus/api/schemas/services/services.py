@@ -202,6 +202,9 @@ class ServiceAnswer(Answer):
         examples=["http://127.0.0.1:8472/services/dashboard/"],
     )
     url_problem: str = Field(description="Why it cannot be reached at `url`; empty if it can.")
+    url_pending: bool = Field(
+        description="True if replicas are ready, but the gateway at `url` is still starting."
+    )
     members: list[ReplicaAnswer] = Field(description="Its replicas, newest first.")
     update: UpdateAnswer | None = Field(description="Null without an update in steps.")
     rejected: str = Field(
