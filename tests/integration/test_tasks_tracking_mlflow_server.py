@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 import threading
+from pathlib import Path
 
 import pytest
 
@@ -72,3 +73,55 @@ def test_the_client_ignores_the_login_of_another_server(tmp_path):
     done = subprocess.run(argv, env=env, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     assert "loss" in (tmp_path / "metrics").read_text()
+
+
+def run_client(folder, arguments, is_served=True, **variables):
+    """Returns the last line that a program prints."""
+    folder.mkdir()
+    own = {"GRAMPUS_METRICS": str(folder / "metrics"), "MLFLOW_DISABLE_TELEMETRY": "true"}
+    command = [sys.executable, *arguments]
+    argv = mlflow_launch.argv(str(folder), command) if is_served else command
+    env = os.environ | own | variables
+    done = subprocess.run(argv, env=env, cwd=folder, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()[-1]
+
+
+@pytest.mark.faults
+def test_the_client_reads_back_the_same_as_from_its_own_store(tmp_path):
+    script = ["-P", str(Path(__file__).with_name("mlflow_read_back.py"))]
+    store = {
+        "MLFLOW_TRACKING_URI": (tmp_path / "store").as_uri(),
+        "MLFLOW_ALLOW_FILE_STORE": "true",
+    }
+    expected = json.loads(run_client(tmp_path / "real", script, is_served=False, **store))
+    assert json.loads(run_client(tmp_path / "own", script)) == expected
+    assert (tmp_path / "own/.mlflow/artifacts/model/weights").read_text() == "3"
+    stream = (tmp_path / "own/metrics").read_text()
+    assert all(name in stream for name in ("dataset/rows", "model/stage", "model/depth"))
+
+
+RESUME = """
+import sys, mlflow
+mlflow.set_experiment("named")
+try:
+    with mlflow.start_run(run_id=sys.argv[1]):
+        mlflow.log_metric("loss", 1)
+    print("resumed")
+except mlflow.MlflowException as error:
+    print(error.error_code)
+"""
+
+
+@pytest.mark.faults
+def test_only_its_own_task_resumes_a_run(post, tmp_path, monkeypatch):
+    monkeypatch.setenv("GRAMPUS_TASK", "train")
+    experiment = post("experiments/create", {"name": "named"})[1]
+    for name in ("first", "fold"):
+        id = post("runs/create", experiment | {"run_name": name})[1]["run"]["info"]["run_id"]
+    script = ["-c", RESUME, id]
+    assert run_client(tmp_path / "a", script, GRAMPUS_TASK="check") == "RESOURCE_DOES_NOT_EXIST"
+    assert run_client(tmp_path / "b", script, GRAMPUS_ATTEMPT="2") == "resumed"
+    stream = (tmp_path / "b/metrics").read_text()
+    assert '"fold/loss"' in stream
+    assert "was resumed" in stream

@@ -104,3 +104,12 @@ def test_resuming_without_steps_gets_a_warning(file, monkeypatch, capsys, attemp
     monkeypatch.setenv("GRAMPUS_ATTEMPT", str(attempt))
     log_metrics({"a": 1, "b": 2}, step)
     assert capsys.readouterr().err.count("pass step=") == warnings
+
+
+def test_thinning_and_too_many_names_warn_on_the_run(file, clock):
+    for step in range(500):
+        metric_writer.log_metrics({f"m{number}": step for number in range(201)})
+    warnings = [line for line in file.read_text().splitlines() if '"warning"' in line]
+    assert len(warnings) == 2
+    assert "first 200 names" in warnings[0]
+    assert "thinned" in warnings[1]

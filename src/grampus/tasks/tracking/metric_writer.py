@@ -23,12 +23,17 @@ from typing import Any, SupportsFloat, SupportsIndex
 
 from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH, MAX_NAMES
 from grampus.errors import UsageError
+from grampus.tasks.run_warnings import warn
 
 VARIABLE = "GRAMPUS_METRICS"
 THIN_BYTES = 256 * 1024
 #: The time between two points of a name doubles at most this often, to about an hour.
 _MAX_DOUBLINGS = 12
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
+_THINNED = (
+    "metrics were logged so often that their curves are thinned. The last, least and greatest"
+    " values are kept; to keep every point, log less often"
+)
 
 #: Step, wall time in ms, and value.
 _Point = tuple[int, int, float]
@@ -124,8 +129,8 @@ class MetricWriter:
             for name, value in values.items():
                 if (curve := self._curves.get(name) or self._new_curve(name)) is None:
                     continue
-                if step is None and curve.last[0] < 0 and _may_resume():
-                    self._warn(
+                if step is None and curve.last[0] < 0 and may_resume():
+                    self.warn(
                         "metrics without step= count from 0 again, and replace the points of the"
                         " previous attempt. If you resume from a checkpoint, pass step="
                     )
@@ -133,6 +138,8 @@ class MetricWriter:
                 is_written = now >= curve.due
                 if not (curve.has_nan or math.isfinite(value)):
                     curve.has_nan = is_written = True
+                if "last" in curve.held:
+                    self.warn(_THINNED)
                 curve.add(point, is_written)
                 if is_written:
                     due.append((curve, point))
@@ -166,7 +173,7 @@ class MetricWriter:
 
     def _new_curve(self, name: str) -> _Curve | None:
         if len(self._curves) >= MAX_NAMES:
-            self._warn(f"only the first {MAX_NAMES} names of metrics are recorded")
+            self.warn(f"only the first {MAX_NAMES} names of metrics are recorded")
             return None
         curve = self._curves[name] = _Curve(name)
         return curve
@@ -180,18 +187,18 @@ class MetricWriter:
             finally:
                 os.close(fd)
         except OSError as error:
-            self._warn(f"metrics can't be written to {self.path}: {error.strerror}")
+            self.warn(f"metrics can't be written to {self.path}: {error.strerror}")
         else:
             self._interval = float(1 << min(parts - 1, _MAX_DOUBLINGS)) if parts else 0.0
 
-    def _warn(self, text: str) -> None:
+    def warn(self, text: str) -> None:
+        """Adds a warning to the run, once."""
         if text not in self._warnings:
             self._warnings.add(text)
-            with suppress(OSError, ValueError):
-                print(f"grampus: {text}", file=sys.stderr)
+            warn(text, self.path)
 
 
-def _may_resume() -> bool:
+def may_resume() -> bool:
     """Returns True in a later attempt of a task that has a checkpoint."""
     with suppress(KeyError, OSError):
         is_retry = os.environ["GRAMPUS_ATTEMPT"] != "1"

@@ -1,9 +1,8 @@
-"""The writing half of MLflow's REST API, for one attempt.
+"""The part of MLflow's REST API that logs, for one attempt.
 
 Metrics, params and tags go to the metrics stream. The name of each run but the first becomes a
-prefix of its names, and a subfolder for its artifacts. Runs and models stay in memory as far as the
-client reads them back. Every experiment exists, and so does every run ID, so a task can resume its
-run in the next attempt.
+prefix of its names, and a subfolder for its artifacts. The client can read back what this attempt
+has logged, and resume a run of an earlier attempt. Everything else is not found.
 """
 
 from __future__ import annotations
@@ -13,51 +12,34 @@ import os
 import re
 import threading
 import time
-from collections.abc import Callable, Iterable
-from contextlib import suppress
-from dataclasses import dataclass, field
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
-from grampus.domain.tracking.metric_lines import (
-    MAX_NAME_LENGTH,
-    MAX_NAMES,
-    StreamReader,
-    json_number,
+from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH
+from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
+from grampus.tasks.tracking.mlflow_models import LoggedModels
+from grampus.tasks.tracking.mlflow_runs import (
+    Fields,
+    History,
+    MetricPoint,
+    MlflowError,
+    Run,
+    RunOrigin,
+    as_pairs,
+    experiment_id,
+    not_found,
+    own_task,
+    read_pairs,
+    unused_name,
 )
-from grampus.tasks.tracking.metric_writer import MetricWriter
 
-#: Maximum number of runs and of models that are remembered. The oldest ones are forgotten.
-_MAX_REMEMBERED = 10_000
+#: Maximum number of runs that are remembered. The oldest ones are forgotten.
+_MAX_RUNS = 10_000
+#: Maximum number of points that can be read back, in all and through one model.
+_MAX_POINTS, _MAX_MODEL_POINTS = 1_000_000, 10_000
 _PATH = re.compile(r"/api/2\.0/mlflow/(?:(logged-models)/(m-[0-9a-f]{32}))?(.*)")
 _PARENT, _NAME = "mlflow.parentRunId", "mlflow.runName"
-
-Fields = dict[str, Any]
-
-
-class MlflowError(Exception):
-    """An error answer, with one of MLflow's error codes."""
-
-    def __init__(self, status: int, code: str, message: str) -> None:
-        self.status, self.code = status, code
-        super().__init__(message)
-
-
-@dataclass
-class _Run:
-    info: Fields
-    #: "" for the first run; else the prefix of its parent, if any, its own name and a slash.
-    prefix: str = ""
-    params: dict[str, str] = field(default_factory=dict)
-    tags: dict[str, str] = field(default_factory=dict)
-    metrics: dict[str, Fields] = field(default_factory=dict)
-    #: Key, step and time of the points that the client has read back.
-    read_back: set[tuple[str, int, int | None]] = field(default_factory=set)
-
-    def name_of(self, key: str) -> str:
-        """Returns the name of a metric in the stream."""
-        name = (self.prefix + key)[:MAX_NAME_LENGTH]
-        return f"{name}_" if name in ("step", "at") else name
+_DESCRIPTION, _MODEL_HISTORY = "mlflow.note.content", "mlflow.log-model.history"
 
 
 class MlflowRoutes:
@@ -66,32 +48,34 @@ class MlflowRoutes:
     def __init__(self, writer: MetricWriter, artifacts: str) -> None:
         self._writer = writer
         self._artifacts = Path(artifacts)
-        self._runs: dict[str, _Run] = {}
-        self._models: dict[str, Fields] = {}
-        self._experiment = "Default"
+        self._runs: dict[str, Run] = {}
+        self._models = LoggedModels(self._artifacts.parent)
+        #: Name and tags, by ID.
+        self._experiments: dict[str, tuple[str, dict[str, str]]] = {"0": ("Default", {})}
+        self._points = 0
         self._lock = threading.Lock()
         self._routes: dict[str, Callable[[Fields], Fields]] = {
             "GET experiments/get": self._get_experiment,
             "GET experiments/get-by-name": self._get_experiment,
-            "POST experiments/create": lambda _: {"experiment_id": "0"},
-            "POST experiments/set-experiment-tag": lambda _: {},
+            "POST experiments/create": self._create_experiment,
+            "POST experiments/set-experiment-tag": self._tag_experiment,
             "POST runs/create": self._create_run,
-            "GET runs/get": lambda fields: _run_answer(self._run(fields)),
+            "GET runs/get": lambda fields: self._run(fields).answer(),
             "POST runs/update": self._update_run,
             "POST runs/log-batch": self._log,
             "POST runs/log-metric": lambda fields: self._log(fields | {"metrics": [fields]}),
             "POST runs/log-parameter": lambda fields: self._log(fields | {"params": [fields]}),
             "POST runs/set-tag": lambda fields: self._log(fields | {"tags": [fields]}),
             "GET metrics/get-history": self._get_history,
-            "POST runs/delete-tag": lambda _: {},
-            "POST runs/log-inputs": lambda _: {},
-            "POST runs/log-model": lambda _: {},
-            "POST runs/outputs": lambda _: {},
+            "POST runs/delete-tag": self._delete_tag,
+            "POST runs/log-inputs": self._log_inputs,
+            "POST runs/log-model": self._log_model_history,
+            "POST runs/outputs": self._log_outputs,
             "POST logged-models": self._create_model,
-            "GET logged-models/ID": lambda fields: self._models[fields["model_id"]],
-            "PATCH logged-models/ID": self._finalize_model,
-            "PATCH logged-models/ID/tags": lambda fields: self._models[fields["model_id"]],
-            "POST logged-models/ID/params": lambda _: {},
+            "GET logged-models/ID": lambda fields: self._models.get(fields["model_id"]).answer(),
+            "PATCH logged-models/ID": self._models.finalize,
+            "PATCH logged-models/ID/tags": self._describe_model,
+            "POST logged-models/ID/params": self._describe_model,
         }
 
     def answer(self, method: str, path: str, fields: Fields) -> Fields:
@@ -100,6 +84,8 @@ class MlflowRoutes:
         name = "" if match is None else (f"{match[1]}/ID" if match[1] else "") + match[3]
         route = self._routes.get(f"{method} {name}")
         if match is None or route is None:
+            if method == "POST" and path.endswith("/traces"):  # The client swallows this error.
+                self._writer.warn("MLflow's traces are not recorded")
             raise MlflowError(
                 501,
                 "NOT_IMPLEMENTED",
@@ -108,39 +94,68 @@ class MlflowRoutes:
             )
         try:
             with self._lock:
-                return route(fields | {"model_id": match[2]})
+                return route(fields | {"model_id": match[2]} if match[2] else fields)
         except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
             raise MlflowError(400, "INVALID_PARAMETER_VALUE", f"bad request: {error!r}") from None
+        except OSError as error:
+            raise MlflowError(400, "BAD_REQUEST", f"the model can't be stored: {error}") from None
 
     def flush(self) -> None:
         self._writer.flush()
 
     def _get_experiment(self, fields: Fields) -> Fields:
-        self._experiment = fields.get("experiment_name", self._experiment)
+        asked = fields.get("experiment_name")
+        id = fields["experiment_id"] if asked is None else experiment_id(asked)
+        if id == os.environ.get("MLFLOW_EXPERIMENT_ID"):  # The task declares it.
+            self._experiments.setdefault(id, (id, {}))
+        if id not in self._experiments:
+            text = f"this task has no experiment {asked or id}: call mlflow.set_experiment(NAME)"
+            raise MlflowError(404, "RESOURCE_DOES_NOT_EXIST", text)
+        name, tags = self._experiments[id]
         experiment = {
-            "experiment_id": fields.get("experiment_id", "0"),
-            "name": self._experiment,
+            "experiment_id": id,
+            "name": name,
             "artifact_location": self._artifacts.as_uri(),
             "lifecycle_stage": "active",
+            "tags": as_pairs(tags),
         }
         return {"experiment": experiment}
 
+    def _create_experiment(self, fields: Fields) -> Fields:
+        id = experiment_id(fields["name"])
+        self._experiments.setdefault(id, (fields["name"], {}))
+        for tag in fields.get("tags", ()):
+            self._tag_experiment(tag | {"experiment_id": id})
+        if fields.get("artifact_location"):
+            self._writer.warn("MLflow's artifact_location is ignored: see the task's files instead")
+        return {"experiment_id": id}
+
+    def _tag_experiment(self, fields: Fields) -> Fields:
+        tags = read_pairs([fields])
+        if experiment := self._experiments.get(fields["experiment_id"]):
+            experiment[1].update(tags)
+        self._record("tags", "experiment/", tags)
+        return {}
+
     def _create_run(self, fields: Fields) -> Fields:
-        tags = _pairs(fields.get("tags", ()))
+        tags = read_pairs(fields.get("tags", ()))
         name, prefix = str(fields.get("run_name") or tags.get(_NAME) or ""), ""
         if _PARENT in tags or self._runs:
-            parent = self._run({"run_id": tags[_PARENT]}).prefix if _PARENT in tags else ""
+            parent = self._find_run(tags[_PARENT]) if _PARENT in tags else None
+            above = "" if parent is None else parent.prefix
             taken = {run.prefix for run in self._runs.values()}
-            prefix = f"{parent}{_unused(name or 'run', lambda new: f'{parent}{new}/' in taken)}/"
-        run = self._add_run(os.urandom(16).hex(), fields, name, prefix)
-        self._log({"run_id": run.info["run_id"], "tags": fields.get("tags", ())})
-        return _run_answer(run)
+            prefix = f"{above}{unused_name(name or 'run', lambda new: f'{above}{new}/' in taken)}/"
+        id = RunOrigin(own_task(), str(fields.get("experiment_id", "0")), prefix).new_id()
+        run = self._add_run(id, fields, name, prefix)
+        self._log({"run_id": id, "tags": fields.get("tags", ())})
+        return run.answer()
 
-    def _add_run(self, id: str, fields: Fields, name: str = "", prefix: str = "") -> _Run:
+    def _add_run(self, id: str, fields: Fields, name: str = "", prefix: str = "") -> Run:
+        name = name or os.environ.get("GRAMPUS_TASK", "run")
         info = {
             "run_id": id,
             "run_uuid": id,
-            "run_name": name or os.environ.get("GRAMPUS_TASK", "run"),
+            "run_name": name,
             "experiment_id": fields.get("experiment_id", "0"),
             "user_id": fields.get("user_id", ""),
             "status": "RUNNING",
@@ -148,113 +163,169 @@ class MlflowRoutes:
             "artifact_uri": (self._artifacts / prefix).as_uri(),
             "lifecycle_stage": "active",
         }
-        _make_room(self._runs)
-        run = self._runs[id] = _Run(info, prefix)
+        if len(self._runs) >= _MAX_RUNS:
+            del self._runs[next(iter(self._runs))]
+        run = self._runs[id] = Run(info, prefix, tags={_NAME: name})
         return run
 
-    def _run(self, fields: Fields) -> _Run:
-        id = str(fields.get("run_id") or fields["run_uuid"])
-        return self._runs.get(id) or self._add_run(id, {})
+    def _find_run(self, id: str) -> Run | None:
+        """Returns a run of this task, and resumes it if an earlier attempt has started it."""
+        if id in self._runs:
+            return self._runs[id]
+        origin = RunOrigin.of(id)
+        if origin is None and not self._runs and may_resume():
+            # The checkpoint may be from a release whose IDs don't name their task.
+            origin = RunOrigin(own_task(), next(reversed(self._experiments)), "")
+        if origin is None or origin.task != own_task():
+            return None
+        self._writer.warn(
+            "an MLflow run was resumed. MLflow's client reads back only what this attempt logs,"
+            " without the metrics, params, tags and artifacts of earlier attempts"
+        )
+        return self._add_run(id, {"experiment_id": origin.experiment}, prefix=origin.prefix)
+
+    def _run(self, fields: Fields) -> Run:
+        if (run := self._find_run(_run_id(fields))) is None:
+            raise not_found(f"Run {_run_id(fields)[:64]}")
+        return run
+
+    def _run_to_write(self, fields: Fields) -> Run:
+        """Returns a run, or a stand-in for that of another task, which can't be read back."""
+        if (run := self._find_run(_run_id(fields))) is None:
+            self._writer.warn(
+                "what was logged to another task's MLflow run is recorded for this task"
+            )
+        return run or Run({"run_id": _run_id(fields)})
 
     def _update_run(self, fields: Fields) -> Fields:
-        info = self._run(fields).info
-        info |= {key: fields[key] for key in ("status", "end_time", "run_name") if fields.get(key)}
+        run = self._run_to_write(fields)
+        run.info |= {
+            key: fields[key] for key in ("status", "end_time", "run_name") if fields.get(key)
+        }
+        if name := fields.get("run_name"):
+            run.tags[_NAME] = name
         self.flush()
-        return {"run_info": info}
+        return {"run_info": dict(run.info)}
 
     def _log(self, fields: Fields) -> Fields:
-        run = self._run(fields)
-        points: dict[tuple[int, int], dict[str, float]] = {}
-        for metric in fields.get("metrics", ()):
-            key, value = str(metric["key"]), float(metric["value"])
-            step, at = int(metric.get("step", 0)), int(metric.get("timestamp", 0))
-            if metric.get("model_id") and (key, step, at) in run.read_back:
-                continue  # `log_model` sends the run's metrics again, to link them to the model.
-            points.setdefault((step, at), {})[run.name_of(key)] = value
-            if key in run.metrics or len(run.metrics) < MAX_NAMES:
-                run.metrics[key] = {
-                    "key": key,
-                    "value": json_number(value),
-                    "step": step,
-                    "timestamp": at,
-                }
-        for (step, at), values in points.items():
-            self._writer.add(values, step, at or None)
-        for kind, known in (("params", run.params), ("tags", run.tags)):
-            given = _pairs(fields.get(kind, ()))
-            known.update(given)
-            # MLflow's own tags are long, and say what the run of Grampus says, too.
-            own = {run.prefix + k: text for k, text in given.items() if not k.startswith("mlflow.")}
-            self._writer.add_fields(kind, own)
+        metrics = [(each, _point_of(each)) for each in fields.get("metrics", ())]
+        params, tags = read_pairs(fields.get("params", ())), read_pairs(fields.get("tags", ()))
+        run = self._run_to_write(fields)
+        for key, text in params.items():
+            if run.params.get(key, text) != text:
+                why = f"Changing param values is not allowed: {key!r} was logged with another value"
+                raise MlflowError(400, "INVALID_PARAMETER_VALUE", why)
+        self._log_metrics(run, metrics)
+        run.params |= params
+        run.tags |= tags
+        if _NAME in tags:
+            run.info["run_name"] = tags[_NAME]
+        self._record("params", run.prefix, params)
+        self._record("tags", run.prefix, tags)
         return {}
 
-    def _get_history(self, fields: Fields) -> Fields:
-        """Returns the points of a metric that thinning has kept."""
-        run, key = self._run(fields), fields["metric_key"]
-        name, points = run.name_of(key), []
-        self.flush()
-        with suppress(FileNotFoundError), open(self._writer.path, "rb") as file:
-            quoted = json.dumps(name).encode()
-            found = StreamReader().points(line for line in file if quoted in line)
-            points = [point for each, point in found if each == name]
-        run.read_back.update((key, point.step, point.at) for point in points)
-        return {
-            "metrics": [
-                {"key": key, "value": json_number(value), "step": step, "timestamp": at or 0}
-                for step, value, at, _ in points
-            ]
+    def _log_metrics(self, run: Run, metrics: list[tuple[Fields, MetricPoint]]) -> None:
+        lines: list[tuple[dict[str, float], int, int]] = []
+        for metric, point in metrics:
+            key = str(metric["key"])
+            history = run.metrics.setdefault(key, History(point))
+            if metric.get("model_id"):
+                self._link_metric(run, metric, point)
+                if history.was_read(point):
+                    continue  # `log_model` sends the run's metrics again, to link them.
+            self._points += 1
+            history.add(point, has_room=self._points <= _MAX_POINTS)
+            name = run.prefix + key
+            if len(name) > MAX_NAME_LENGTH:
+                self._writer.warn(f"names of metrics were cut to {MAX_NAME_LENGTH} characters")
+            name = f"{name}_" if name in ("step", "at") else name[:MAX_NAME_LENGTH]
+            if not lines or lines[-1][1:] != point[:2] or name in lines[-1][0]:
+                lines.append(({}, point.step, point.at))
+            lines[-1][0][name] = point.value
+        for values, step, at in lines:
+            self._writer.add(values, step, at or None)
+
+    def _link_metric(self, run: Run, metric: Fields, point: MetricPoint) -> None:
+        if (model := self._models.by_id.get(metric["model_id"])) is None:
+            return
+        if len(model.metrics) >= _MAX_MODEL_POINTS:
+            del model.metrics[next(iter(model.metrics))]
+            self._writer.warn(f"an MLflow model lists only its last {_MAX_MODEL_POINTS:,} points")
+        linked = metric | point.answer(metric["key"]) | {"run_id": run.info["run_id"]}
+        model.metrics[metric["key"], point.step, metric.get("dataset_digest")] = linked
+
+    def _record(self, kind: str, prefix: str, given: dict[str, str]) -> None:
+        # MLflow's own tags are long, and say what the run of Grampus says, too.
+        own = {
+            prefix + key: text
+            for key, text in given.items()
+            if kind == "params" or key == _DESCRIPTION or not key.startswith("mlflow.")
         }
+        self._writer.add_fields(kind, own)
+
+    def _get_history(self, fields: Fields) -> Fields:
+        key = fields["metric_key"]
+        if (history := self._run(fields).metrics.get(key)) is None:
+            return {"metrics": []}
+        if not history.is_complete:  # An error would make `log_model` fail, which reads it.
+            self._writer.warn(f"MLflow's client read back only the first {_MAX_POINTS:,} points")
+        start = int(fields.get("page_token") or 0)
+        end = start + int(fields.get("max_results") or len(history))
+        page = [point.answer(key) for point in history.read(slice(start, end))]
+        return {"metrics": page, "next_page_token": str(end) if end < len(history) else ""}
+
+    def _delete_tag(self, fields: Fields) -> Fields:
+        run = self._run_to_write(fields)
+        run.tags.pop(fields["key"], None)
+        self._writer.add_fields("tags", {run.prefix + fields["key"]: None})
+        return {}
+
+    def _log_inputs(self, fields: Fields) -> Fields:
+        run = self._run_to_write(fields)
+        for each in fields.get("datasets", ()):
+            name = f"{each['dataset']['name']}/{each['dataset']['digest']}"
+            if name not in run.datasets:
+                run.datasets[name] = each
+                self._record("tags", f"{run.prefix}dataset/", {name: json.dumps(each)})
+        run.model_inputs |= {each["model_id"]: each for each in fields.get("models", ())}
+        return {}
+
+    def _log_outputs(self, fields: Fields) -> Fields:
+        outputs = {each["model_id"]: each for each in fields.get("models", ())}
+        self._run_to_write(fields).model_outputs |= outputs
+        return {}
+
+    def _log_model_history(self, fields: Fields) -> Fields:
+        """Lists a model of MLflow 2 in a tag. Its file `MLmodel` has the same content."""
+        tags = self._run_to_write(fields).tags
+        earlier = json.loads(tags.get(_MODEL_HISTORY, "[]"))
+        tags[_MODEL_HISTORY] = json.dumps([*earlier, json.loads(fields["model_json"])])
+        return {}
 
     def _create_model(self, fields: Fields) -> Fields:
-        id, name = f"m-{os.urandom(16).hex()}", str(fields.get("name") or "model")
         source = self._runs.get(fields.get("source_run_id", ""))
-        parent = self._artifacts / ("" if source is None else source.prefix)
-        taken = {model["model"]["info"]["artifact_uri"] for model in self._models.values()}
-        info = {
-            "model_id": id,
-            "name": name,
-            "experiment_id": fields.get("experiment_id", "0"),
-            "source_run_id": fields.get("source_run_id", ""),
-            "model_type": fields.get("model_type", ""),
-            "tags": fields.get("tags", []),
-            "status": "LOGGED_MODEL_PENDING",
-            "artifact_uri": (
-                parent / _unused(name, lambda new: (parent / new).as_uri() in taken)
-            ).as_uri(),
-        }
-        _make_room(self._models)
-        self._models[id] = {"model": {"info": info, "data": {"params": fields.get("params", [])}}}
-        return self._models[id]
+        model = self._models.create(fields, self._artifacts / (source.prefix if source else ""))
+        return self._describe_model(fields | {"model_id": model.info["model_id"]})
 
-    def _finalize_model(self, fields: Fields) -> Fields:
-        model = self._models[fields["model_id"]]
-        model["model"]["info"]["status"] = fields.get("status", "LOGGED_MODEL_READY")
-        return model
+    def _describe_model(self, fields: Fields) -> Fields:
+        model = self._models.get(fields["model_id"])
+        params, tags = read_pairs(fields.get("params", ())), read_pairs(fields.get("tags", ()))
+        model.params |= params
+        model.tags |= tags
+        run = self._runs.get(model.info["source_run_id"]) or Run({})
+        prefix = f"{run.prefix}{model.info['name']}/"
+        # The client copies all params of the run to its models.
+        self._record("params", prefix, {k: v for k, v in params.items() if run.params.get(k) != v})
+        self._record("tags", prefix, tags)
+        return model.answer()
 
 
-def _run_answer(run: _Run) -> Fields:
-    data = {
-        "metrics": list(run.metrics.values()),
-        "params": [{"key": key, "value": text} for key, text in run.params.items()],
-        "tags": [{"key": key, "value": text} for key, text in run.tags.items()],
-    }
-    return {"run": {"info": dict(run.info), "data": data}}
+def _run_id(fields: Fields) -> str:
+    return str(fields.get("run_id") or fields["run_uuid"])
 
 
-def _pairs(items: Iterable[Fields]) -> dict[str, str]:
-    return {str(item["key"]): str(item.get("value", "")) for item in items}
-
-
-def _unused(name: str, is_taken: Callable[[str], bool]) -> str:
-    """Returns a name that is safe for a folder, with a number after it if it is taken."""
-    base = re.sub(r"[^\w.=,+ -]", "_", name)[:60].lstrip(".") or "_"
-    found, number = base, 1
-    while is_taken(found):
-        number += 1
-        found = f"{base}-{number}"
-    return found
-
-
-def _make_room(remembered: dict[str, Any]) -> None:
-    if len(remembered) >= _MAX_REMEMBERED:
-        del remembered[next(iter(remembered))]
+def _point_of(metric: Fields) -> MetricPoint:
+    step, at = int(metric.get("step", 0)), int(metric.get("timestamp", 0))
+    if max(abs(step), abs(at)) >= 2**63:
+        raise OverflowError("the step or the timestamp is too large")
+    return MetricPoint(step, at, float(metric["value"]))

@@ -13,7 +13,8 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from grampus.tasks.tracking.metric_writer import MetricWriter
-from grampus.tasks.tracking.mlflow_routes import MlflowError, MlflowRoutes
+from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
+from grampus.tasks.tracking.mlflow_runs import MlflowError
 
 MAX_BODY_BYTES = 16 * 1024 * 1024
 #: Variables that are meant for another server, and would make the client fail with this one.
