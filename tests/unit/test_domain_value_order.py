@@ -22,7 +22,7 @@ def read(folder, text):
     [
         f"params: {{p: {{type: json, default: VALUE}}}}\n{IDLE}",
         f"schedule: {{every: 1h, params: {{p: VALUE}}}}\n{REQUIRED}",
-        f"schedules: {{s: {{every: 1h, params: {{p: VALUE}}}}}}\n{REQUIRED}",
+        f"schedule: {{s: {{every: 1h, params: {{p: VALUE}}}}}}\n{REQUIRED}",
         "tasks: {t: {python: {call: 'steps:named', args: {z: VALUE}}}}",
         "tasks: {t: {python: {call: 'steps:any_names', args: VALUE}}}",
         "tasks: {t: {shell: 'echo {{ item }}', map: [VALUE]}}",

@@ -16,10 +16,11 @@ from msgspec import Struct
 
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import Encoding
+from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.references import FILES_INPUT, ITEM
 from grampus.domain.templates.template import tick_scope
-from grampus.domain.workflow import Task
+from grampus.domain.workflow import Shell, Sql, Task
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.value import decode
 
@@ -74,7 +75,11 @@ def load_inputs(spec: Spec) -> dict[str, Any]:
     for name, item in spec.inputs.items():
         data = item.data if item.path is None else Path(item.path).read_bytes()
         assert data is not None
-        values[name] = decode(item.encoding, data)
+        # The user's code gets plain strings, because many libraries refuse subclasses.
+        if item.encoding == "json" and isinstance(spec.task.action, Sql | Shell):
+            values[name] = decode_marked(data)
+        else:
+            values[name] = decode(item.encoding, data)
     return values
 
 

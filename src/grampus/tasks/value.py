@@ -14,6 +14,7 @@ import pickle
 from typing import Any
 
 from grampus.domain.run import Encoding
+from grampus.domain.scalars.database_values import encode_marked, has_types
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 
 _TO_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
@@ -47,6 +48,8 @@ def encode(value: Any, outlined: bool = False) -> tuple[Encoding, bytes]:
         value = list(value)  # They cannot be pickled.
     if is_json(value):
         return "json", _TO_JSON(value).encode()
+    if has_types(value):
+        return "json", encode_marked(value)
     try:
         pickled = pickle.dumps(value, protocol=5)
     except Exception as error:

@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from grampus.domain.flow.elements import MAX_ELEMENTS
 from grampus.domain.flow.outline import Opaque, OutlineReader
+from grampus.domain.scalars.database_values import TYPES, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
@@ -48,15 +49,16 @@ class Scope(Struct, frozen=True):
     strict: bool = False
     #: The tasks whose entries in `outputs` are outlines of pickles.
     outlined: tuple[str, ...] = ()
+    #: The tasks whose entries in `outputs` have the tags of `database_values`.
+    tagged: tuple[str, ...] = ()
 
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
         tasks = {name: EndedTask(name, state) for name, state in self.states.items()}
         for name, output in self.outputs.items():
-            is_outline = name in self.outlined
-            tasks[name]["output"] = (
-                (reader or OutlineReader()).read(output) if is_outline else output
-            )
+            if name in self.outlined:
+                output = (reader or OutlineReader()).read(output)
+            tasks[name]["output"] = read_tags(output) if name in self.tagged else output
         return {
             "params": self.params,
             "tasks": tasks,
@@ -155,7 +157,7 @@ def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList
         text = f"map: {len(found)} elements (allowed: at most {MAX_ELEMENTS}): pass them in batches"
         return ItemList(None, text)
     if not scope.outlined:
-        return ItemList([to_plain(item) for item in found])
+        return ItemList([item if type(item) in TYPES else to_plain(item) for item in found])
     if reader is None or all(map(reader.is_json, found)):
         return ItemList(json.loads(json_of(list(found), strict=True)))
     return ItemList([reader.pickle_of(item) for item in found], pickled=True)

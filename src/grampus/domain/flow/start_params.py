@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from grampus.domain.flow.conditions import Scope
 from grampus.domain.params import resolve_params
+from grampus.domain.scalars.database_values import without_types
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_params import convert_value
@@ -50,6 +51,8 @@ def evaluate_start(
     element of the list for which the run starts, or nothing."""
     try:
         values = scope.values()
+        for name in scope.tagged:  # Params are plain JSON.
+            values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:
             values[ITEM] = item[0]
         found = resolve_given(given, values, started.params, started.window)

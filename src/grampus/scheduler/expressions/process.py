@@ -25,6 +25,7 @@ from grampus.domain.flow.conditions import (
 )
 from grampus.domain.flow.questions import render_question
 from grampus.domain.flow.start_params import StartedWorkflow, StartParams, evaluate_start
+from grampus.domain.scalars.database_values import encode_marked
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart, decide_start
 from grampus.domain.workflow import Param, Schedule
@@ -70,7 +71,10 @@ class ListQuestion(Struct, frozen=True, tag="list"):
     typed: bool = False
 
     def answer(self) -> ItemList:
-        return evaluate_list(self.value, self.scope, self.typed)
+        found = evaluate_list(self.value, self.scope, self.typed)
+        if self.scope.tagged and found.items and not found.pickled:
+            return ItemList([msgspec.Raw(encode_marked(item)) for item in found.items])
+        return found
 
 
 class StartQuestion(Struct, frozen=True, tag="start"):

@@ -20,6 +20,12 @@ from grampus.consensus.interfaces import Stopped
 from grampus.domain.flow.conditions import MAX_INPUT_BYTES, Condition, Scope, evaluate_at_once
 from grampus.domain.flow.elements import MAX_LIST_BYTES, MAX_STARTS
 from grampus.domain.flow.rules import runs_on_worker
+from grampus.domain.scalars.database_values import (
+    MAX_GROWTH,
+    has_marks,
+    marks_to_tags,
+    size_without_marks,
+)
 from grampus.domain.templates.template import is_template
 from grampus.domain.workflow import Approve, StartWorkflow
 from grampus.errors import GrampusError
@@ -307,10 +313,17 @@ class WorkDriver:
         machine does not know the time zone."""
         if not has_time_zone(work.tz):
             raise EvaluationFailed(f"this machine does not know the time zone {work.tz}")
+        outputs = await self._outputs_of(work, limit)
+        outlined = tuple(name for name, value in work.outputs.items() if value.encoding == "pickle")
+        tagged = {
+            name: msgspec.Raw(marks_to_tags(bytes(output)))
+            for name, output in outputs.items()
+            if name not in outlined and has_marks(bytes(output))
+        }
         return Scope(
             work.run, work.workflow, work.version, msgspec.Raw(work.params), work.tick, work.tz,
-            work.states, await self._outputs_of(work, limit), work.tick_start, work.task.strict,
-            tuple(name for name, value in work.outputs.items() if value.encoding == "pickle"),
+            work.states, outputs | tagged, work.tick_start, work.task.strict, outlined,
+            tuple(tagged),
         )  # fmt: skip
 
     async def _outputs_of(self, work: OpenWork, limit: int) -> dict[str, msgspec.Raw]:
@@ -324,9 +337,11 @@ class WorkDriver:
         """Returns outputs as JSON. Raises InputFailed, OutputLost."""
         found, size = {}, 0
         for name, value in work.outputs.items():
-            # Of other outputs than JSON, only the part that expressions see counts.
+            # Only the part that expressions see counts.
             _check_size(
-                value.size, limit - size if value.encoding == "json" else MAX_OUTLINED_BYTES, limit
+                value.size,
+                (limit - size) * MAX_GROWTH if value.encoding == "json" else MAX_OUTLINED_BYTES,
+                limit,
             )
             data = await self._outputs.read(work.run, name, value)
             try:
@@ -335,7 +350,7 @@ class WorkDriver:
                     msgspec.json.decode(part, type=msgspec.Raw)  # It becomes part of a question.
             except (TaskFailure, ValueError) as error:
                 raise InputFailed(str(error)) from None
-            size += len(part)
+            size += size_without_marks(part)
             _check_size(size, limit, limit)
             found[name] = msgspec.Raw(part)
         return found

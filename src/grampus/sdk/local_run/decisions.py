@@ -5,8 +5,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
-
 from grampus.domain.flow.conditions import (
     Condition,
     Scope,
@@ -15,6 +13,7 @@ from grampus.domain.flow.conditions import (
 )
 from grampus.domain.flow.rules import runs_on_worker
 from grampus.domain.run import TaskState
+from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.schedules.window import Window
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Task, Workflow
@@ -71,7 +70,7 @@ class LocalDecisions:
         for name in references_in(value).outputs:
             if name in known:
                 encoding, data = encode(known[name], outlined=True)
-                outputs[name] = msgspec.json.decode(readable_part(name, encoding, data))
+                outputs[name] = decode_marked(readable_part(name, encoding, data))
                 outlined += [name] if encoding == "pickle" else []
         states = {name: str(state) for name, state in self._states.items()}
         window = self._window

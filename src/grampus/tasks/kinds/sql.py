@@ -16,18 +16,23 @@ from typing import Any
 import sqlalchemy
 from sqlalchemy import exc
 
+from grampus.domain.templates.references import ITEM
 from grampus.domain.templates.template import evaluate, render
 from grampus.domain.workflow import MAX_SQL_ROWS, Sql
 from grampus.errors import InvalidInput
 from grampus.system.text_files import decode_text
 from grampus.tasks.failure import TaskFailure, one_line
+from grampus.tasks.run_warnings import warn
+from grampus.tasks.sql.binary_columns import warn_of_base64
 from grampus.tasks.sql.binding import Bound
 from grampus.tasks.sql.cancel import cancelled_by_term
 from grampus.tasks.sql.engine import count_further_results, engine_for
 from grampus.tasks.sql.file_location import refuse_lost_writes
+from grampus.tasks.sql.file_templates import find_template
 from grampus.tasks.sql.reader import MYSQL
-from grampus.tasks.sql.rows import as_objects, distinct_names
+from grampus.tasks.sql.rows import as_objects, distinct_names, mark_json_columns
 from grampus.tasks.sql.script import Script, cause_of, names_of
+from grampus.tasks.sql.script_log import ScriptLog
 from grampus.tasks.sql.statements import Statement, split_statements
 
 
@@ -42,6 +47,10 @@ def run(
     engine = engine_for(render(action.url, scope, quote=False))
     dialect = engine.dialect.name
     statements = split_statements(_text(action, scope, bundle, dialect), dialect)
+    if action.file and (template := find_template(statements, action.file, ITEM in scope)):
+        if template.is_certain:
+            raise TaskFailure(template.message)
+        warn(template.message)
     params = evaluate(action.params, scope)
     script = Script(statements, params, dialect, action.file)
     _report_unused(statements, params)
@@ -51,7 +60,10 @@ def run(
     )
     try:
         with file_check, engine.begin() as connection, guard(engine, connection):
-            rows = script.run(connection, partial(_execute, action.max_rows))
+            log = ScriptLog(connection)
+            rows = script.run(connection, partial(_execute, action.max_rows, log), log)
+            for inserted in script.inserted():
+                warn_of_base64(connection, *inserted)
     except exc.SQLAlchemyError as error:
         text = one_line(cause_of(error))
         if "unable to open database file" in text:  # SQLite does not name the file.
@@ -63,20 +75,26 @@ def run(
 
 
 def _execute(
-    max_rows: int | None, connection: sqlalchemy.Connection, clause: Bound, is_last: bool
+    max_rows: int | None,
+    log: ScriptLog,
+    connection: sqlalchemy.Connection,
+    clause: Bound,
+    is_last: bool,
 ) -> list[dict[str, Any]]:
     """Runs one statement, and returns its rows if it is the last one."""
     limit = max_rows if is_last else 0
     dialect = connection.dialect.name
     result = clause.run(connection)
     rows: list[dict[str, Any]] = []
+    cursor, count = result.context.cursor, result.rowcount
     if result.returns_rows:
         rows = _rows(result, limit, dialect)
+        count = cursor.rowcount if limit == 0 else max(cursor.rowcount, len(rows))
+        if dialect == "sqlite" and limit == 0:
+            count = -1  # SQLite counts only the rows that are fetched.
         if count_further_results(result.cursor, dialect) and limit != 0:
-            print(
-                "grampus: the statement has several results, and only the first is kept",
-                file=sys.stderr,
-            )
+            warn("the statement has several results, and only the first is kept")
+    log.count(count, getattr(cursor, "warning_count", 0))
     result.close()
     return rows
 
@@ -84,11 +102,7 @@ def _execute(
 def _report_unused(statements: list[Statement], params: Mapping[str, Any]) -> None:
     used = {text for item in statements for kind, text in item.pieces if kind == "param"}
     if unused := ", ".join(f":{name}" for name in params if name not in used):
-        print(
-            f"grampus: no statement uses {unused} (params are written like this, "
-            "not as %s, ? or $1)",
-            file=sys.stderr,
-        )
+        warn(f"no statement uses {unused} (params are written like this, not as %s, ? or $1)")
 
 
 def _rows(
@@ -113,8 +127,11 @@ def _rows(
             "a table of the database can take all of them"
         )
     if max_rows is not None and len(rows) > max_rows:
-        print(f"grampus: only the first {max_rows} rows are kept (max_rows)", file=sys.stderr)
-    return as_objects(columns, rows[:max_rows], dialect)
+        warn(f"only the first {max_rows} rows are kept (max_rows)")
+    objects = as_objects(columns, rows[:max_rows], dialect)
+    if dialect == "postgresql":
+        mark_json_columns(objects, result.cursor.description or ())
+    return objects
 
 
 def _text(action: Sql, scope: Mapping[str, Any], bundle: str | None, dialect: str) -> str:

@@ -7,6 +7,7 @@ databases. Objects are always JSON.
 
 from __future__ import annotations
 
+import base64
 import datetime
 import re
 import uuid
@@ -17,6 +18,13 @@ from typing import Any, Literal
 import sqlalchemy
 from msgspec import Struct
 
+from grampus.domain.scalars.database_values import (
+    BytesText,
+    JsonArray,
+    JsonString,
+    NumberText,
+    plain_rows,
+)
 from grampus.domain.templates.value_text import UnwritableError, is_missing, json_of, to_plain
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.sql.reader import MYSQL, POSTGRESQL
@@ -27,6 +35,8 @@ _AS_JSON = re.compile(r"\s*(?:::|AS\s)\s*jsonb?\b(?!\s*\[)", re.IGNORECASE)
 _IN_OPEN = re.compile(r"\b(NOT\s+)?IN(\s*\(?\s*)\Z", re.IGNORECASE)
 #: Matches VALUES, with the columns before it.
 _VALUES = re.compile(r"(?:\(([^()]*)\)\s*)?\bVALUES\s*\Z", re.IGNORECASE)
+#: Matches a statement that decodes base64 itself, and so expects bytes as text.
+_DECODES = re.compile(r"\bfrom_base64\b|\bbase64_decode|\bdecode\s*\(.*'base64'", re.I | re.S)
 
 #: The place at which a list is used, in this order: `:tags::jsonb`, `VALUES :rows`, `IN :ids`,
 #: `IN (:ids)`, `IN (:ids, 5)`, or anywhere else.
@@ -40,6 +50,8 @@ class Bound(Struct, frozen=True):
     #: take longer than running most statements.
     statement: str | sqlalchemy.TextClause
     values: dict[str, Any] = {}
+    #: For `VALUES :rows`: the SQL before the param, and the rows.
+    inserted: tuple[str, list[list[Any]]] | None = None
 
     def run(self, connection: sqlalchemy.Connection) -> sqlalchemy.CursorResult[Any]:
         """Executes the statement."""
@@ -59,6 +71,9 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
     if missing := sorted(named - params.keys()):
         names = ", ".join(f":{name}" for name in missing)
         raise TaskFailure(f"uses {names}, which `params` does not contain")
+    if _DECODES.search(_code(statement.pieces)):
+        params = {name: plain_rows(params[name]) for name in named}
+    inserted = None
     parts: list[str] = []
     values: dict[str, Any] = {}
     for index, (kind, text) in enumerate(statement.pieces):
@@ -79,7 +94,9 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
         elif place == "rows":
             if not value:
                 return None
-            rows = _rows(text, value, _code(statement.pieces[:index]))
+            before = _code(statement.pieces[:index])
+            rows = [[*map(_as_cell, row)] for row in _rows(text, value, before)]
+            inserted = before, rows
             items = _items(_prefix(text, named), rows, values, dialect)
             parts.append(items.removeprefix("VALUES "))
         elif value:
@@ -89,7 +106,7 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
             raise TaskFailure(f"has :{text} among other values after IN, and it is an empty list")
         else:
             parts.append(_empty_list(parts, place == "behind", dialect))
-    return Bound(sqlalchemy.text("".join(parts).strip()), values)
+    return Bound(sqlalchemy.text("".join(parts).strip()), values, inserted)
 
 
 def _parenthesized(name: str, value: Any) -> str:
@@ -154,6 +171,10 @@ def _rows(name: str, items: list[Any], before: str) -> list[list[Any]]:
     return rows
 
 
+def _as_cell(value: Any) -> Any:
+    return json_of(value) if isinstance(value, JsonArray | JsonString) else value
+
+
 def _items(prefix: str, items: list[Any], values: dict[str, Any], dialect: str) -> str:
     """Returns `:ids_1, :ids_2` for the items of a list, and adds these to `values`. Rows with
     several columns are in parentheses."""
@@ -209,11 +230,18 @@ def _to_driver(value: Any, dialect: str) -> Any:
         nested = any(isinstance(item, dict) for item in value)
         if dialect not in POSTGRESQL or nested:
             return json_of(value)
+        types = {type(item) for item in value if item is not None}
+        if NumberText in types and types <= {NumberText, int, float}:
+            return [item if item is None else Decimal(str(item)) for item in value]
         # All items of an array have one type, but JSON may have turned the float 2.0 into 2.
         fractions = any(isinstance(item, float) for item in value)
         whole = type(value)(float(i) if fractions and type(i) is int else i for i in value)
         return [_to_driver(item, dialect) for item in whole]
     match value:
+        case BytesText():
+            return base64.b64decode(value)
+        case NumberText():
+            return _number_to_driver(Decimal(value), dialect)
         case Decimal() if dialect == "sqlite" and value.is_finite():
             # SQLite sorts every text after all numbers. So this is a number, unless digits were
             # lost.
@@ -232,3 +260,13 @@ def _to_driver(value: Any, dialect: str) -> Any:
         return to_plain(value)
     except UnwritableError:
         return value  # The driver may support this type.
+
+
+def _number_to_driver(number: Decimal, dialect: str) -> Any:
+    if number.is_nan() and dialect == "sqlite":
+        return "NaN"  # SQLite would store the number as NULL.
+    if not number.is_finite():
+        return float(number)
+    if number.as_tuple().exponent == 0 and abs(number) < 2**63:
+        return int(number)
+    return _to_driver(number, dialect)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from grampus.domain.scalars.database_values import without_types
 from grampus.tasks.sql.rows import as_objects
 
 #: Number of rows that a cell shows.
@@ -53,7 +54,9 @@ class Rows(list[dict[str, Any]]):
     """The rows that a cell shows. As a list, they equal the output of a `sql` task."""
 
     def __init__(self, table: Table) -> None:
-        super().__init__(as_objects(table.columns, table.rows[:SHOWN_ROWS], table.dialect))
+        super().__init__(
+            without_types(as_objects(table.columns, table.rows[:SHOWN_ROWS], table.dialect))
+        )
         self._columns = table.columns
         self._size = table.describe_size()
 

@@ -46,8 +46,8 @@ def check_command(statement: Statement, dialect: str) -> None:
         )
 
 
-def send_rows(connection: Connection, statement: Statement) -> None:
-    """Runs a `COPY … FROM STDIN` with the rows that follow it."""
+def send_rows(connection: Connection, statement: Statement) -> int:
+    """Runs a `COPY … FROM STDIN` with the rows that follow it. Returns their number."""
     text = "".join(piece.text for piece in statement.pieces)
     cursor: Any = connection.connection.cursor()
     rows = statement.rows or ""
@@ -58,4 +58,6 @@ def send_rows(connection: Connection, statement: Statement) -> None:
             sink.write(rows)
     else:
         raise TaskFailure("this driver does not support COPY: use postgresql+psycopg:// in the URL")
+    count: int = cursor.rowcount
     cursor.close()
+    return count

@@ -11,6 +11,7 @@ from sqlalchemy import Connection
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.sql.binding import Bound, bind
 from grampus.tasks.sql.copy import check_command, send_rows
+from grampus.tasks.sql.script_log import ScriptLog
 from grampus.tasks.sql.statements import Statement
 from grampus.tasks.sql.transaction import (
     begin_transaction,
@@ -49,7 +50,10 @@ class Script:
         self.ends_transaction = self._end < len(statements)
 
     def run(
-        self, connection: Connection, execute: Callable[[Connection, Bound, bool], T]
+        self,
+        connection: Connection,
+        execute: Callable[[Connection, Bound, bool], T],
+        log: ScriptLog | None = None,
     ) -> T | None:
         """Returns what `execute` has returned last. That runs one statement, and is told whether it
         is the last one. Raises TaskFailure and errors of SQLAlchemy."""
@@ -61,10 +65,21 @@ class Script:
                 end_transaction(connection)
             with _with_location(self._location(number), statement):
                 if statement.rows is not None:
-                    send_rows(connection, statement)
+                    copied = send_rows(connection, statement)
+                    if log is not None:
+                        log.count(copied)
                 elif clause is not None:
                     result = execute(connection, clause, number == len(statements))
+                elif log is not None:
+                    log.count(0)
+                if log is not None:
+                    following = statements[number] if number < len(statements) else None
+                    log.finish(self._location(number), statement, following)
         return result
+
+    def inserted(self) -> list[tuple[str, list[list[Any]]]]:
+        """Returns `Bound.inserted` of all statements that have it."""
+        return [clause.inserted for clause in self._bound if clause and clause.inserted]
 
     def _location(self, number: int) -> str:
         file = f" of {self._file}" if self._file else ""

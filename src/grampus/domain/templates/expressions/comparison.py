@@ -20,6 +20,7 @@ from typing import Any
 
 from jinja2 import Undefined
 
+from grampus.domain.scalars.database_values import TYPES, NumberText, without_types
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.value_text import to_plain
 
@@ -61,7 +62,16 @@ def _check_types(left: Any, right: Any) -> None:
             raise TemplateError(f"the text {json.dumps(text)[:60]} is compared with {advice}")
 
 
+def _from_database(value: Any, other: Any) -> Any:
+    """Returns the decimal of a database as a number if `other` is one, and else as plain text."""
+    if type(value) is NumberText and type(other) in (int, float, Decimal, NumberText):
+        number = Decimal(value)
+        return number if number.is_finite() else float(number)
+    return without_types(value) if type(value) in TYPES else value
+
+
 def comparable(left: Any, right: Any) -> tuple[Any, Any]:
+    left, right = _from_database(left, right), _from_database(right, left)
     if type(left) in _PLAIN and type(right) in _PLAIN:
         if type(left) is not type(right) and _STRICT.get():
             _check_types(left, right)
