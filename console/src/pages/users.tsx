@@ -162,7 +162,7 @@ function UserRow(props: { user: User; onGrant: () => void; onInvite: () => void 
           {...(!disabled && {
             confirm: {
               title: `Disable ${name}?`,
-              text: "Their tokens, logins and kernels end immediately. Their workflows keep running.",
+              text: `Their tokens, logins, kernels, jobs and invitations end immediately. Their workflows keep running. Their webhooks and the tokens that they created for others keep working too. To list those, run: grampus user show ${name}`,
               action: "Disable",
             },
           })}
