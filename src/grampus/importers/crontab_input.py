@@ -26,7 +26,10 @@ def import_crontabs(files: Sequence[str], options: Options) -> list[Draft]:
     for file in dict.fromkeys(files):
         source = "standard input" if file == "-" else file
         if file == "-":
-            text = decode_text(sys.stdin.buffer.read(MAX_INPUT), source)
+            data = sys.stdin.buffer.read(MAX_INPUT + 1)
+            if len(data) > MAX_INPUT:
+                raise UsageError(f"{source} is larger than {MAX_INPUT // 1024**2} MiB")
+            text = decode_text(data, source)
         else:
             text = read_text(Path(file))
         path = os.path.abspath(file)

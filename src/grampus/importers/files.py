@@ -35,10 +35,11 @@ def read_text(path: Path) -> str:
     """Returns the text of an input. Raises InvalidInput."""
     try:
         with path.open("rb") as file:
-            data = file.read(MAX_INPUT + 1)
+            size = path.stat().st_size  # It is 0 for a pipe.
+            data = file.read(MAX_INPUT + 1) if size <= MAX_INPUT else b""
     except OSError as error:
         raise InvalidInput([Problem(f"cannot be read: {error.strerror}", str(path))]) from None
-    if len(data) > MAX_INPUT:
+    if max(size, len(data)) > MAX_INPUT:
         raise InvalidInput([Problem(f"is larger than {MAX_INPUT // 1024**2} MiB", str(path))])
     return decode_text(data, str(path))
 

@@ -6,9 +6,12 @@ of its upstream tasks were skipped. A task may fail if a CONDITIONS task follows
 
 from __future__ import annotations
 
+from functools import reduce
 from graphlib import CycleError, TopologicalSorter
+from operator import and_, or_
 from typing import Any
 
+from grampus.domain.validation.size import TASKS_LIMIT
 from grampus.importers.dolphinscheduler.export import Export, TaskDefinition
 from grampus.importers.draft import Names, Unconvertible
 
@@ -21,6 +24,10 @@ class Graph:
     def __init__(self, export: Export) -> None:
         """Raises Unconvertible."""
         self.tasks = {task.code: task for task in export.task_definition_list}
+        if len(self.tasks) > TASKS_LIMIT:
+            raise Unconvertible(
+                f"it has {len(self.tasks):,} tasks, and the limit is {TASKS_LIMIT:,}: split it"
+            )
         self.unique = Names()
         self.names = {
             code: self.unique.add(task.name, f"task_{code}") for code, task in self.tasks.items()
@@ -39,24 +46,30 @@ class Graph:
         except CycleError as error:
             names = ", ".join(self.names[code] for code in error.args[1][1:])
             raise Unconvertible(f"these tasks depend on each other: {names}") from None
-        self.ancestors: dict[int, set[int]] = {}
+        #: Sets of ancestors are integers with a bit for each task, so long chains fit in memory.
+        self._bits = {code: 1 << number for number, code in enumerate(self.order)}
+        self._ancestors: dict[int, int] = {}
+        #: A cache of the tasks that set a parameter, by its name.
+        self.setters: dict[str, list[TaskDefinition]] = {}
         #: The branches of which one must be chosen for the task to run; empty if it always runs.
         self._branches: dict[int, frozenset[int]] = {}
         #: The ancestors that have run whenever the task runs.
-        self._certain: dict[int, set[int]] = {}
+        self._certain: dict[int, int] = {}
         for code in self.order:
             self._place(code)
 
     def _place(self, code: int) -> None:
         upstream = self.upstream[code]
-        self.ancestors[code] = {each for up in upstream for each in (up, *self.ancestors[up])}
+        self._ancestors[code] = reduce(
+            or_, (self._bits[up] | self._ancestors[up] for up in upstream), 0
+        )
         branches = [self._branches[up] for up in upstream]
         if any(self.is_active(up, *BRANCHING) for up in upstream):
             self._branches[code] = frozenset({code})
         else:
             self._branches[code] = frozenset().union(*branches) if all(branches) else frozenset()
-        paths = [{up, *self._certain[up]} for up in upstream] or [set()]
-        self._certain[code] = set.intersection(*paths) if self._joins(code) else set().union(*paths)
+        paths = [self._bits[up] | self._certain[up] for up in upstream] or [0]
+        self._certain[code] = reduce(and_ if self._joins(code) else or_, paths)
 
     def _joins(self, code: int) -> bool:
         """Returns True if some of the upstream tasks can be skipped while others run."""
@@ -66,10 +79,13 @@ class Graph:
         """Returns True if the task has one of these types, and is not switched off."""
         return self.tasks[code].task_type in kinds and self.tasks[code].flag == "YES"
 
+    def is_ancestor(self, ancestor: int, code: int) -> bool:
+        return bool(self._bits.get(ancestor, 0) & self._ancestors[code])
+
     def has_run(self, ancestor: int, code: int) -> bool:
         """Returns True if `ancestor` cannot have been skipped when the task runs."""
-        always = ancestor in self.ancestors[code] and not self._branches[ancestor]
-        return always or ancestor in self._certain[code]
+        always = self.is_ancestor(ancestor, code) and not self._branches[ancestor]
+        return always or bool(self._bits.get(ancestor, 0) & self._certain[code])
 
     def edges(self, task: TaskDefinition) -> dict[str, Any]:
         """Returns the field `after`. Raises Unconvertible."""

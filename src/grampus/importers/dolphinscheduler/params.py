@@ -102,8 +102,10 @@ class Scope:
     def producers(self, name: str) -> list[TaskDefinition]:
         """Returns the upstream tasks that set a parameter."""
         graph = self._graph
-        tasks = (graph.tasks[code] for code in sorted(graph.ancestors[self._task.code]))
-        return [task for task in tasks if task.flag == "YES" and _sets(task, name)]
+        if name not in graph.setters:
+            tasks = (graph.tasks[code] for code in sorted(graph.tasks))
+            graph.setters[name] = [t for t in tasks if t.flag == "YES" and _sets(t, name)]
+        return [t for t in graph.setters[name] if graph.is_ancestor(t.code, self._task.code)]
 
     def levels(self, name: str) -> list[str]:
         """Returns where a name is defined, beginning with the definition that counts."""

@@ -113,6 +113,11 @@ def _is_utf8(name: str) -> bool:
     return not any("\udc80" <= character <= "\udcff" for character in name)
 
 
+def fits_bundle(path: Path) -> bool:
+    """Returns True for a file that a bundle can hold. Don't read any other: `pack` refuses it."""
+    return os.path.isfile(path) and path.stat().st_size <= BUNDLE_LIMIT
+
+
 def _check_size(chosen: dict[str, Path], at: str) -> list[Problem]:
     """Returns a problem that names the largest files, if all together are too large."""
     sizes = {name: path.stat().st_size for name, path in chosen.items()}

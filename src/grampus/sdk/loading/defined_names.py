@@ -6,6 +6,8 @@ import ast
 from functools import lru_cache
 from pathlib import Path
 
+from grampus.sdk.loading.bundle import fits_bundle
+
 
 def names_defined_in(path: Path) -> set[str] | None:
     """Returns the names that a module defines; None when they are only known once it runs."""
@@ -30,7 +32,7 @@ def takes_kwargs(call: str, folder: Path) -> bool:
     stem = folder.joinpath(*module.split("."))
     for path in (Path(f"{stem}.py"), stem / "__init__.py"):
         try:
-            if path.is_file():
+            if fits_bundle(path):
                 return function in _functions_with_kwargs(path.read_bytes())
         except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
             break

@@ -8,7 +8,7 @@ from itertools import islice
 from pathlib import Path
 
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import SKIPPED
+from grampus.sdk.loading.bundle import SKIPPED, fits_bundle
 from grampus.sdk.tracing.trace import display_path
 
 _MAX_NOTES = 10
@@ -22,6 +22,8 @@ _ABOVE = re.compile(rb"__file__\)(\.\w+\(\))?\.(parents\[[1-9]|parent\.parent)")
 
 def paths_above(source: Path) -> Iterator[Problem]:
     """Yields a warning if a module that workers import builds a path above its own folder."""
+    if not fits_bundle(source):
+        return
     for number, line in enumerate(source.read_bytes().splitlines(), 1):
         if _ABOVE.search(line.partition(b"#")[0]) and b"sys.path" not in line:
             text = (

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from grampus.sdk.loading.bundle import fits_bundle
 from grampus.sdk.loading.packages import imports_in
 from grampus.sdk.loading.shell_words import plain_words
 from grampus.sdk.loading.source_files import SourceFiles
@@ -53,7 +54,7 @@ def add_notebook_files(
 
 def _code(path: Path) -> list[str]:
     try:
-        found = read_params(path.read_bytes())
+        found = read_params(path.read_bytes()) if fits_bundle(path) else None
     except (OSError, ValueError):
         return []
     return list(found.code) if found else []

@@ -18,6 +18,8 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from grampus.sdk.loading.bundle import fits_bundle
+
 _INSTALLED = frozenset({"site-packages", "dist-packages"})
 #: Suffixes of compiled files and their sources. A package with such files works on only one type of
 #: machine, or has parts elsewhere.
@@ -74,7 +76,7 @@ def locate_module(path: Path, shared: Iterable[Path] | None = None) -> ModuleLoc
 def syntax_tree(path: Path) -> ast.Module:
     """Returns the syntax tree of a Python file, or an empty one when it cannot be parsed."""
     try:
-        return ast.parse(path.read_bytes() if path.suffix == ".py" else b"")
+        return ast.parse(path.read_bytes() if path.suffix == ".py" and fits_bundle(path) else b"")
     except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
         return ast.Module([], [])
 

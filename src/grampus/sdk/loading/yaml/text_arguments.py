@@ -9,6 +9,8 @@ import ast
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from grampus.sdk.loading.bundle import BUNDLE_LIMIT
+
 if TYPE_CHECKING:
     from grampus.domain.templates.expressions.text_uses import UsePath
 
@@ -44,7 +46,9 @@ class TextArguments:
         base = self._folder.joinpath(*module.split("."))
         for file in (base / "__init__.py", base.with_suffix(".py")):
             try:
-                body = ast.parse(file.read_bytes()).body
+                body = ast.parse(
+                    file.read_bytes() if file.stat().st_size <= BUNDLE_LIMIT else b""
+                ).body
             except _UNREADABLE:
                 continue
             kinds = (ast.FunctionDef, ast.AsyncFunctionDef)
