@@ -32,6 +32,7 @@ from grampus.domain.flow.start_params import resolve_given
 from grampus.domain.graph import references_of
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
+from grampus.domain.scalars.database_values import plain_rows
 from grampus.domain.schedules.planned_ticks import read_tick
 from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.ended_task import EndedTask
@@ -71,6 +72,7 @@ from grampus.system.project_root import base_of
 from grampus.tasks.arguments import as_declared, as_json
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, class_names
+from grampus.tasks.kinds.shell import render_command
 from grampus.tasks.secret_values import SecretValues
 
 #: The id of every run in this process.
@@ -282,11 +284,12 @@ class _Worker:
             case Python(args=args):
                 function = self.functions[task.name]
                 with DEFAULT_LOGGING:
-                    result = function(**as_declared(function, evaluate(args, scope)))
+                    given = {key: plain_rows(each) for key, each in evaluate(args, scope).items()}
+                    result = function(**as_declared(function, given))
                     return asyncio.run(result) if inspect.iscoroutine(result) else result
             case Shell(command=command):
                 cwd = os.path.expanduser(render(task.cwd or "", scope, quote=False))
-                text = render(command, scope, quote=True)
+                text = render_command(command, scope)
                 return run_command(
                     task, text, base_of(self.folder, [cwd] if cwd else text.split()) / cwd
                 )
@@ -407,7 +410,8 @@ class _Worker:
             name: EndedTask(name, state) for name, state in self.local.states.items()
         }
         for name, value in self.decisions.outputs_for(task).items():
-            tasks[name]["output"] = value
+            is_typed = isinstance(task.action, Sql | Shell | Python)
+            tasks[name]["output"] = value if is_typed else plain_rows(value)
         for name in references_of(task).folders:
             tasks.setdefault(name, {})["files"] = self.tracking.files_of(name)
         return {

@@ -29,6 +29,7 @@ from grampus.domain.templates.template import (
     sole_reference,
     tick_scope,
 )
+from grampus.domain.templates.values_in_code import check_values
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import REPORT_FILE, Notebook, Python, Serve, Shell, Sleep, Task, Wait
 from grampus.tasks.failure import TaskFailure
@@ -284,7 +285,8 @@ def prepare(
         command = render_simple(command, scope, quote=True)
         shell.check_variables({name: env[name] for name in task.env})
     argv = shell.argv(command)
-    if argv is None:
+    # The runner adds the warnings about values to the run.
+    if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
             invocation, task_plan, import_folder, blob_path, env, cwd, None, environment
         )

@@ -2,8 +2,8 @@
 
 `ShellText` reads the fixed text of a command piece by piece, so it knows the quoting context of the
 shell at each insertion. A value that cannot be quoted safely is refused; the module never guesses.
-It only parses quoting, not the grammar of the shell: the author is responsible for what a command
-does with its arguments.
+It only parses quoting, not the grammar of the shell: `values_in_code` checks arguments that
+another program runs.
 """
 
 from __future__ import annotations

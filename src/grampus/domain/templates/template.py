@@ -28,6 +28,7 @@ from grampus.domain.templates.references import (
     file_of,
     to_text,
 )
+from grampus.domain.templates.shell_commands import placeholder
 from grampus.domain.templates.shell_quoting import Context, ShellText, UnquotableError, quote
 from grampus.domain.templates.value_text import field_names
 
@@ -183,6 +184,23 @@ def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     from grampus.domain.templates.expressions import jinja
 
     return jinja.render(text, scope, quote)
+
+
+def render_placeholders(command: str, scope: Mapping[str, Any]) -> str:
+    """Renders a shell command with a `placeholder` for each value that it would quote."""
+    if (parts := parse_simple(command)) is None:
+        from grampus.domain.templates.expressions import jinja
+
+        return jinja.render_placeholders(command, scope)
+    done = []
+    for part in parts:
+        if isinstance(part, str):
+            done.append(part)
+        else:
+            value = _resolve(part.path, scope)
+            text = to_text(file_of(value) if part.as_file else value)
+            done.append(text if part.raw else placeholder(text))
+    return "".join(done)
 
 
 def sole_reference(text: str) -> Path | None:

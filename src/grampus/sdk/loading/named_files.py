@@ -12,6 +12,7 @@ import ast
 import os
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -20,9 +21,10 @@ from grampus.domain.graph import references_of
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.templates.references import SECRET_ROOTS
 from grampus.domain.templates.template import is_template, may_contain, texts_in
+from grampus.domain.templates.values_in_code import ADVICE, find_receiver
 from grampus.domain.workflow import Notebook, Param, Python, Shell, Sql, Task, Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput
-from grampus.sdk.loading.bundle import list_files
+from grampus.sdk.loading.bundle import fits_bundle, list_files
 from grampus.sdk.loading.defined_names import names_defined_in
 from grampus.sdk.loading.notebook_files import add_notebook_files
 from grampus.sdk.loading.shell_checks import (
@@ -35,6 +37,8 @@ from grampus.sdk.loading.shell_words import expanded_words, fill_params, plain_w
 from grampus.sdk.loading.source_files import SourceFiles
 from grampus.sdk.tracing.trace import display_path
 from grampus.system.text_files import decode_text
+from grampus.tasks.sql.file_templates import find_template
+from grampus.tasks.sql.statements import split_statements
 
 #: Matches a text that is a path rather than a word: it has a slash or a suffix.
 _PATH = re.compile(r"/|\.\w{1,10}\Z")
@@ -99,8 +103,8 @@ def _add_task(
                     advice = f"the function gets the text {found[1]} itself: declare its secrets"
                     advice += ", and read them with grampus.context().secrets"
                     sources.add_note(f"tasks.{task.name}", advice)
-        case Sql(file=str(file)):
-            _add_statements(sources, task, file)
+        case Sql(file=str(file), url=url):
+            _add_statements(sources, task, file, url)
         case Notebook(file=str(file), folder=folder, params=params):
             field = f"tasks.{task.name}.notebook.file"
             if _add_file(sources, field, file):
@@ -117,6 +121,9 @@ def _add_command(
     field = f"tasks.{task.name}.shell"
     if found := typographic_character(command):
         sources.add_note(field, f"the command has {found}, or put quotes around the text")
+    if references_of(task).params and (program := find_receiver(command)):
+        text = f"a value is part of the code that {program} runs, so special characters in it"
+        sources.add_note(field, f"{text} can fail the task: {ADVICE}")
     if word := unclosed_heredoc(command):
         text = f"the here-document has no end: write `{word}` after its last line, in a "
         sources.add_note(field, f"{text}line of its own, without spaces before it")
@@ -139,7 +146,7 @@ def _add_command(
 def _check_scripts(sources: SourceFiles, workflow: Workflow, defaults: Mapping[str, Any]) -> None:
     """Adds a problem for each script in the bundle that shells would not run as it is meant, such
     as one with line ends of Windows."""
-    scripts: dict[Path, bytes] = {}
+    read = lru_cache(maxsize=4)(Path.read_bytes)
     packed = {*sources.files, *(path for _, path in sources.packages)}
     for task in workflow.tasks if packed else ():
         if not isinstance(task.action, Shell):
@@ -147,11 +154,9 @@ def _check_scripts(sources: SourceFiles, workflow: Workflow, defaults: Mapping[s
         command = task.action.command
         for word in dict.fromkeys([*plain_words(command), *expanded_words(command, defaults)]):
             path = sources.locate(os.path.join(task.cwd or "", word))
-            if path not in packed or not path.is_file():
+            if path not in packed or not fits_bundle(path):
                 continue
-            if path not in scripts:
-                scripts[path] = path.read_bytes()
-            if fault := script_fault(word, scripts[path], command):
+            if fault := script_fault(word, read(path), command):
                 sources.add_problem(f"tasks.{task.name}.shell", f"{word} {fault}")
 
 
@@ -193,13 +198,28 @@ def _add_file(sources: SourceFiles, field: str, file: str) -> bool:
     return False
 
 
-def _add_statements(sources: SourceFiles, task: Task, file: str) -> None:
+def _add_statements(sources: SourceFiles, task: Task, file: str, url: str) -> None:
     field = f"tasks.{task.name}.sql.file"
-    if _add_file(sources, field, file) and (path := sources.locate(file)).is_file():
+    if _add_file(sources, field, file) and fits_bundle(path := sources.locate(file)):
         try:
-            decode_text(path.read_bytes(), display_path(str(path)))
+            text = decode_text(path.read_bytes(), display_path(str(path)))
         except InvalidInput as error:
             sources.problems += error.problems
+            return
+        if ("{{" in text or "{%" in text) and "\0" not in text:
+            _check_templates(sources, task, file, url, text)
+
+
+def _check_templates(sources: SourceFiles, task: Task, file: str, url: str, text: str) -> None:
+    """Adds a problem for a template in a SQL file. If a connection hides the dialect, it has to be
+    a template in all likely ones; the task checks again."""
+    named = re.match(r"\w+", url.replace("postgres:", "postgresql:"))
+    found = [
+        find_template(split_statements(text, dialect), file, task.map is not None)
+        for dialect in ([named[0]] if named else ["postgresql", "mysql"])
+    ]
+    if found[0] and all(each and each.is_certain for each in found):
+        sources.add_problem(f"tasks.{task.name}.sql.file", found[0].message)
 
 
 def _beside(folder: Path) -> Iterator[Path]:
@@ -223,6 +243,8 @@ def _add_call(
             sources.add_problem(field, text, repr(call))
         return
     path = sources.locate(f"{module.replace('.', '/')}.py")
+    if not fits_bundle(path):
+        return
     if path not in defined_names:
         defined_names[path] = names_defined_in(path)
         if defined_names[path] is None and (error := _syntax_error(path)):

@@ -19,8 +19,10 @@ from typing import Any, NamedTuple, NoReturn
 from grampus.domain.shebang import find_interpreter
 from grampus.domain.templates.shell_quoting import ShellText
 from grampus.domain.templates.template import render
+from grampus.domain.templates.values_in_code import check_values
 from grampus.domain.workflow import Shell
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 
 #: Size limit of one argument or variable, in bytes (MAX_ARG_STRLEN without the final NUL).
 ARGUMENT_LIMIT = 128 * 1024 - 1
@@ -121,12 +123,21 @@ def check_variables(env: Mapping[str, str]) -> None:
             )
 
 
+def render_command(template: str, scope: Mapping[str, Any]) -> str:
+    """Returns a command with its values, and warns of those that may become code. Raises
+    TemplateError."""
+    command = render(template, scope, quote=True)
+    for text in check_values(template, scope):
+        warn(text)
+    return command
+
+
 def run(action: Shell, scope: Mapping[str, Any], own: str | None) -> NoReturn:
     """Replaces this process by the command, and does not return.
 
     `own`: a folder that is deleted with the attempt, if there is one. Raises TemplateError,
     TaskFailure and OSError."""
-    command = render(action.command, scope, quote=True)
+    command = render_command(action.command, scope)
     os.environ.pop("GRAMPUS_SPEC", None)
     wrapper = json.loads(os.environ.pop(WRAPPER, "[]"))
     check_variables(os.environ)

@@ -16,6 +16,7 @@ import jinja2
 from jinja2 import nodes
 from jinja2.environment import TemplateExpression
 
+from grampus.domain.scalars.database_values import TYPES
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.templates.expressions.date_filters import DATE_FILTERS
 from grampus.domain.templates.expressions.sandbox import (
@@ -397,6 +398,18 @@ def render(text: str, scope: Mapping[str, Any], quote: bool) -> str:
     return "".join(parts)
 
 
+def render_placeholders(text: str, scope: Mapping[str, Any]) -> str:
+    """See `template.render_placeholders`. Call it after `render`, which checks the length."""
+    tree = _add_quoting(_tree(text, scope.get(STRICT)))
+    for node in tree.find_all(nodes.Filter):
+        if node.name.startswith("quote "):
+            node.name = "as placeholder"
+    try:
+        return ENVIRONMENT.from_string(tree).render(scope)
+    except Exception as error:
+        raise _as_template_error(error) from error
+
+
 def evaluate(text: str, scope: Mapping[str, Any]) -> Any:
     """Returns the value of the only expression of `text`. If `text` contains anything else, returns
     the rendered text. Raises TemplateError."""
@@ -407,7 +420,7 @@ def evaluate(text: str, scope: Mapping[str, Any]) -> Any:
         value = to_native(expression(scope))
     except Exception as error:
         raise _as_template_error(error) from error
-    return str.__str__(value) if isinstance(value, str) else value
+    return str.__str__(value) if isinstance(value, str) and type(value) not in TYPES else value
 
 
 def _as_template_error(error: Exception) -> TemplateError:

@@ -27,6 +27,7 @@ from grampus.domain.templates.references import (
     file_of,
     to_text,
 )
+from grampus.domain.templates.shell_commands import placeholder
 from grampus.domain.templates.shell_quoting import Context, quote
 from grampus.domain.templates.value_text import field_names, json_of
 from grampus.domain.templates.zip_lists import ZIP, zip_lists
@@ -192,6 +193,10 @@ def _quoter(context: Context) -> Callable[[object], Raw]:
     return filter_value
 
 
+def _as_placeholder(value: object) -> str:
+    return value if isinstance(value, Raw) else placeholder(to_text(to_native(value)))
+
+
 def _with_text_argument(function: Callable[..., Any]) -> Callable[..., Any]:
     at = 1 if hasattr(function, "jinja_pass_arg") else 0
 
@@ -227,6 +232,7 @@ def _environment() -> _Sandbox:
         "replace": _replace,
         "join": _join,
         "tojson": lambda value: json_of(to_native(value)),
+        "as placeholder": _as_placeholder,
         **{f"quote {context}": _quoter(context) for context in contexts},
     }
     environment.tests = {**environment.tests, **TESTS}

@@ -1,0 +1,161 @@
+"""Checks values that a shell command hands to another program as a part of its code.
+
+Quoting protects a value only from the task's own shell. In `bash -c 'echo {{ params.name }}'`, a
+second shell reads it without those quotes. Such a value may pass if it is plain data where it
+stands, and is refused if it has the syntax of code. In between, the run gets a warning.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Any, Literal, NamedTuple
+
+from grampus.domain.templates.code_arguments import PREFIX, PROGRAM_NAME, Code, find_code
+from grampus.domain.templates.marks import is_template
+from grampus.domain.templates.references import TemplateError
+from grampus.domain.templates.shell_commands import (
+    EXPANDED,
+    PLACEHOLDER,
+    ShellCommands,
+    placeholder,
+    value_of,
+)
+from grampus.domain.templates.template import render_placeholders
+
+ADVICE = (
+    "pass it in `env:` or as an argument, and let that code read it from there, or add `| raw` if"
+    " it is trusted"
+)
+_WORD = re.compile(r"[\w@%+=:,./-]*")
+_WORDS = re.compile(r"[\w@%+=:,./ *?~\[\]-]*")
+_NUMBERS = re.compile(r"-?[\d.]+(?:e[-+]?\d+)?(?:(?:, ?|-)\d+)*|true|false")
+_COMPARISON = re.compile(r"[=<>]\s*\Z")
+_STRINGS = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*["]""", re.DOTALL)
+_VARIABLE = re.compile(EXPANDED + r"(?:(\w+)|\{(\w+)\})")
+_INSERTION = re.compile(r"\{\{(?:(?!\{\{|\}\}|\|\s*raw\b).)*\}\}", re.DOTALL)
+#: How many programs deep a value is followed.
+_MAX_DEPTH = 4
+
+Verdict = Literal["data", "doubt", "code"]
+
+
+class Use(NamedTuple):
+    program: str
+    value: str
+    verdict: Verdict
+
+
+def check_values(command: str, scope: Mapping[str, Any]) -> list[str]:
+    """Returns the warnings about the values of a command. Raises TemplateError if one would run."""
+    if not _names_program(command):
+        return []
+    warnings = []
+    text = render_placeholders(command, scope).replace("\r\n", "\n")
+    for use in _uses_in(ShellCommands(text), 0):
+        if use.verdict == "code":
+            raise TemplateError(f"{use.program} would read {_shown(use.value)} as code: {ADVICE}")
+        if use.verdict == "doubt":
+            warnings.append(f"{use.program} got {_shown(use.value)} as part of its code: {ADVICE}")
+    return list(dict.fromkeys(warnings))
+
+
+def find_receiver(command: str) -> str | None:
+    """Returns the first program whose code has a value of this template, whatever that will be."""
+    if not _names_program(command):
+        return None
+    parsed = ShellCommands(_INSERTION.sub(placeholder("x"), command))
+    return next((use.program for use in _uses_in(parsed, 0)), None)
+
+
+def _shown(value: str) -> str:
+    """A long value is not cut, because a part of a secret would not be masked."""
+    return f"the value {value!r}" if len(value) <= 100 else f"a value of {len(value):,} characters"
+
+
+@lru_cache(maxsize=2048)
+def _names_program(command: str) -> bool:
+    return is_template(command) and PROGRAM_NAME.search(command) is not None
+
+
+def _uses_in(parsed: ShellCommands, depth: int) -> Iterator[Use]:
+    assigned: dict[str, str] = {}
+    for command in parsed.commands:
+        for code in find_code(command):
+            text = _expand(code.text, assigned)
+            if "\0" in text:
+                code = code._replace(text=text)
+                yield from _in_shell(code, depth) if code.is_shell else _in_other_language(code)
+        for word in command.words:
+            name, _, value = word.partition("=")
+            if "\0" in value:
+                assigned[name] = value
+
+
+def _expand(text: str, assigned: dict[str, str]) -> str:
+    """Follows values through variables, as in `QUERY=…; psql -c "$QUERY"`."""
+    return _VARIABLE.sub(lambda m: assigned.get(m[1] or m[2], m[0]), text).replace(EXPANDED, "$")
+
+
+def _in_shell(code: Code, depth: int) -> Iterator[Use]:
+    parsed = ShellCommands(code.text)
+    programs = "".join(
+        next((word for word in command.words if not PREFIX.fullmatch(word)), "")
+        for command in parsed.commands
+    )
+    for found in PLACEHOLDER.finditer(code.text):
+        value, quote = value_of(found), parsed.quotes.get(found.start())
+        verdict: Verdict
+        if found[0] == code.text.strip():
+            verdict = "doubt"  # The author means it to be a command.
+        elif quote:
+            verdict = "code" if set(value) & set("'" if quote == "'" else '"$`\\') else "data"
+        else:
+            verdict = "data" if _WORD.fullmatch(value) else _doubt_if(_WORDS.fullmatch(value))
+        if verdict == "data" and found[0] in programs and not _NUMBERS.fullmatch(value):
+            verdict = "doubt"
+        yield Use(code.program, value, verdict)
+    if depth < _MAX_DEPTH:
+        yield from _uses_in(parsed, depth + 1)
+
+
+def _in_other_language(code: Code) -> Iterator[Use]:
+    quotes = {
+        found.start(): string[0][0]
+        for string in _STRINGS.finditer(code.text)
+        for found in PLACEHOLDER.finditer(code.text, *string.span())
+    }
+    for found in PLACEHOLDER.finditer(code.text):
+        value, at = value_of(found), found.start()
+        verdict: Verdict
+        if found[0] == code.text.strip():
+            verdict = "doubt"
+        elif code.program == "sed":
+            is_plain = _WORDS.fullmatch(value) and not set(value) & set(code.text[:2]) & set(
+                "/,:@%"
+            )
+            verdict = "data" if is_plain else _doubt_if(not set(value) & set(";\n"))
+        elif at in quotes:
+            # Some languages run what is in a string, such as "#{…}" or the argument of `system`.
+            verdict = "data" if _WORDS.fullmatch(value) else _doubt_if(quotes[at] not in value)
+        elif _NUMBERS.fullmatch(value):
+            verdict = "data"
+        elif re.fullmatch(r"[\w.]*", value):  # A table is fine, but `id = id` matches every row.
+            verdict = "doubt" if _COMPARISON.search(code.text[max(at - 20, 0) : at]) else "data"
+        else:
+            verdict = _doubt_if(_WORD.fullmatch(value.replace(", ", ",")) or _is_json(value))
+        yield Use(code.program, value, verdict)
+
+
+def _doubt_if(may_be_data: object) -> Verdict:
+    return "doubt" if may_be_data else "code"
+
+
+def _is_json(value: str) -> bool:
+    try:
+        json.loads(value)
+    except (ValueError, RecursionError):
+        return False
+    return True

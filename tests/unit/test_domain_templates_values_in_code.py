@@ -1,0 +1,87 @@
+"""Values in the code that a shell command hands to another program."""
+
+import pytest
+
+from grampus.domain.templates.references import TemplateError
+from grampus.domain.templates.values_in_code import check_values, find_receiver
+
+HOSTILE = "a'\"; echo $((6*7))"
+CODE = r"""
+bash -o pipefail -c 'echo hello VALUE | cat'
+/bin/sh -ec "echo VALUE"
+bash -c -- 'echo "VALUE"'
+cd /; sudo -u etl bash -lc "echo 'VALUE'" 2>&1
+docker run --rm image sh -c 'cat > VALUE'
+if true; then eval echo VALUE; fi
+ssh -p 22 -tt host ls -l VALUE
+su etl -c 'ls VALUE'
+trap 'rm VALUE' EXIT
+x="$(python3.11 -u -c "print('VALUE')")"
+"$PYTHON" -c 'print(VALUE)'
+perl -pe 'print "VALUE"'
+node -e 'console.log("VALUE")'
+PGUSER=a psql "$URL" -tAc "SELECT 'VALUE'"
+psql --command="SELECT VALUE"
+mysql -e"SELECT VALUE" shop
+sqlite3 a.db "SELECT 'VALUE'"
+awk -F , '$1 == "VALUE"' rows
+sed -i 's/a/VALUE/' rows
+echo "SELECT VALUE" | psql shop
+bash <<< "echo VALUE"
+QUERY="SELECT VALUE"; psql -c "$QUERY"
+"""
+DATA = r"""
+echo bash -c VALUE
+bash run.sh -c VALUE
+bash -c 'echo "$1"' _ VALUE
+NAME=VALUE; export NAME; bash -c 'echo "$NAME"'
+python -m train -c VALUE
+uv run python train.py eval VALUE
+python -c 'import sys' VALUE > VALUE
+echo VALUE | python -c 'print(input())'
+psql -v name=VALUE -f report.sql
+awk -v name=VALUE '{print name}' VALUE
+sed -e s/a/b/ VALUE
+ssh -i VALUE host uptime; echo VALUE
+bash -c 'echo {{ params.v | raw }}'
+"""
+
+
+def check(command, value, expression="{{ params.v }}"):
+    return check_values(command.replace("VALUE", expression), {"params": {"v": value}})
+
+
+@pytest.mark.parametrize("expression", ["{{ params.v }}", "{{ params.v | trim }}"])
+@pytest.mark.parametrize("command", CODE.strip().splitlines())
+def test_only_plain_values_pass_into_code(command, expression):
+    assert find_receiver(command.replace("VALUE", expression))
+    for plain in ("north", "2026-01-02", -1.5):
+        assert check(command, plain, expression) == []
+    with pytest.raises(TemplateError, match=r"as code.*env"):
+        check(command, HOSTILE, expression)
+
+
+@pytest.mark.parametrize("command", DATA.strip().splitlines())
+def test_arguments_take_any_value(command):
+    assert check(command, HOSTILE) == []
+
+
+@pytest.mark.parametrize(
+    ("command", "value", "warnings"),
+    [
+        ("bash -c 'echo \"VALUE\"'", "O'Hara; sons", 0),
+        ("psql -c \"SELECT 'VALUE'\"", "New York", 0),
+        ("bash -c 'find VALUE'", ". -delete", 1),
+        ("bash -c VALUE", "a; b", 1),
+        ("ssh host 'cd /; VALUE'", "reboot", 1),
+        ("psql -c 'DELETE FROM t WHERE id = VALUE'", "id", 1),
+        ("ruby -e 'puts \"VALUE\"'", "#{6*7}", 1),
+    ],
+)
+def test_doubtful_values_get_a_warning(command, value, warnings):
+    assert len(check(command, value)) == warnings
+
+
+def test_a_value_is_followed_through_several_programs():
+    with pytest.raises(TemplateError, match="psql"):
+        check("ssh host 'psql -c \"SELECT VALUE\"'", "1; DROP TABLE t")
