@@ -131,7 +131,7 @@ def _grid(each: Sequence[str]) -> dict[str, list[str | float]]:
     grid: dict[str, list[str | float]] = {}
     for pair in each:
         name, _, listed = pair.partition("=")
-        texts = [text.strip() for text in listed.split(",")]
+        texts = _split_values(name, listed)
         if not _NAME.fullmatch(name) or name == _CHECKPOINTS or not all(texts):
             raise UsageError(f"--each {pair}: write a name and its values, such as lr=0.1,0.01")
         if any(map(is_template, texts)):
@@ -143,6 +143,22 @@ def _grid(each: Sequence[str]) -> dict[str, list[str | float]]:
             " several sweeps, or use `map` in a workflow"
         )
     return grid
+
+
+def _split_values(name: str, listed: str) -> list[str]:
+    """Splits at the commas outside of brackets and quotes. Quotes around a value with a comma are
+    removed."""
+    texts, depth = [""], 0
+    for token in re.findall(r"""(?<!\w)(?:"[^"]*"|'[^']*')(?!\w)|.""", listed, re.DOTALL):
+        if token == "," and depth == 0:
+            texts.append("")
+            continue
+        depth = max(0, depth + (token in "([{") - (token in ")]}"))
+        texts[-1] += token
+    if depth and "," in texts[-1]:
+        raise UsageError(f"--each {name}: a bracket in {texts[-1]} is not closed")
+    quoted = re.compile(r""""[^"]*,[^"]*"|'[^']*,[^']*'""")
+    return [text[1:-1] if quoted.fullmatch(text) else text for text in map(str.strip, texts)]
 
 
 def _value(text: str) -> str | float:
