@@ -63,3 +63,4 @@ ANCESTRY_VERSION = (
     9  # Deployments are ordered by the ancestry of their commits, before their times.
 )
 OWNER_VERSION = 9  # Jobs and invitations end with their owner. The first user turns on `hide_data`.
+TIMED_OUT_NOTEBOOK_VERSION = 9  # A notebook that times out is kept as far as it ran.

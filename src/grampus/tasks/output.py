@@ -155,13 +155,27 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
     return TaskOutput(encoding, size - offset, offset)
 
 
+def _stopped_notebook(file: BinaryIO, may_keep: Callable[[bytes], bool]) -> TaskOutput | None:
+    offset, data = file.tell(), file.read(BLOB_LIMIT)
+    try:
+        json.loads(data)
+    except (ValueError, RecursionError):
+        return None  # The attempt was killed while it wrote.
+    return TaskOutput("notebook", len(data), offset) if may_keep(data) else None
+
+
 def read_partial(file: BinaryIO, may_keep: Callable[[bytes], bool] = bool) -> TaskOutput | None:
     """Returns the object or the `key=value` lines that an attempt wrote before it failed, or None.
+    For a notebook task, returns the notebook as far as it ran.
 
     The attempt may have been killed while it wrote, so invalid lines are left out, and also the
     fields for whose JSON `may_keep` returns False."""
     file.seek(0)
-    if file.readline(_HEADER_LIMIT) == _MAGIC + b"error\n":
+    header = file.readline(_HEADER_LIMIT)
+    if header == _MAGIC + b"failed\n":
+        file.readline(_ERROR_BYTES)
+        return _stopped_notebook(file, may_keep)
+    if header == _MAGIC + b"error\n":
         file.readline(_ERROR_BYTES)
     else:
         file.seek(0)

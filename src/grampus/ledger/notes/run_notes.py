@@ -10,6 +10,7 @@ from grampus.ledger.apply_versions import (
     NOTE_VERSION,
     PARTIAL_VERSION,
     SYNC_VERSION,
+    TIMED_OUT_NOTEBOOK_VERSION,
 )
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.run_inputs import STARTING, after_deletion, after_start, after_start_by_task
@@ -49,7 +50,10 @@ def forget_notes(tx: RunTransaction, run: str) -> None:
 def keep_output(handler: Handler, tx: RunTransaction, command: ReportAttempt) -> object:
     """Stores the output of a failed attempt, which is the notebook with the cells that were
     executed."""
-    if command.output is None or command.state != AttemptState.FAILED:
+    has_failed = command.state == AttemptState.FAILED or (
+        command.state == AttemptState.TIMED_OUT and tx.version >= TIMED_OUT_NOTEBOOK_VERSION
+    )
+    if command.output is None or not has_failed:
         return handler(tx, command)
     if tx.version >= PARTIAL_VERSION and command.output.encoding != "notebook":
         return handler(tx, command)

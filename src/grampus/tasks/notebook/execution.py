@@ -10,9 +10,11 @@ import asyncio
 import json
 import os
 import re
+import signal
 import sys
 import warnings
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -33,6 +35,7 @@ from grampus.tasks.notebook.packages.environment import (
 )
 from grampus.tasks.notebook.parameters import add_parameters
 from grampus.tasks.notebook.socket_folder import socket_folder
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.value import NOTEBOOK_FIELD
 
 PYTHON_KERNEL = "python3"
@@ -261,9 +264,13 @@ async def _run(
     env.pop("GRAMPUS_OUTPUT", None)
     if bundle is not None:
         env["PYTHONPATH"] = os.pathsep.join(filter(None, (bundle, env.get("PYTHONPATH"))))
-    number = 0
+    number, task = 0, asyncio.current_task()
+    assert task is not None
     try:
         async with client.async_setup_kernel(env=env, cwd=folder):
+            # nbclient's own handler would take the kernel away from under the running cell.
+            with suppress(RuntimeError):  # Only the main thread can handle signals.
+                asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
             if language == "python":
                 await client.ask(_KEEP_OUTPUTS)
                 await client.ask(_EXIT_AS_IN_SCRIPTS)
@@ -285,8 +292,10 @@ async def _run(
     except CellTimeoutError:
         text = f"the outputs of cell [{number}] did not arrive within {OUTPUT_TIMEOUT_S} s"
         raise TaskFailure(text, notebook=_encode(notebook)) from None
-    except DeadKernelError:
+    except (DeadKernelError, asyncio.CancelledError):
         text = f"the kernel ended while cell [{number}] ran: it may have used too much memory"
+        if task.cancelling():
+            text = f"cell [{number}] was stopped: the task reached its timeout, or was told to end"
         raise TaskFailure(text, notebook=_encode(notebook)) from None
     except RuntimeError as error:
         text = f"the kernel {client.kernel_name} does not start: {error}"
@@ -327,7 +336,7 @@ def _find_kernel(asked: str | None, own: str, language: str) -> str:
     if name in known:
         return name
     if asked is None and language == "python" and PYTHON_KERNEL in known:
-        print(f"there is no kernel {name} here: {PYTHON_KERNEL} runs the notebook", file=sys.stderr)
+        warn(f"there is no kernel {name} here: {PYTHON_KERNEL} runs the notebook")
         return PYTHON_KERNEL
     advice = "pip install ipykernel" if name == PYTHON_KERNEL else "install it, or set `kernel`"
     listed = f"it has {', '.join(known)}" if known else "it has none"

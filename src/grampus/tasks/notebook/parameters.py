@@ -17,6 +17,7 @@ import nbformat
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.notebook.param_names import DEFAULTS, INJECTED, assigned_names, doubts
 from grampus.tasks.notebook.param_values import like_default, read_defaults
+from grampus.tasks.run_warnings import warn
 
 
 def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> None:
@@ -35,7 +36,7 @@ def add_parameters(notebook: Any, language: str, params: Mapping[str, Any]) -> N
         defaults = "\n".join(cells[index].source for index in tagged) if tagged else None
         params = _like_defaults(params, defaults)
         for text in doubts(defaults, params):
-            print(text, file=sys.stderr)
+            warn(text)
         for index in reversed(tagged[1:]):
             source = cells[index].source
             assigned = {*assigned_names(source), *read_defaults(source)}

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 from grampus.domain.workflow import REPORT_FILE
 from grampus.tasks.extras import missing_on_worker
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.value import ExecutedNotebook
 
 
 def with_report(run: Callable[[], ExecutedNotebook], folder: str) -> ExecutedNotebook:
-    """Calls `run`, and writes the report to `folder`. A failure to write it is only logged, because
+    """Calls `run`, and writes the report to `folder`. A failure to write it is a warning, because
     a retry would run all cells again."""
     path = Path(folder, REPORT_FILE)
     # The page can load nothing, so charts have to bring their scripts.
@@ -23,9 +23,9 @@ def with_report(run: Callable[[], ExecutedNotebook], folder: str) -> ExecutedNot
         path.unlink(missing_ok=True)  # A file of the workflow must not pass for the report.
         path.write_text(to_html(executed.content), encoding="utf-8", errors="replace")
     except ModuleNotFoundError as error:
-        print(missing_on_worker(error.name, "a report needs", "workbench"), file=sys.stderr)
+        warn(missing_on_worker(error.name, "a report needs", "workbench"))
     except Exception as error:
-        print(f"no report: {type(error).__name__}: {error}", file=sys.stderr)
+        warn(f"no report: {type(error).__name__}: {error}")
     return executed
 
 

@@ -17,6 +17,7 @@ from grampus.tasks.notebook.packages.folder import FolderPackages
 from grampus.tasks.notebook.packages.lock import LOCK
 from grampus.tasks.notebook.working_copy.store import attempt_store
 from grampus.tasks.notebook.working_copy.task_copy import TaskCopy, task_copy
+from grampus.tasks.run_warnings import warn
 
 #: Maximum number of paths in a line of the log.
 _MAX_NAMES = 20
@@ -45,7 +46,7 @@ def run_in_folder(
         executed = execute(place)
         if not saves:
             if changed := [path for path in own.changed() if path.rpartition("/")[2] != LOCK]:
-                _log(f"not saved, because the task has `folder: read`: {_names(changed)}")
+                warn(f"not saved, because the task has `folder: read`: {_names(changed)}")
             return executed
         if packages is not None and packages.is_used:
             with _failing(f"{LOCK} cannot be written", executed):
@@ -69,11 +70,13 @@ def _send(own: TaskCopy, executed: bytes) -> None:
     if sent.deleted:
         _log(f"deleted notes: {_names(sent.deleted)}")
     for conflict in sent.conflicts[:_MAX_NAMES]:
-        _log(f"somebody else has saved {conflict.path}; this run's version is {conflict.file}")
+        warn(f"somebody else has saved {conflict.path}; this run's version is {conflict.file}")
     for kept in sent.kept[:_MAX_NAMES]:
         _log(f"{kept.path} is not saved: {kept.reason}")
     if (more := len(sent.kept) - _MAX_NAMES) > 0:
         _log(f"{more} more files are not saved")
+    if sent.kept:
+        warn(f"these files were not saved: {_names([kept.path for kept in sent.kept])}")
     if sent.outdated:
         text = f"not saved, so the notes still have an old version: {_names(sent.outdated)}"
         raise TaskFailure(f"{text} (the log says why)", notebook=executed)
