@@ -25,3 +25,28 @@ def test_leading_zeros_that_matter_have_to_be_declared(tmp_path):
         entry.add = options
         with in_process(add(entry, tmp_path)) as served:
             assert [*WAYS["score_csv"](served, entry, entry.table)["predict"]] == ["1", "0"]
+
+
+def test_numbers_that_become_text_warn_on_the_run(tmp_path, monkeypatch):
+    import pandas as pd
+
+    monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
+    (tmp_path / "total.py").write_text("def predict(a, b):\n    return a + b\n")
+    entry = Entry("total:predict", pd.DataFrame({"a": ["1500.5", "-"], "b": ["2", "-"]}), dict)
+    with in_process(add(entry, tmp_path)) as served:
+        WAYS["score_csv"](served, entry, entry.table)
+    assert "column a has '-'" in (tmp_path / "metrics").read_text()
+
+
+@pytest.mark.filterwarnings("ignore")  # MLflow warns when it is imported.
+@pytest.mark.parametrize("is_mlflow", [False, True])
+def test_words_for_missing_values_are_words_in_free_text(tmp_path, is_mlflow):
+    import pandas as pd
+
+    from tests.zoo.mlflow_models import hinted_texts
+
+    (tmp_path / "size.py").write_text("def predict(text):\n    return [*map(len, text)]\n")
+    rows = pd.DataFrame({"input-0" if is_mlflow else "text": ["good film", "None", "NA", "N/A"]})
+    entry = hinted_texts(tmp_path) if is_mlflow else Entry("size:predict", rows, dict)
+    with in_process(add(entry, tmp_path)) as served:
+        assert [*WAYS["score_csv"](served, entry, rows)["predict"]] == ["9", "4", "2", "3"]

@@ -74,7 +74,7 @@ def find_files(
             f"the results need a folder of their own: all files to score are in {target}"
         )
     root = os.path.commonpath([_root(pattern) for pattern in patterns])
-    others = _without_removed(others, root, target, note)
+    others = _without_removed(others, root, target)
     files = [_read(path, os.path.relpath(path, root)) for path in others]
     if unknown := [file.path for file in files if not is_table(file.path)]:
         raise TaskFailure(
@@ -86,9 +86,7 @@ def find_files(
     return files
 
 
-def _without_removed(
-    paths: Sequence[str], root: str, target: str, note: Callable[[str], object]
-) -> list[str]:
+def _without_removed(paths: Sequence[str], root: str, target: str) -> list[str]:
     """Returns the files that are not in a Delta table, or are in its newest version. Raises
     TaskFailure if there are none, or if `target` has the result of another one."""
     tables = find_tables(paths)
@@ -103,7 +101,8 @@ def _without_removed(
                 " rewritten: score into a new folder"
             )
     if removed:
-        note(f"files left out because their Delta table does not have them: {len(removed)}")
+        # This is no warning, because the table has deleted their rows.
+        print(f"files left out because their Delta table does not have them: {len(removed)}")
     return [path for path in paths if path not in removed]
 
 

@@ -30,9 +30,10 @@ from grampus.tasks.models.table_model import (
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.scoring.columns import InputColumns
 from grampus.tasks.scoring.faults import RowFault
+from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.prediction import try_rows
 from grampus.tasks.scoring.rows import Rows
-from grampus.tasks.scoring.values import as_input
+from grampus.tasks.scoring.values import as_input, find_text
 from grampus.tasks.wrong_input import WrongInput
 
 #: Number of rows that show whether the model takes a type at all.
@@ -61,6 +62,8 @@ class InputReader:
         self._takes_text: dict[str, bool] = {}
         #: The columns about which the log has a warning.
         self._warned: set[str] = set()
+        #: Those that were reported for having both numbers and text.
+        self._mixed: set[str] = set()
 
     def read(self, batch: Any, inputs: Sequence[InputColumns], rows: Rows) -> dict[str, Array]:
         """Returns the inputs by name for a batch of `rows`. Raises RowFault."""
@@ -106,8 +109,18 @@ class InputReader:
                 arrays[name] = _typed(values, read)
             if other is not None:
                 others[name] = other
+            elif is_text and not wanted.datatype and arrays[name].dtype.kind == "O":
+                if column is None or (column.kind is Kind.UNKNOWN and not column.categories):
+                    self._warn_of_numbers_as_text(batch, wanted, rows)
         titles = {each.name: names[each.columns[0]] for each in inputs}
         return self._choose(arrays, others, titles) if others else arrays
+
+    def _warn_of_numbers_as_text(self, batch: Any, wanted: InputColumns, rows: Rows) -> None:
+        """One cell such as `-` turns all numbers in a column of unknown type into text."""
+        if wanted.name not in self._mixed:
+            if text := find_text(batch, [wanted], rows.columns, rows.separator):
+                self._mixed.add(wanted.name)
+                notice(text, "warning: ")
 
     def _choose(
         self, arrays: dict[str, Array], others: Mapping[str, _Other], titles: Mapping[str, str]
@@ -136,7 +149,7 @@ class InputReader:
                 if self._model.strict:
                     raise RowFault(None, titles[name], _ambiguous(chosen[name]))
                 self._warned.add(name)
-                print(f"warning: column {titles[name]} {_ambiguous(chosen[name])}")
+                notice(f"column {titles[name]} {_ambiguous(chosen[name])}", "warning: ")
         return chosen
 
     def _may_be_text(self, arrays: Mapping[str, Array], name: str) -> bool:

@@ -24,6 +24,7 @@ from grampus.tasks.scoring.csv_table import CsvRows, CsvWriter, has_decimal_comm
 from grampus.tasks.scoring.faults import RowFault
 from grampus.tasks.scoring.files import DataFile, find_files
 from grampus.tasks.scoring.input_reader import InputReader
+from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.parquet_table import (
     BATCH_ROWS,
     ParquetRows,
@@ -53,7 +54,7 @@ def score_tables(
 
     `source` and `target` are those of `action` without templates. Returns the result of the task.
     Raises TaskFailure."""
-    files = find_files(source, target, print)
+    files = find_files(source, target, notice)
     partitions = find_partitions(files)
     results = Results(target, run, task, SystemClock().now())
     # Each task begins at another position, so that two tasks rarely try to claim the same piece.
@@ -191,7 +192,7 @@ class _Scorer:
 
         first, found = read_format(path), find_header(path, is_header)
         if titles := found.first_row - first.first_row:
-            print(f"{path}: rows above the header left out: {titles}")
+            notice(f"{path}: rows above the header left out: {titles}")
             # The file was divided as if its first row were the header.
             if piece.number:
                 extent = extent._replace(rows_before=extent.rows_before - titles)
@@ -227,7 +228,7 @@ class _Scorer:
             if writer is not None:
                 writer.close()
         if isinstance(rows, CsvRows) and rows.empty_rows:
-            print(f"{path}: empty rows left out: {rows.empty_rows}")
+            notice(f"{path}: empty rows left out: {rows.empty_rows}")
 
     def _kept(self, rows: CsvRows | ParquetRows) -> list[int]:
         """Returns the numbers of the columns that are copied into the result. Those of a partition

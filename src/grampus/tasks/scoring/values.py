@@ -111,7 +111,7 @@ def _as_is(column: Any, is_text: bool) -> Array:
 def _parse(column: Any, datatype: str, name: str, others: Sequence[Any] | None) -> Any:
     """Returns the values that texts contain. Without a datatype they stay texts, unless all are
     numbers. `others`: see `_as_array`."""
-    column = pc.utf8_trim_whitespace(column)
+    column = texts = pc.utf8_trim_whitespace(column)
     if datatype == "BOOL":
         column = pc.if_else(pc.is_in(column, pa.array(MISSING)), None, column)
         return _checked(
@@ -131,7 +131,7 @@ def _parse(column: Any, datatype: str, name: str, others: Sequence[Any] | None) 
         found = pc.cast(column, pa.float64())
     except (pa.ArrowInvalid, RowFault) as error:
         if not datatype:
-            return written
+            return pc.if_else(pc.equal(texts, ""), None, texts)  # In text, `NA` is a word.
         if isinstance(error, RowFault):
             raise
         return _checked(column, lambda part: pc.cast(part, pa.float64()), name, datatype, written)

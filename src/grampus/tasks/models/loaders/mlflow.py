@@ -131,8 +131,11 @@ class MlflowModel(Model):
         if name in self.known_texts:
             read = text_reader(self.known_texts[name])
             return object_array(read(each or "") for each in texts)
-        if spec.is_required and not self.strict and self.pyfunc.estimator is None:
-            return texts  # The code of this version may rely on empty texts.
+        if spec.is_required and self.pyfunc.estimator is None:
+            if not self.strict:
+                return texts  # The code of this version may rely on empty texts.
+            if spec.kind == "string":  # It is free text, in which `NA` is a word.
+                return object_array(each or None for each in texts) if spec.is_named else texts
         return object_array(None if each in _MISSING else each for each in texts)
 
     def learn(self, data: Mapping[str, Array]) -> None:
