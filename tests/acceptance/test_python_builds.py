@@ -18,8 +18,10 @@ from tests.acceptance.test_task_processes import POOLS, is_warm
 pytestmark = pytest.mark.faults
 
 
-def conda(folder: Path) -> str:
-    """Its Python of this version. Skips where there is no micromamba, or no server for it."""
+@pytest.fixture(scope="module")
+def python(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Conda's Python of this version. Skips where there is no micromamba, or no server for it."""
+    folder = tmp_path_factory.mktemp("python") / "conda"
     program = shutil.which("micromamba")
     if program is None:
         pytest.skip("there is no micromamba")
@@ -50,9 +52,8 @@ def problems(client: Client, run: str) -> str:
 
 
 def test_tasks_run_in_the_python_of_conda(
-    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
+    python: str, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    python = conda(tmp_path / "conda")
     # `forkserver` binds a socket below TMPDIR, and the path of a socket has at most 107 bytes. The
     # name of `tmp_path` contains that of the test: beside a second pytest process it is too long.
     ground = Ground(tmp_path_factory.mktemp("node"), python=python)
@@ -69,3 +70,36 @@ def test_tasks_run_in_the_python_of_conda(
         assert not are_warm()
         if is_warm(ground):
             until(are_warm)
+
+
+GATEWAY_AND_TERMINAL = """
+import asyncio, os, sys
+from pathlib import Path
+from grampus.clock import SystemClock
+from grampus.gateway.certificates import ServerCertificates
+from grampus.rpc.tls_folder import TlsFolder
+from grampus.server.gateway.certificates import GatewayCertificates
+from grampus.workbench.terminals.shell import Shell
+
+folder, clock = Path(sys.argv[2]), SystemClock()
+
+async def tls():
+    TlsFolder(folder).found("abc", "a", ["127.0.0.1"], clock.now())
+    ServerCertificates(GatewayCertificates(folder, "a", "127.0.0.1", clock, None, None).read())
+
+async def terminal():
+    output, seen = asyncio.Queue(), ""
+    shell = Shell(folder, {**os.environ, "SHELL": "/bin/sh"}, output.put_nowait)
+    await shell.write("echo sum=$((40 + 2)) > /dev/tty\\n")
+    while "sum=42" not in seen:
+        seen += await output.get()
+
+asyncio.run(globals()[sys.argv[1]]())
+"""
+
+
+@pytest.mark.parametrize("part", ["tls", "terminal"])
+def test_gateways_and_terminals_start_in_the_python_of_conda(python, part, tmp_path):
+    command = [python, "-c", GATEWAY_AND_TERMINAL, part, tmp_path]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60)
+    assert done.returncode == 0, done.stderr

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import select
 import signal
 import sys
@@ -104,3 +105,17 @@ def test_spawners_leave_no_memory_of_the_c_library(build: str) -> None:
 
     before = resident_after(5)
     assert resident_after(100) - before < 50_000_000
+
+
+#: What conda-forge's Python lacks, because it is built with an old C library.
+NOT_IN_CONDA = re.compile(
+    r"\bos\.(memfd_create|pidfd_open|copy_file_range|P_PIDFD|MFD_|RWF_)|\bsetsid=True"
+    r"|\bsignal\.pidfd_send_signal|\bfcntl\.F_\w*SEAL|\.(EPOLLEXCLUSIVE|TCP_NOTSENT_LOWAT|MADV_FREE)"
+)
+
+
+def test_no_other_module_uses_what_some_builds_lack() -> None:
+    sources = Path(syscalls.__file__).parents[1].rglob("*.py")
+    assert [each.name for each in sources if NOT_IN_CONDA.search(each.read_text())] == [
+        "syscalls.py"
+    ]

@@ -7,6 +7,7 @@ import ssl
 from collections.abc import Sequence
 
 from grampus.gateway.messages import Certificate
+from grampus.system.syscalls import memfd_create
 
 
 class ServerCertificates:
@@ -49,7 +50,7 @@ def _server_context() -> ssl.SSLContext:
 def _load(context: ssl.SSLContext, certificate: Certificate) -> None:
     """Loads a certificate through a file in memory, because Python reads certificates from files
     only."""
-    file = os.memfd_create("certificate")
+    file = memfd_create("certificate")
     try:
         with open(file, "wb", closefd=False) as writer:
             writer.write(certificate.key + b"\n" + certificate.chain)

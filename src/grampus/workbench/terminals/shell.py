@@ -17,6 +17,7 @@ from pathlib import Path
 
 import psutil
 
+from grampus.system.syscalls import SessionSpawner
 from grampus.workbench.terminals.activation import shell_start
 
 #: Seconds between the hangup of a terminal and the kill of its remaining processes.
@@ -76,15 +77,11 @@ class Shell:
         self.resize(24, 80)
         arguments, env = shell_start(env)
         # The first terminal that the leader of a session opens becomes its controlling terminal.
-        self._pid = os.posix_spawn(
-            "/bin/sh", ["sh", "-c", 'cd "$0"; exec "$SHELL" "$@"', str(folder), *arguments], env,
-            file_actions=[
-                (os.POSIX_SPAWN_OPEN, 0, os.ttyname(self._other), os.O_RDWR, 0),
-                (os.POSIX_SPAWN_DUP2, 0, 1), (os.POSIX_SPAWN_DUP2, 0, 2),
-            ],
-            setsid=True, setsigmask=(),
-            setsigdef=signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP},
-        )  # fmt: skip
+        script = 'exec <>"$1"; shift; cd "$0"; exec "$SHELL" "$@"'
+        command = ["sh", "-c", script, str(folder), os.ttyname(self._other), *arguments]
+        defaults = signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}
+        spawner = SessionSpawner([self._other, self._other], defaults)
+        self._pid = spawner.spawn("/bin/sh", command, env)
         self._process = psutil.Process(self._pid)
         self._is_reading = False
         self.set_reading(True)
