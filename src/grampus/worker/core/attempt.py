@@ -11,7 +11,7 @@ from grampus.protocol import Invocation
 from grampus.worker.core.endpoint_health import HealthState
 from grampus.worker.core.inputs import GpuOutcome
 from grampus.worker.core.journal_state import Launched
-from grampus.worker.process.warden_messages import Ended
+from grampus.worker.process.warden_messages import STOPPED_BY_SIGNAL, Ended
 
 
 class Stage(Enum):
@@ -103,7 +103,7 @@ def outcome(
             return AttemptState.TIMED_OUT, "it ran longer than its timeout"
         case "end" if end_reason is not None:
             return (AttemptState.FAILED if has_failed else AttemptState.CANCELLED), end_reason
-        case "end" if stopping:
+        case "end" if stopping or ended.error == STOPPED_BY_SIGNAL:
             # The attempt is not to blame and was not lost: its task may start again immediately.
             return AttemptState.CANCELLED, "the worker was stopped"
         case "end":

@@ -37,6 +37,7 @@ from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import SessionSpawner
 from grampus.worker.process.channel import FRAME_LIMIT, receive_bytes
 from grampus.worker.process.containment import Containment
+from grampus.worker.process.interruption import STOP_SIGNALS, Interruption
 from grampus.worker.process.limits.cgroups import AttemptCgroup, Homes
 from grampus.worker.process.limits.meter import Breach, Meter
 from grampus.worker.process.limits.spawn import spawn_in
@@ -76,6 +77,8 @@ class Halt(Struct, frozen=True, array_like=True, tag="halt"):
 
     grace: int
     notice: int = 0
+    #: Whether the whole warden stops.
+    is_stopping: bool = False
 
 
 class PrepareNext(Struct, frozen=True, array_like=True, tag="stand-by"):
@@ -94,7 +97,7 @@ class RunningAttempt:
     __slots__ = (
         *("began", "cause", "exit", "kill_at", "kill_interval", "launch", "next_check_at"),
         *("next_kill_at", "next_sample_at", "next_stuck_at", "pid", "sampler", "timeout_at"),
-        *("error", "meter", "started_at"),
+        *("error", "interruption", "meter", "started_at"),
     )
 
     def __init__(self, launch: Launch, pid: int, now: int, began: int) -> None:
@@ -108,6 +111,7 @@ class RunningAttempt:
         self.cause: _Cause = "exit"
         #: Which limit it has broken, or "".
         self.error = ""
+        self.interruption = Interruption(now, launch.fails_on_term)
         self.meter: Meter | None = None
         #: When it gets TERM: at its timeout, or at the end of its notice.
         self.timeout_at = None if launch.timeout is None else now + launch.timeout
@@ -154,7 +158,7 @@ def run_shim(
         close_files_except({sock.fileno(), keep, passed})
         if passed is not None:
             os.set_inheritable(passed, True)
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        for number in STOP_SIGNALS:
             signal.signal(number, signal.SIG_IGN)
         try:
             containment.enter()
@@ -215,7 +219,8 @@ class Shim:
         wake, alarm = socket.socketpair()
         wake.setblocking(False)
         alarm.setblocking(False)
-        signal.signal(signal.SIGCHLD, lambda *_: None)
+        for number in (signal.SIGCHLD, *STOP_SIGNALS):
+            signal.signal(number, lambda *_: None)
         signal.set_wakeup_fd(alarm.fileno(), warn_on_full_buffer=False)
         self._sock.setblocking(True)
         poll = self._poll
@@ -227,7 +232,7 @@ class Shim:
             wait = self._on_idle() if attempt is None else self._time_to_check(attempt)
             for fd, _ in poll.poll(wait):
                 if fd == wake.fileno():
-                    wake.recv(4096)
+                    self._on_signals(wake.recv(4096))
                 elif self._pipes is not None and fd in self._pipes.readers:
                     continue  # `_check_attempt` reads them.
                 elif fd != self._sock.fileno():
@@ -240,7 +245,17 @@ class Shim:
                 self._check_attempt(self._attempt)
         signal.set_wakeup_fd(-1)  # Its socket is closed now.
 
+    def _on_signals(self, numbers: bytes) -> None:
+        if (attempt := self._attempt) is None:
+            return
+        now = _monotonic_ms()
+        attempt.interruption.search_handlers(now, has_news=True)
+        if any(map(numbers.__contains__, STOP_SIGNALS)):
+            attempt.interruption.on_signal(now)
+
     def _time_to_check(self, attempt: RunningAttempt) -> int:
+        if attempt.interruption.ended_at is not None:
+            return max(0, attempt.interruption.held_until - _monotonic_ms())
         deadline = attempt.next_deadline()
         if self._pipes is not None and self._pipes.paused_until is not None:
             deadline = min(deadline, self._pipes.paused_until)
@@ -269,8 +284,8 @@ class Shim:
             match message:
                 case Launch():
                     self._launch(message)
-                case Halt(grace, notice):
-                    self._halt(grace, notice)
+                case Halt(grace, notice, is_stopping):
+                    self._halt(grace, notice, is_stopping)
                 case WatchStall(n):
                     if (attempt := self._attempt) is not None and attempt.launch.n == n:
                         attempt.meter = attempt.meter or self._make_meter(attempt)
@@ -425,10 +440,11 @@ class Shim:
     def _check_attempt(self, attempt: RunningAttempt) -> None:
         """Reports the attempt if it is over. Else sends the signals and makes the checks that are
         due."""
-        if self._reap(attempt):
-            self._report(attempt)
+        if attempt.interruption.ended_at is not None or self._reap(attempt):
+            self._finish(attempt)
             return
         now = _monotonic_ms()
+        attempt.interruption.search_handlers(now, has_news=False)
         assert self._pipes is not None
         self._pipes.check(now)
         if attempt.next_kill_at is None:
@@ -473,11 +489,19 @@ class Shim:
         if attempt.next_kill_at is None:
             self._terminate(attempt, cause, attempt.launch.grace if cause == "stall" else 0)
 
-    def _halt(self, grace: int, notice: int = 0) -> None:
+    def _halt(self, grace: int, notice: int = 0, is_stopping: bool = False) -> None:
         """Ends the running attempt as `Halt` says. Does nothing if none runs or KILL was sent
         already."""
         attempt = self._attempt
-        if attempt is None or self._reap(attempt):
+        if attempt is None:
+            return
+        interruption = attempt.interruption
+        interruption.is_stopping |= is_stopping
+        if interruption.ended_at is not None:
+            wait = grace if interruption.is_stopping else 0
+            interruption.held_until = min(interruption.held_until, _monotonic_ms() + wait)
+            return
+        if self._reap(attempt):
             return
         if attempt.next_kill_at is not None:
             return
@@ -539,12 +563,24 @@ class Shim:
         except ChildProcessError:
             return self._containment.is_empty()
 
+    def _finish(self, attempt: RunningAttempt) -> None:
+        """Reports an attempt that is over, once it is clear whether it was interrupted."""
+        now, interruption = _monotonic_ms(), attempt.interruption
+        assert self._pipes is not None
+        self._pipes.drain()
+        self._pipes.pause(now)
+        if attempt.cause == "exit" and attempt.launch.slots and not self._warden_gone:
+            if interruption.ended_at is None:
+                interruption.on_exit(now, attempt.exit, attempt.launch.grace)
+            if not interruption.is_settled(now):
+                return
+            if interruption.has_happened:
+                attempt.cause = "end"
+        self._report(attempt)
+
     def _report(self, attempt: RunningAttempt) -> None:
         self._attempt = None
         os.chdir("/")  # Leave its folder, which may be removed or unmounted now.
-        assert self._pipes is not None
-        self._pipes.drain()
-        self._pipes.pause(0)
         self._close_pipes()
         if attempt.sampler is not None:
             attempt.sampler.sample(0)

@@ -87,10 +87,10 @@ class Slot:
         self.launch, self.deadline = launch, deadline
         self.channel.send(payload)
 
-    def halt(self, grace: int, notice: int = 0) -> None:
+    def halt(self, grace: int, notice: int = 0, is_stopping: bool = False) -> None:
         """Queues the request to end the attempt: TERM after `notice` ms, KILL `grace` ms later."""
         if self.channel is not None:
-            self.channel.send(_encode(Halt(grace, notice)))
+            self.channel.send(_encode(Halt(grace, notice, is_stopping)))
 
     def prepare_next(self) -> None:
         """Queues the message that no launch is waiting."""

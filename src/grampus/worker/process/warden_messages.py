@@ -123,6 +123,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     #: Only for booked attempts, which start cold and get GRAMPUS_STOP. Sent only to wardens whose
     #: `Ready.limits` is set.
     limits: Limits | None = None
+    #: True if its handler for TERM is known never to lead to a success (`process/interruption`).
+    fails_on_term: bool = False
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.
@@ -245,6 +247,10 @@ class Started(Struct, frozen=True, array_like=True, tag="started"):
     ticks: int = 0
     #: The process above all processes of the attempt; 0 if unknown.
     shim: int = 0
+
+
+#: `Ended.error` of the attempts that a warden ends because it has got a signal.
+STOPPED_BY_SIGNAL = "the warden was stopped by a signal"
 
 
 class Ended(Struct, frozen=True, array_like=True, tag="ended"):

@@ -137,7 +137,7 @@ class ReusingShim(Shim):
             reason = reason or self._leftovers(attempt)
             if not reason:
                 attempt.exit, self._kept = code, attempt
-                self._report(attempt)
+                self._finish(attempt)
                 return
             if reason not in self._logged:
                 self._logged.add(reason)

@@ -35,6 +35,7 @@ from grampus.worker.process.shim import STUCK_INTERVAL_MS, StillAlive, make_ende
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import (
+    STOPPED_BY_SIGNAL,
     End,
     Ended,
     ExtendLeases,
@@ -113,6 +114,7 @@ class WardenAttempts:
         self._decode_answer = msgspec.msgpack.Decoder(Ended | StillAlive).decode
         #: Whether the warden is stopping: no attempt starts, and it exits when all are over.
         self._stopping = False
+        self._is_signalled = False
         self._loop = EventLoop()
         self._server = WardenServer(self._loop, self, folder)
         self._killed_shims = KilledShims(
@@ -306,6 +308,8 @@ class WardenAttempts:
     def _refuse(self, n: int, cause: Literal["unable", "end"], error: str) -> None:
         """Reports the end of an attempt that was not started."""
         now, ticks = self._clock.now(), self._clock.ticks()
+        if cause == "end" and self._is_signalled:
+            error = STOPPED_BY_SIGNAL
         end = Ended(n, now, cause, None, error, 0, 0, False, ticks=ticks)
         self._server.send_end(n, self._encode(end))
 
@@ -321,7 +325,7 @@ class WardenAttempts:
 
     def _halt(self, slot: Slot, grace: int, notice: int = 0) -> None:
         """Asks the shim to end its attempt, and limits the time that it has for it."""
-        slot.halt(grace, notice)
+        slot.halt(grace, notice, self._stopping)
         if slot.channel is not None:
             self._loop.flush_channel(slot.channel)
         deadline = monotonic_ms() + notice + grace + SHIM_TIMEOUT_MS
@@ -406,6 +410,8 @@ class WardenAttempts:
         fenced = self._fence.remove(answer.n)
         if answer.cause == "unable" and not fenced and answer.n not in self._restartable:
             return self._encode(replace(answer, cause="end", error="ended before it was started"))
+        if answer.cause == "end" and self._is_signalled and not fenced:
+            return self._encode(replace(answer, error=STOPPED_BY_SIGNAL))
         if not fenced or answer.cause != "end":
             return payload
         why = self._fence.describe(lease, self._clock.ticks())
@@ -483,6 +489,7 @@ class WardenAttempts:
 
     def _on_signal(self, signals: socket.socket) -> None:
         signals.recv(4096)
+        self._is_signalled = True
         self._stop(SIGNAL_GRACE_MS, "a signal was received")
 
     def _shut_down(self) -> None:

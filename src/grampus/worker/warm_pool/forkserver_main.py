@@ -33,6 +33,7 @@ from grampus.tasks.arguments import cache_converters
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import as_utf8, one_line
 from grampus.worker.process.containment import PidNamespace
+from grampus.worker.process.interruption import STOP_SIGNALS
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.warm_pool.import_watch import FileState, ImportWatch
 from grampus.worker.warm_pool.pool_messages import Declined, ForkShim, ModuleReady
@@ -47,7 +48,7 @@ _WARM_UP_RUNS = 20
 #: process that opened them and do not work in a fork.
 _STATELESS_DEVICES = {os.makedev(1, minor) for minor in (3, 7, 8, 9)}
 #: Signals whose handlers a shim replaces.
-_SHIM_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGCHLD)
+_SHIM_SIGNALS = (*STOP_SIGNALS, signal.SIGCHLD)
 
 
 def main() -> None:
@@ -116,6 +117,9 @@ def _serve(control: socket.socket, read: dict[str, FileState]) -> None:
     """Forks shims until the warden disconnects. `read` are the files that the import has read."""
     decode = msgspec.msgpack.Decoder(ForkShim).decode
     handlers = _handlers()
+    # The end of this process would kill its attempts without their grace.
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
     warm_up = WarmUp()
     warm_up.run(_WARM_UP_RUNS)
     gc.collect()
@@ -153,8 +157,6 @@ def _fork_warm_shim(
             me = pidfd_open(os.getpid())
             socket.send_fds(sock, [b"+"], [me])
             os.close(me)
-            for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-                signal.signal(number, signal.SIG_IGN)
             files = SlotFiles(request.attempts, request.slot, request.cap)
             WarmShim(
                 containment, sock, files, request.mark, handlers, shared, warm_up, read

@@ -196,7 +196,7 @@ class WarmPool:
             roots = [_ROOT] if python == sys.executable else []
             program = _PROGRAM.format(roots=roots)
             argv = [python, "-c", program, str(theirs.fileno()), bundle, module]
-            launch = Launch(-1, argv, dict(env), bundle, None, 0, "prepared")
+            launch = Launch(-1, argv, dict(env), bundle, None, 0, "prepared", fails_on_term=True)
             slot.start(launch, msgspec.msgpack.encode(launch), None)
         except OSError as error:
             ours.close()
