@@ -43,14 +43,15 @@ def build(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> st
 
 def test_starts_a_program_in_a_session_with_default_signals(build: str, tmp_path: Path) -> None:
     said = tmp_path / "said"
-    opened = [(1, str(said), os.O_WRONLY | os.O_CREAT)]
-    spawner = SessionSpawner(opened, {signal.SIGTERM})
+    stdout = os.open(said, os.O_WRONLY | os.O_CREAT)
+    spawner = SessionSpawner([stdout], {signal.SIGTERM})
     env = {"A": "ä", "PYTHONIOENCODING": "utf-8"}
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
     before = signal.signal(signal.SIGTERM, signal.SIG_IGN)
     try:
         pid = spawner.spawn(sys.executable, ["python", "-c", SHOWS, "é", ""], env)
     finally:
+        os.close(stdout)
         signal.signal(signal.SIGTERM, before)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGUSR1})
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
@@ -95,16 +96,16 @@ def test_makes_a_file_in_memory(build: str) -> None:
 
 
 def test_spawners_leave_no_memory_of_the_c_library(build: str) -> None:
-    """A shim makes a new one whenever attempts with and without secrets alternate."""
+    """A shim makes a new one whenever its pipes get other descriptors."""
 
     def resident_after(count: int) -> int:
         for _ in range(count):
-            with pytest.raises(OSError, match="too long"):
-                SessionSpawner([(1, "x" * 1_000_000, os.O_WRONLY)], ()).spawn("/bin/sh", ["sh"], {})
+            with pytest.raises(OSError, match="Bad file descriptor"):
+                SessionSpawner([1000] * 900, ()).spawn("/bin/sh", ["sh"], {})
         return int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
     before = resident_after(5)
-    assert resident_after(100) - before < 50_000_000
+    assert resident_after(200) - before < 3_000_000
 
 
 #: What conda-forge's Python lacks, because it is built with an old C library.
