@@ -20,6 +20,7 @@ NAMES = (
         "alerts",
         "overload",
         "big_ledger",
+        "nightly",
         "warm",
         "reuse",
         "cost",
@@ -46,6 +47,7 @@ NAMES = (
 )
 BRIEF = {
     "deploy": ["200"],
+    "nightly": ["1"],
     "workers": ["--workers", "200"],
     "booking": ["--rounds", "2", "--days", "3"],
     "gangs": ["--rounds", "1"],

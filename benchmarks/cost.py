@@ -14,6 +14,7 @@ import resource
 import statistics
 import tempfile
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from benchmarks.node import Running, running, tree
@@ -41,19 +42,24 @@ def spent(node: Running) -> dict[str, float]:
     number of context switches."""
     found: dict[str, float] = {"attempts": 0.0, "switches": 0.0}
     for pid in tree(node.process.pid):
-        name = role(pid, node)
-        for thread in os.listdir(f"/proc/{pid}/task"):
-            part = name if name != "node" else "loop" if int(thread) == pid else "log"
-            folder = f"/proc/{pid}/task/{thread}"
+        with suppress(FileNotFoundError, ProcessLookupError):  # It has just ended.
+            _add_process(found, pid, role(pid, node))
+    return found
+
+
+def _add_process(found: dict[str, float], pid: int, name: str) -> None:
+    for thread in os.listdir(f"/proc/{pid}/task"):
+        part = name if name != "node" else "loop" if int(thread) == pid else "log"
+        folder = f"/proc/{pid}/task/{thread}"
+        with suppress(FileNotFoundError, ProcessLookupError):
             ran = int(Path(f"{folder}/schedstat").read_text().split()[0]) / 1e6
             found[part] = found.get(part, 0.0) + ran
             for line in Path(f"{folder}/status").read_text().splitlines():
                 if "ctxt_switches" in line:
                     found["switches"] += int(line.split()[1])
-        if name not in ("node", "warden"):
-            fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-            found["attempts"] += (int(fields[13]) + int(fields[14])) * _TICK
-    return found
+    if name not in ("node", "warden"):
+        fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+        found["attempts"] += (int(fields[13]) + int(fields[14])) * _TICK
 
 
 def children() -> float:

@@ -206,7 +206,6 @@ def prepare(
     bundle: str | None,
     blob_path: Callable[[str], str],
     folder: str,
-    quiet: bool = True,
     environment: PythonEnvironment | None = None,
     secret_files: Mapping[str, str] | None = None,
 ) -> Process:
@@ -215,7 +214,6 @@ def prepare(
     `bundle`: folder of the unpacked bundle; None when the workflow has none.
     `blob_path`: returns the path of a blob, which has to be on disk already.
     `folder`: the working folder of this attempt alone: a copy of the bundle, or empty without one.
-    `quiet`: the function does not write into its folder, so that it may start warm.
     `environment`: that of the packages that the task requires; None if the worker's own has them.
     `secret_files`: paths of the files that the process finds for `Plan.secret_files`.
     Raises TaskFailure or TemplateError when the declaration or its values are wrong, and OSError.
@@ -254,7 +252,7 @@ def prepare(
         # Only the first check has to render the path.
         return Process(wait.argv(path, invocation.seen, task.action.strict), env, cwd, None)
     if not direct:
-        warm = _warm(task_plan, bundle) if settings.warm and quiet else None
+        warm = _warm(task_plan, bundle) if settings.warm else None
         return _with_runner(
             invocation, task_plan, import_folder, blob_path, env, cwd, warm, environment
         )

@@ -30,6 +30,16 @@ class WarmModule(Struct, frozen=True, array_like=True):
     bundle: str
 
 
+class WarmLibraries(Struct, frozen=True, array_like=True):
+    """Libraries that a fork server may import before the attempt begins."""
+
+    #: In order. Each is `module`, or `module:name` for `from module import name`.
+    imports: tuple[str, ...]
+    bundle: str
+    #: True if more attempts will probably need them, so that the first one starts the fork server.
+    is_shared: bool
+
+
 class SharedProcess(Struct, frozen=True, array_like=True):
     """Lets an attempt run in the process of an earlier one, and keeps that for later ones."""
 
@@ -125,6 +135,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     limits: Limits | None = None
     #: True if its handler for TERM is known never to lead to a success (`process/interruption`).
     fails_on_term: bool = False
+    #: For an attempt that finds no fork server with its module. Earlier wardens ignore it.
+    libraries: WarmLibraries | None = None
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.

@@ -119,6 +119,8 @@ class StagedAttempt(Struct):
     folder_record: FolderRecord | None = None
     #: Whether it has written into its working directory; None until that is checked at its end.
     has_written: bool | None = None
+    #: Its function is known not to write there, so that it can share its module with others.
+    never_writes: bool = False
 
     @property
     def repeats(self) -> bool:
@@ -383,10 +385,11 @@ class Preparation:
             if staged.has_secrets and (names := plan(staged.invocation.spec).secret_files):
                 folder = self._secret_folder(staged.n)
                 staged.secret_files = {name: f"{folder}/{name.partition('.')[2]}" for name in names}
-            quiet = bundle is not None and self._history.never_writes(bundle, _function(staged))
+            if bundle is not None:
+                staged.never_writes = self._history.never_writes(bundle, _function(staged))
             build = partial(
                 prepare, staged.invocation, bundle=bundle, blob_path=self._transfer.path,
-                folder=staged.folder, quiet=quiet, environment=used.environment,
+                folder=staged.folder, environment=used.environment,
                 secret_files=staged.secret_files,
             )  # fmt: skip
             if used.image is None:

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import Endpoint
+from grampus.domain.workflow import Endpoint, Python
 from grampus.protocol import Invocation, MakeEnvironment, ReadLog
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.system.side_work import contained, log_failure
@@ -38,6 +38,7 @@ from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets,
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.booked.limits import limits_of, record_of
 from grampus.worker.staging.output_reader import OutputReader
+from grampus.worker.staging.preloading import libraries_of
 from grampus.worker.staging.preparation import Preparation, StagedAttempt, spark_access
 
 
@@ -180,7 +181,12 @@ class StagedAttempts:
         assert staged.invocation is not None
         made = plan(staged.invocation.spec)
         task = made.task
-        warm = WarmModule(*process.warm) if process.warm is not None else None
+        warm = libraries = None
+        if process.warm is not None and isinstance(task.action, Python):
+            if staged.never_writes:
+                warm = WarmModule(*process.warm)
+            if task.cwd is None:  # Libraries read settings from there, such as `matplotlibrc`.
+                libraries = libraries_of(process.warm[1], task.action.call)
         has_own_python = process.argv[0] != sys.executable
         secrets = None
         if staged.has_secrets:
@@ -208,6 +214,7 @@ class StagedAttempts:
             secrets,
             shared,
             limits_of(task, staged.invocation) if made.is_booked else None,
+            libraries=libraries,
         )
 
     def read(self, n: int, ended: Ended) -> None:

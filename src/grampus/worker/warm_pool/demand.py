@@ -22,13 +22,14 @@ class Demand:
         self._requested: dict[ModuleKey, int] = {}
         self._declined_until: dict[ModuleKey, int] = {}
 
-    def record_request(self, key: ModuleKey, now: int) -> bool:
-        """Records that an attempt needs this module. Returns True if it is worth a fork server."""
+    def record_request(self, key: ModuleKey, now: int, is_shared: bool = False) -> bool:
+        """Records that an attempt needs this module. Returns True if it is worth a fork server.
+        `is_shared` says that more requests are expected."""
         before = self._requested.get(key)
         _remember(self._requested, key, now)
         if key in self._declined_until:
             return False
-        return before is not None and now - before <= IDLE_TIMEOUT_MS
+        return is_shared or (before is not None and now - before <= IDLE_TIMEOUT_MS)
 
     def decline(self, key: ModuleKey, now: int) -> None:
         """Keeps a module from having a fork server for DECLINE_PERIOD_MS."""

@@ -36,7 +36,8 @@ from grampus.worker.process.containment import PidNamespace
 from grampus.worker.process.interruption import STOP_SIGNALS
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.warm_pool.import_watch import FileState, ImportWatch
-from grampus.worker.warm_pool.pool_messages import Declined, ForkShim, ModuleReady
+from grampus.worker.warm_pool.libraries import import_libraries, package_folders
+from grampus.worker.warm_pool.pool_messages import LIBRARIES, Declined, ForkShim, ModuleReady
 from grampus.worker.warm_pool.warm_shim import Handlers, WarmShim, WarmUp, fork
 
 #: The module is declined if the process needs more memory than this after the import, in bytes.
@@ -58,17 +59,24 @@ def main() -> None:
     control.set_inheritable(False)
     bundle, module = sys.argv[2:4]
     sys.argv = [module]
-    sys.path.insert(0, bundle)
     DEFAULT_LOGGING.install()
     before = _descriptors()
-    watch = ImportWatch(module, bundle)
-    reason = _import(module, watch) or _decline_reason(module, before, watch.volatile_call)
+    if module.startswith(LIBRARIES):
+        read = package_folders()
+        reason = import_libraries(module.removeprefix(LIBRARIES).split(), bundle)
+    else:
+        sys.path.insert(0, bundle)
+        watch = ImportWatch(module, bundle)
+        reason = _import(module, watch) or _own_reason(module, watch.volatile_call)
+        read = watch.files_read
+    reason = reason or _process_reason(before)
     sys.stdout.flush()
     sys.stderr.flush()
     control.send(msgspec.msgpack.encode(Declined(as_utf8(reason)) if reason else ModuleReady()))
     if not reason:
-        cache_converters(sys.modules[module])
-        _serve(control, watch.files_read)
+        if module in sys.modules:
+            cache_converters(sys.modules[module])
+        _serve(control, read)
     # No exit handler of the user runs here. Each attempt runs them for itself.
     os._exit(0)
 
@@ -85,7 +93,7 @@ def _import(name: str, watch: ImportWatch) -> str:
     return ""
 
 
-def _decline_reason(name: str, before: set[int], volatile_call: str) -> str:
+def _own_reason(name: str, volatile_call: str) -> str:
     """Returns why attempts cannot share this module, or ""."""
     setting = getattr(sys.modules[name], "GRAMPUS_WARM", None)
     if setting is False:
@@ -94,6 +102,11 @@ def _decline_reason(name: str, before: set[int], volatile_call: str) -> str:
         return (
             f"its import depends on time, chance or the process ({volatile_call}); see GRAMPUS_WARM"
         )
+    return ""
+
+
+def _process_reason(before: set[int]) -> str:
+    """Returns why this process cannot be forked, or "". `before` has its first descriptors."""
     threading = sys.modules.get("threading")
     if threading is not None and threading.active_count() > 1:
         return "its import starts threads"

@@ -27,14 +27,16 @@ from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.demand import DECLINE_PERIOD_MS, IDLE_TIMEOUT_MS, Demand, ModuleKey
 from grampus.worker.warm_pool.forkserver import ForkServer, WarmSlot
-from grampus.worker.warm_pool.pool_messages import Declined, ForkShim, ModuleReady
+from grampus.worker.warm_pool.pool_messages import LIBRARIES, Declined, ForkShim, ModuleReady
 
-#: Maximum number of fork servers. The one that was not used for the longest time is ended to make
-#: room.
+#: Maximum number of fork servers for modules, and again for libraries. The one that was unused for
+#: the longest time is ended to make room.
 MAX_FORK_SERVERS = 4
 #: A fork server is ended to make room only if it was not used for this time. Otherwise too many
 #: modules would replace each other all the time.
 MIN_IDLE_MS = 10_000
+#: How many slots a fork server for libraries prepares, so that parallel branches start warm too.
+SPARE_SLOTS = 4
 #: After this many crashed attempts in a row, the module starts cold for `DECLINE_PERIOD_MS`.
 MAX_CRASHES = 2
 _CRASHED = (-signal.SIGSEGV, -signal.SIGBUS, -signal.SIGILL, -signal.SIGABRT)
@@ -85,15 +87,23 @@ class WarmPool:
 
         Without one, it may begin to prepare a slot for later attempts of the same module.
         """
-        module = launch.warm or launch.warm_elsewhere
-        if module is None or self.closed:
+        module, libraries = launch.warm or launch.warm_elsewhere, launch.libraries
+        if self.closed or (module is None and libraries is None):
             return None
         env = tuple(item for item in launch.env.items() if not item[0].startswith("GRAMPUS_"))
         python = sys.executable if launch.warm is not None else launch.argv[0]
-        key = module.module, module.bundle, python, env
+        slot = None
+        if module is not None:
+            slot = self._acquire((module.module, module.bundle, python, env), home)
+        if slot is None and libraries is not None:
+            key = LIBRARIES + " ".join(libraries.imports), libraries.bundle, python, env
+            slot = self._acquire(key, home, libraries.is_shared)
+        return slot
+
+    def _acquire(self, key: ModuleKey, home: Slot, is_shared: bool = False) -> WarmSlot | None:
         server = self._servers.get(key)
         if server is None:
-            self._request_server(key)
+            self._request_server(key, is_shared)
             return None
         server.used_at = monotonic_ms()
         if not server.ready or server.has_old_mounts:
@@ -173,13 +183,18 @@ class WarmPool:
 
     # Starting fork servers and warm slots
 
-    def _request_server(self, key: ModuleKey) -> None:
+    def _request_server(self, key: ModuleKey, is_shared: bool) -> None:
         """Starts a fork server for this module if it is worth one and there is room."""
         now = monotonic_ms()
-        if not self._demand.record_request(key, now):
+        if not self._demand.record_request(key, now, is_shared):
             return
-        if len(self._servers) + len(self._dying) >= MAX_FORK_SERVERS:
-            idle = [server for server in self._servers.values() if not server.busy]
+        alike = [
+            each
+            for each in self._servers.values()
+            if _has_libraries(each.key) == _has_libraries(key)
+        ]
+        if len(alike) + len(self._dying) >= MAX_FORK_SERVERS:
+            idle = [server for server in alike if not server.busy]
             unused = [server for server in idle if now - server.used_at >= MIN_IDLE_MS]
             if unused:
                 self._end_server(min(unused, key=lambda server: server.used_at), "")
@@ -254,6 +269,8 @@ class WarmPool:
             assert slot.channel is not None
             self._loop.remove_reader(fd)
             self._watch_shim(slot, slot.channel)
+            if _has_libraries(server.key) and len(server.idle) < SPARE_SLOTS:
+                self._request_slot(server)
 
     # Ending fork servers
 
@@ -302,3 +319,7 @@ class WarmPool:
         for slot in [slot for slot in self._dying if slot.reap()]:
             self._dying.remove(slot)
             self._free_numbers.append(slot.number)
+
+
+def _has_libraries(key: ModuleKey) -> bool:
+    return key[0].startswith(LIBRARIES)

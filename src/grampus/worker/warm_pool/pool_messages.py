@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+#: In place of a module's name, it precedes the imports of `WarmLibraries`, separated by spaces.
+LIBRARIES = "libraries: "
+
 
 class ModuleReady(Struct, frozen=True, array_like=True, tag="prepared"):
     """The module has been imported, so shims can be requested."""

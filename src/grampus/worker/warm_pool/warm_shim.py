@@ -33,6 +33,7 @@ from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.process.shim import Shim
 from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.import_watch import FileState, file_state
+from grampus.worker.warm_pool.libraries import finalize_modules
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
 
 #: Signal numbers with the handlers that the module's import has installed.
@@ -193,6 +194,7 @@ class WarmShim(Shim):
             _signal.pthread_sigmask(_signal.SIG_SETMASK, ())
             code = runner.main(spec, arguments)
             _run_exit_steps(before)
+            finalize_modules(spec.bundle)
             sys.stdout.flush()
             sys.stderr.flush()
             os._exit(code & 0xFF)

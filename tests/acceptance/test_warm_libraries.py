@@ -1,0 +1,58 @@
+"""An attempt whose libraries were imported in advance behaves like a cold one."""
+
+import gzip
+from pathlib import Path
+
+import pytest
+
+from tests.acceptance.node import Ground, until
+
+pytestmark = pytest.mark.faults
+
+FLOW = """
+import ctypes, gzip, os, sys
+from pathlib import Path
+
+import numpy as np
+import numpy.random
+from grampus import task, workflow
+
+RUN = os.environ.get("GRAMPUS_RUN")
+DRAW = np.random.random()
+OPEN = []
+print("imported")
+
+@task
+def probe(out: str):
+    OPEN.append(gzip.open(f"{out}/{RUN}.gz", "wt"))
+    OPEN[-1].write("never closed")
+    np.log_file = open(f"{out}/{RUN}.txt", "w")
+    np.log_file.write("held by a library")
+    ctypes.CDLL(None).printf(b"from C")
+    Path(__file__).with_name("beside").touch(exist_ok=False)
+    is_fork = "grampus.worker.warm_pool.libraries" in sys.modules
+    return {"fork": is_fork, "draw": DRAW, "same": [len(OPEN), Path("beside").exists(), sys.argv]}
+
+@workflow
+def flow(out: str):
+    probe(out)
+"""
+
+
+def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_path):
+    ground, results = Ground(tmp_path), []
+    with ground.up(slots=1), ground.client() as client:
+        client.apply(ground.write("flow.py", FLOW))
+
+        def has_forked_twice():
+            run = client.start("flow", {"out": str(tmp_path)}, wait=True)
+            results.append(client.result(run, "probe"))
+            assert results[-1]["same"] == [1, True, ["probe"]]
+            assert "".join(piece.text for piece in client.logs(run)) == "imported\nfrom C"
+            assert gzip.decompress(Path(tmp_path, f"{run.id}.gz").read_bytes()) == b"never closed"
+            assert Path(tmp_path, f"{run.id}.txt").read_text() == "held by a library"
+            return sum(each["fork"] for each in results) == 2
+
+        until(has_forked_twice)
+    assert not results[0]["fork"]
+    assert len({each["draw"] for each in results}) == len(results)
