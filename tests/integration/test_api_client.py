@@ -113,9 +113,7 @@ def test_a_server_that_is_too_old_for_a_definition_is_named_as_the_reason(
         text = "there is no field `nullable` here"
         raise InvalidInput([Problem(text, field="params[0].nullable")])
 
-    monkeypatch.setattr(
-        "grampus.api.routes.workflows.workflows.read_definition", of_the_first_release
-    )
+    monkeypatch.setattr("grampus.api.definitions.admission.read_definition", of_the_first_release)
     task, newer = (Task("a", Sleep(1)),), (Param("p", nullable=True),)
 
     async def scenario(node: Node, http: httpx.AsyncClient) -> None:

@@ -37,17 +37,54 @@ def naming(prefix: str) -> list[tuple[str, dict[str, Any]]]:
     ]
 
 
+def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
+    forbidden = [(each, 403, f"needs the role {role} for hr_main") for role, each in naming("hr")]
+    query = {"type": "sql", "url": "{{ connections.db.url }}", "statement": "SELECT 1"}
+    for action, status, text in (
+        ({"type": "notebook", "path": "hr/pay.ipynb"}, 403, "anna may not read"),
+        ({"type": "notebook", "path": "home/hugo/a.ipynb"}, 403, "anna may not read"),
+        ({"type": "approve", "text": "Go?", "who": ["hugo"]}, 422, "no active user hugo"),
+        (query, 422, "is not a database"),
+    ):
+        forbidden.append((one_task("etl_x", action), status, text))
+
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        await Team("hr").create(root)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        await add_user(node, "hugo", "viewer", "*")
+        versions = [(await root.apply(each))["version"] for each, _, _ in forbidden]
+        newest = (await root.apply(shell("etl_x")))["version"]
+        await root.do("POST", "/users/hugo/disable")
+        await root.do("PUT", "/connections/db", {"kind": "sql", "fields": {"url": "ftp://x/y"}})
+
+        for version, (definition, status, text) in zip(versions, forbidden, strict=True):
+            body = {"definition": definition}
+            project = {"source": "etl_project", "items": [body | {"file": "x.yaml"}]}
+            routes = {
+                "/workflows": body,
+                "/services": body,
+                "/runs:trial": body,
+                "/workflows:batch": {"items": [body]},
+                "/deployments": project,
+                "/deployments:plan": project,
+            }
+            if "service" not in definition:
+                routes["/workflows/etl_x/rollback"] = {"version": version}
+            for path, sent in routes.items():
+                answer = await anna.send("POST", path, sent)
+                assert answer.status_code == status, (path, answer.text)
+                assert text in answer.json()["detail"], path
+        assert (await root.get("/workflows/etl_x"))["version"] == newest
+
+    play(tmp_path, scenario)
+
+
 def test_a_definition_names_only_what_its_author_may_use(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         root = await upgrade(node)
         etl, hr = await Team("etl").create(root), await Team("hr").create(root)
         anna = await add_user(node, "anna", "author", "etl_*")
-        for role, definition in naming("hr"):
-            body = {"definition": definition}
-            for path in ("/workflows", "/services", "/runs:trial", "/workflows:batch"):
-                sent = {"items": [body]} if path.endswith("batch") else body
-                refused = problem_of(await anna.send("POST", path, sent), 403, "forbidden")
-                assert f"needs the role {role} for hr_main" in refused["detail"]
         for _, definition in naming("etl"):
             await anna.apply(definition)
 

@@ -8,10 +8,10 @@ import pytest
 from pydantic import ValidationError
 
 from grampus import config, shell, workflow
+from grampus.api.definitions.admission import read_definition
 from grampus.api.problems import HttpProblem, convert_pydantic_error, refuse_many_unknown
 from grampus.api.requests.bodies import decode_body
 from grampus.api.routes.workflows import publishing
-from grampus.api.routes.workflows.workflows import read_definition
 from grampus.api.schemas.runs.runs import BatchRequest, RunRequest
 from grampus.domain.params import resolve_params
 from grampus.domain.scalars.suggestions import MAX_SUGGESTIONS, did_you_mean

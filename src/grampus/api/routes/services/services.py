@@ -11,6 +11,7 @@ from typing import Annotated, Any
 import msgspec
 from fastapi import Path, Query, Request, Response
 
+from grampus.api.definitions.admission import admit
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.gateway_url import is_starting, service_url
@@ -23,7 +24,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import definition_fields, respond
 from grampus.api.rights.rights import rights_of
 from grampus.api.rights.uploads import TheUploads
-from grampus.api.routes.workflows.workflows import Passwords, packed_for_log, receive_definition
+from grampus.api.routes.workflows.workflows import Passwords
 from grampus.api.schemas.base import PAGE_LIMIT, time_text
 from grampus.api.schemas.services.services import (
     ReplicaAnswer,
@@ -183,10 +184,9 @@ async def apply_service(
     author: TheAuthor,
     body: Annotated[ServiceRequest, json_body(WORKFLOW_LIMIT)],
 ) -> ServiceApplied:
-    workflow = await receive_definition(backend, uploads, body.definition)
+    workflow, packed = await admit(backend, uploads, body.definition)
     if workflow.service is None:
         raise Refused(f"{workflow.name} is a workflow: POST it to /api/v1/workflows")
-    packed = await packed_for_log(backend, workflow)
     needs = required_apply_version(workflow)
     command = ApplyService(backend.clock.now(), workflow.name, needs, packed, body.replicas, author)
     what = f"{workflow.name} is a service"

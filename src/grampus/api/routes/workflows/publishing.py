@@ -16,8 +16,8 @@ from fastapi import Request, Response
 from msgspec import Meta, Raw, Struct
 
 from grampus.api.backend import Backend
+from grampus.api.definitions.admission import packed_for_log, receive_definition
 from grampus.api.definitions.bundle_files import BundleFiles
-from grampus.api.definitions.databases import check_databases
 from grampus.api.definitions.followed_workflows import with_zones_together
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
@@ -40,7 +40,6 @@ from grampus.api.requests.bodies import (
 from grampus.api.requests.version_support import explain_mismatch
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads, Uploads
-from grampus.api.routes.workflows.workflows import packed_for_log, receive_definition
 from grampus.api.schemas.workflows.workflows import (
     MAX_DEFINITIONS,
     WorkflowApplied,
@@ -228,7 +227,6 @@ async def _member(
     backend: Backend, workflow: Workflow, item: Item, author: str, files: BundleFiles
 ) -> Member:
     """Returns the command that would publish the definition alone."""
-    await check_databases(backend, workflow)
     packed = await packed_for_log(backend, workflow, files)
     at, needs = backend.clock.now(), required_apply_version(workflow)
     if workflow.service is None:

@@ -7,17 +7,15 @@ from typing import Annotated
 import msgspec
 from fastapi import Path
 
-from grampus.api.definitions.approvers import check_approvers
-from grampus.api.definitions.named_rights import check_named
+from grampus.api.definitions.admission import check_rights, packed_for_log
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.notes.note_access import check_named_notes
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.workflows.source_code import find_version
-from grampus.api.routes.workflows.workflows import Name, packed_for_log
+from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.deployments import (
     OriginRequest,
     WorkflowRollbackAnswer,
@@ -25,7 +23,7 @@ from grampus.api.schemas.workflows.deployments import (
 )
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
-from grampus.errors import InvalidInput, Refused
+from grampus.errors import Refused
 from grampus.ledger.deployments.commands import RecordOrigin, RollBackWorkflow
 from grampus.ledger.deployments.queries import source_of
 from grampus.ledger.runs.commands import apply_workflow_command
@@ -60,10 +58,7 @@ async def roll_back(
             f"the code of version {view.version} of {name} is no longer stored: restore its files"
             " from git, and deploy them"
         )
-    check_named(rights, workflow)
-    if problems := await backend.reads.query(check_approvers, workflow):
-        raise InvalidInput(problems)
-    await check_named_notes(backend, uploads.directory, rights.caller, workflow)
+    await check_rights(backend, uploads, workflow)
     at, packed = backend.clock.now(), await packed_for_log(backend, workflow)
     member = apply_workflow_command(at, name, required_apply_version(workflow), packed)
     command = RollBackWorkflow(at, name, view.version, member)

@@ -12,10 +12,9 @@ from typing import Annotated
 import msgspec
 from fastapi import Response
 
-from grampus.api.definitions.databases import check_databases
-from grampus.api.definitions.followed_workflows import find_tick_sources, with_followed_zones
+from grampus.api.definitions.admission import admit
+from grampus.api.definitions.followed_workflows import find_tick_sources
 from grampus.api.definitions.secrets import with_param_passwords
-from grampus.api.definitions.started_workflows import without_unknown_returns
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -23,7 +22,6 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.runs.starts import IdempotencyKey, chosen_id
-from grampus.api.routes.workflows.workflows import packed_for_log, receive_definition
 from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
 from grampus.domain.params import resolve_params
 from grampus.domain.required_version import required_apply_version
@@ -63,12 +61,9 @@ async def start_trial(
     idempotency_key: IdempotencyKey = None,
 ) -> Response:
     backend = state.backend
-    workflow = await receive_definition(backend, uploads, body.definition)
+    workflow, packed = await admit(backend, uploads, body.definition)
     id = await chosen_id(state, uploads.rights, workflow.name, body.id, idempotency_key)
     id = id or str(run_id(backend.entropy(8)))
-    workflow = await with_followed_zones(backend, workflow)
-    workflow = await without_unknown_returns(backend, workflow)
-    await check_databases(backend, workflow)
     at = backend.clock.now()
     sources = await find_tick_sources(backend, workflow)
     window = (
@@ -84,7 +79,7 @@ async def start_trial(
         run=id,
         workflow=workflow.name,
         needs=max(required_apply_version(workflow), 2),
-        packed=await packed_for_log(backend, workflow),
+        packed=packed,
         params=msgspec.json.encode(params),
         request=await asyncio.to_thread(request_hash, workflow, body),
         priority=body.priority,

@@ -1,0 +1,149 @@
+"""Checks and completes every definition that enters the cluster.
+
+Rule: routes call `admit`. Batches and rollbacks call its parts, and all of them pass through
+`check_rights` and `packed_for_log`, so a new check belongs in one of those two.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from typing import Any
+
+import msgspec
+
+from grampus.api.backend import Backend
+from grampus.api.definitions.approvers import check_approvers
+from grampus.api.definitions.bundle_files import BundleFiles
+from grampus.api.definitions.databases import check_databases
+from grampus.api.definitions.followed_workflows import with_followed_zones
+from grampus.api.definitions.named_rights import check_named
+from grampus.api.definitions.notebook_folders import with_notebook_folders
+from grampus.api.definitions.secrets import hidden_problems, with_passwords
+from grampus.api.definitions.started_workflows import without_unknown_returns
+from grampus.api.notes.note_access import check_named_notes
+from grampus.api.problems import (
+    HttpProblem,
+    convert_msgspec_error,
+)
+from grampus.api.rights.uploads import Uploads
+from grampus.domain import workflow as model
+from grampus.domain.access.roles import Role
+from grampus.domain.validation.notify import MAX_RULES, too_many_rules
+from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
+from grampus.domain.validation.workflow import finish
+from grampus.errors import InvalidInput, Problem
+from grampus.ids import is_name
+from grampus.ledger.runs.commands import (
+    COMMAND_LIMIT,
+    pack_definition,
+)
+
+#: Maximum size of a packed definition in bytes. The other fields of its command need the remaining
+#: 1024 bytes.
+DEFINITION_LIMIT = COMMAND_LIMIT - 1024
+_STRUCTS = (
+    *(model.Workflow, model.Task, model.Param, model.Schema, model.Retry, model.Schedule),
+    *(model.Shell, model.Python, model.Http, model.Sql, model.Sleep, model.Notebook, model.Score),
+    *(model.StartWorkflow, model.Wait, model.Approve),
+    *(model.Service, model.Endpoint, model.HealthCheck, model.Resources),
+)
+_FIELDS = sorted({name for struct in _STRUCTS for name in struct.__struct_fields__})
+
+_TASK = re.compile(r"tasks\[(\d+)\](.*)\Z", re.DOTALL)
+
+
+async def admit(
+    backend: Backend, uploads: Uploads, definition: dict[str, Any]
+) -> tuple[model.Workflow, bytes]:
+    """Returns a client's definition with all defaults, and its packed form for a command. Raises
+    InvalidInput, Forbidden or HttpProblem."""
+    workflow = await receive_definition(backend, uploads, definition)
+    workflow = await with_followed_zones(backend, workflow)
+    workflow = await without_unknown_returns(backend, workflow)
+    return workflow, await packed_for_log(backend, workflow)
+
+
+def read_definition(definition: dict[str, Any]) -> model.Workflow:
+    """Parses and checks the definition of a client. Raises InvalidInput with all errors."""
+    _count_entries(definition)
+    try:
+        workflow, problems = finish(msgspec.convert(definition, model.Workflow))
+    except msgspec.ValidationError as error:
+        raise InvalidInput(
+            [_with_task_name(convert_msgspec_error(error, _FIELDS), definition)]
+        ) from error
+    if problems := problems or _hidden_problems(definition):
+        raise InvalidInput(problems)
+    return workflow
+
+
+async def receive_definition(
+    backend: Backend, uploads: Uploads, definition: dict[str, Any]
+) -> model.Workflow:
+    """Like `read_definition`, with the passwords that answers of this cluster hide, and with the
+    defaults that depend on its version. Raises Forbidden unless the caller may apply it."""
+    if isinstance(name := definition.get("name"), str):
+        uploads.rights.require(name, Role.AUTHOR)
+    _count_entries(definition)
+    workflow = await asyncio.to_thread(read_definition, await with_passwords(backend, definition))
+    await check_rights(backend, uploads, workflow)
+    if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
+        raise _missing_bundle(workflow.bundle)
+    return await with_notebook_folders(backend, workflow)
+
+
+async def check_rights(backend: Backend, uploads: Uploads, workflow: model.Workflow) -> None:
+    """Raises Forbidden if the caller may not use what a definition names, and InvalidInput if its
+    approvers can't answer."""
+    check_named(uploads.rights, workflow)
+    if any(isinstance(task.action, model.Approve) for task in workflow.tasks):
+        if problems := await backend.reads.query(check_approvers, workflow):
+            raise InvalidInput(problems)
+    await check_named_notes(backend, uploads.directory, uploads.rights.caller, workflow)
+
+
+def _missing_bundle(hash: str) -> HttpProblem:
+    text = f"bundle {hash} is not stored here: PUT it to /api/v1/bundles first"
+    return HttpProblem("missing-bundle", text)
+
+
+def _count_entries(definition: dict[str, Any]) -> None:
+    if isinstance(tasks := definition.get("tasks"), list) and len(tasks) > TASKS_LIMIT:
+        raise InvalidInput([too_many_tasks(len(tasks))])
+    if isinstance(rules := definition.get("notify"), list) and len(rules) > MAX_RULES:
+        raise InvalidInput([too_many_rules(len(rules))])
+
+
+def _hidden_problems(definition: dict[str, Any]) -> list[Problem]:
+    return [_with_task_name(each, definition) for each in hidden_problems(definition)]
+
+
+def _with_task_name(problem: Problem, definition: dict[str, Any]) -> Problem:
+    """Replaces the index of a task in the field by its name: `tasks.load.retry`."""
+    if match := _TASK.match(problem.field or ""):
+        task = definition["tasks"][int(match[1])]
+        name = task.get("name") if isinstance(task, dict) else None
+        if isinstance(name, str) and is_name(name):
+            field = f"tasks.{name}{match[2]}"
+            return Problem(problem.message, field=field, found=problem.found)
+    return problem
+
+
+async def packed_for_log(
+    backend: Backend, workflow: model.Workflow, files: BundleFiles | None = None
+) -> bytes:
+    """Returns the packed definition for a command. Raises HttpProblem if it is too large or if its
+    bundle is not stored, and InvalidInput if the bundle lacks a file or a database URL is wrong."""
+    await check_databases(backend, workflow)
+    packed = await asyncio.to_thread(lambda: pack_definition(workflow.content()))
+    if len(packed) > DEFINITION_LIMIT:
+        raise HttpProblem(
+            "too-large",
+            f"the definition has {len(packed)} bytes when compressed, and the limit is "
+            f"{DEFINITION_LIMIT}: use fewer tasks, or move text into files of the bundle",
+        )
+    if workflow.bundle is not None and not await backend.blobs.has(workflow.bundle):
+        raise _missing_bundle(workflow.bundle)
+    await (files or BundleFiles(backend)).check(workflow)
+    return packed
