@@ -11,6 +11,7 @@ import {
 import { useEffect, useRef } from "react"
 import { connection } from "./connection"
 import { type Problem, read } from "./http"
+import { shareUnchanged } from "./names"
 
 /** How often pages ask, in ms: for what runs now, and for the rest. */
 export const LIVE_MS = 1_000
@@ -19,6 +20,7 @@ export const CALM_MS = 5_000
 export const queries = new QueryClient({
   defaultOptions: {
     queries: {
+      structuralSharing: shareUnchanged,
       // The next read is the retry, after the pause that `connection` gives.
       retry: false,
       staleTime: 500,

@@ -3,6 +3,7 @@ import { type FormEvent, useState } from "react"
 import { address, type Problem, send } from "../api/http"
 import { writeJson } from "../api/json"
 import { useMayAs } from "../api/me"
+import { own } from "../api/names"
 import { refresh } from "../api/queries"
 import { newRunId } from "../api/run_id"
 import type { BackfillPreview, ScheduleAnswer } from "../api/types"
@@ -124,8 +125,8 @@ export function BackfillForm({ schedule, params, range, today, onClose }: Backfi
                 <Field
                   key={param.name}
                   param={param}
-                  text={texts[param.name] ?? null}
-                  error={errors[param.name]}
+                  text={own(texts, param.name) ?? null}
+                  error={own(errors, param.name)}
                   onChange={(text) => setTexts({ ...texts, [param.name]: text })}
                 />
               ))}

@@ -1,3 +1,4 @@
+import { own } from "../api/names"
 import type { ModelDetail, ModelVersion } from "../api/types"
 import { Ago } from "../parts/live"
 import { bytes } from "../parts/text"
@@ -76,7 +77,7 @@ function Row({
       </td>
       <td>{services.map(({ name }) => name).join(", ")}</td>
       {names.map((name) => {
-        const value = metrics[name]
+        const value = own(metrics, name)
         return (
           <td key={name} className="number right">
             {value === undefined ? "" : metric(value)}

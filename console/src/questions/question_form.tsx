@@ -3,6 +3,7 @@ import { useId, useState } from "react"
 import { answerQuestion } from "../api/changes"
 import { useMayChange } from "../api/connection"
 import { address, type Problem } from "../api/http"
+import { own } from "../api/names"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Question, QuestionList } from "../api/types"
 import { Ago, Until } from "../parts/live"
@@ -56,8 +57,8 @@ function QuestionForm({ question }: { question: Question }) {
           <Field
             key={param.name}
             param={param}
-            text={texts[param.name] ?? null}
-            error={errors[param.name]}
+            text={own(texts, param.name) ?? null}
+            error={own(errors, param.name)}
             onChange={(text) => setTexts({ ...texts, [param.name]: text })}
           />
         ))}

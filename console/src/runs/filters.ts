@@ -56,7 +56,7 @@ export function readFilters(search: URLSearchParams): Filters {
     owner: search.get("owner") ?? "",
     backfill: search.get("backfill") ?? "",
     parent: search.get("parent") ?? "",
-    last: last in LAST ? last : "",
+    last: Object.hasOwn(LAST, last) ? last : "",
     since: search.get("since") ?? "",
     until: search.get("until") ?? "",
     params: [...search]

@@ -1,4 +1,5 @@
 import { type PointerEvent, useMemo, useState } from "react"
+import { own } from "../api/names"
 import { bytes } from "../parts/text"
 import { duration } from "../parts/time"
 import { useWidth } from "../parts/width"
@@ -57,7 +58,7 @@ function layOut(name: string, lines: Line[], drawing: Drawing, width: number) {
     return { line, points, along, values, shown: smoothing ? smooth(values, smoothing) : values }
   })
   if (series.every(({ points }) => points.length === 0)) return null
-  const [title, format] = SAMPLES[name] ?? [name, scale.valueText]
+  const [title, format] = own(SAMPLES, name) ?? [name, scale.valueText]
   const across = scale.extent(series.map(({ along }) => along))
   const xAxis = (isByTime ? scale.timeAxis : scale.stepAxis)(...across, Math.max(2, width / 90))
   const [low, high] = scale.extent(

@@ -4,6 +4,7 @@
  */
 
 import { parseJson, writeJson } from "../api/json"
+import { emptyRecord, own } from "../api/names"
 import type { FieldProblem } from "../api/types"
 import type { Param, ValueSchema } from "./definition"
 
@@ -68,9 +69,9 @@ export interface Filled {
 
 /** Makes the params of a request from the texts of a form. */
 export function readTexts(params: Param[], texts: Texts): Filled {
-  const filled: Filled = { params: {}, errors: {} }
+  const filled: Filled = { params: emptyRecord(), errors: emptyRecord() }
   for (const param of params) {
-    const text = texts[param.name] ?? null
+    const text = own(texts, param.name) ?? null
     if (text === initialText(param)) continue
     // A field that was cleared has its default again, but a text can be empty.
     if (text === "" && (controlOf(param) !== "text" || typeOf(param) !== "str")) continue
@@ -134,7 +135,7 @@ export function byField(problems: FieldProblem[]): {
   fields: Record<string, string>
   others: FieldProblem[]
 } {
-  const fields: Record<string, string> = {}
+  const fields = emptyRecord<string>()
   const others: FieldProblem[] = []
   for (const problem of problems) {
     const name = /^(?:params|fields)\.(\w+)$/.exec(problem.field ?? "")?.[1]

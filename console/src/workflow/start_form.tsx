@@ -3,6 +3,7 @@ import { type FormEvent, useEffect, useId, useRef, useState } from "react"
 import { startRun } from "../api/changes"
 import { Problem } from "../api/http"
 import { useMayAs } from "../api/me"
+import { own } from "../api/names"
 import { newRunId } from "../api/run_id"
 import type { Run } from "../api/types"
 import { Dialog } from "../parts/dialog"
@@ -40,7 +41,7 @@ export function StartForm({ name, params, isPaused, earlier, onClose }: StartFor
     Object.fromEntries(
       params.map((param) => [
         param.name,
-        param.name in given ? toText(param, given[param.name]) : initialText(param),
+        Object.hasOwn(given, param.name) ? toText(param, given[param.name]) : initialText(param),
       ]),
     ),
   )
@@ -75,8 +76,8 @@ export function StartForm({ name, params, isPaused, earlier, onClose }: StartFor
           <Field
             key={param.name}
             param={param}
-            text={texts[param.name] ?? null}
-            error={errors[param.name]}
+            text={own(texts, param.name) ?? null}
+            error={own(errors, param.name)}
             onChange={(text) => setTexts({ ...texts, [param.name]: text })}
           />
         ))}

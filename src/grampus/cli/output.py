@@ -8,6 +8,7 @@ escaped, so that they cannot move the cursor. Only `run logs` prints them unchan
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
 import unicodedata
@@ -56,12 +57,19 @@ _COLOURS = {
 #: Minimum width of the first and of any other column on a narrow terminal, in cells. A run ID has
 #: 12.
 MIN_FIRST_WIDTH, MIN_WIDTH = 12, 8
+#: Control characters other than tabs and line feeds, and those that reverse the direction of text.
+_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+#: A word that `paint` has coloured.
+_PAINTED = re.compile(r"(\x1b\[(?:2|3[1236])m[\w: ]+\x1b\[0m)")
+_NUMBER = re.compile(r"[-+](?:\d+(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d+)?")
 
 
 def note(text: str) -> None:
     """Prints a message on stderr. If stderr is closed, the command continues without messages."""
+    parts = _PAINTED.split(text) if has_colours(sys.stderr) else [text]
+    parts[::2] = map(escape_lines, parts[::2])
     try:
-        print(text, file=sys.stderr, flush=True)
+        print("".join(parts), file=sys.stderr, flush=True)
     except OSError:
         discard_output(sys.stderr)
 
@@ -91,7 +99,12 @@ def stdout_to_stderr() -> Iterator[None]:
 def print_json(value: object) -> None:
     """Prints the only JSON document of a command."""
     data = msgspec.json.format(msgspec.json.encode(value), indent=2)
-    print_data(data.decode())
+    print_data(_json_text(data))
+
+
+def _json_text(data: bytes) -> str:
+    """Escapes the control characters that JSON allows in strings. The value stays the same."""
+    return _CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", data.decode())
 
 
 def print_data(text: str) -> None:
@@ -103,9 +116,19 @@ def print_data(text: str) -> None:
         discard_output(sys.stdout)
 
 
+def print_line(text: str) -> None:
+    """Prints one line that may contain text from users."""
+    print(escape(text))
+
+
+def print_result(text: str) -> None:
+    """Prints a value: escaped on a terminal, and unchanged in a pipe or file."""
+    print_data(escape_lines(text) if sys.stdout.isatty() else text)
+
+
 def print_json_line(value: object) -> None:
     """Prints one JSON document of a stream, on one line."""
-    print(msgspec.json.encode(value).decode(), flush=True)
+    print(_json_text(msgspec.json.encode(value)), flush=True)
 
 
 def has_colours(stream: TextIO) -> bool:
@@ -124,6 +147,7 @@ def print_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
 
     On a terminal, columns are shortened to fit its width: first the last and the first column, then
     the widest of the others. In a pipe nothing is shortened."""
+    head = [escape(name) for name in head]
     cells = [[escape(cell) for cell in row] for row in rows]
     widths = [max(map(_width, column)) for column in zip(head, *cells, strict=True)]
     room = shutil.get_terminal_size().columns if sys.stdout.isatty() else None
@@ -158,6 +182,18 @@ def escape(text: str) -> str:
     if text.isprintable():
         return text
     return "".join(c if c.isprintable() else _shown(c) for c in text)
+
+
+def escape_lines(text: str) -> str:
+    """Like `escape`, but keeps line breaks and tabs."""
+    return _CONTROL.sub(lambda found: _shown(found[0]), text)
+
+
+def csv_text(text: str) -> str:
+    """Returns a CSV field that spreadsheets won't take for a formula. Numbers stay as they are."""
+    text = escape_lines(text)
+    is_formula = text.lstrip().startswith(("=", "+", "-", "@")) and not _NUMBER.fullmatch(text)
+    return f"'{text}" if is_formula else text
 
 
 def param_text(value: object) -> str:

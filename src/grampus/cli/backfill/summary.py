@@ -6,7 +6,7 @@ import shlex
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from grampus.cli.output import escape, note, param_text, print_table
+from grampus.cli.output import escape, note, param_text, print_line, print_table
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import Backfill
@@ -16,7 +16,7 @@ def print_backfill(view: Backfill) -> None:
     """Prints a backfill with its failures."""
     reason = f": {escape(view.reason)}" if view.reason else ""
     print(f"backfill  {view.id} of {view.schedule or view.workflow}, version {view.version}")
-    print(f"state     {view.state}{reason}")
+    print_line(f"state     {view.state}{reason}")
     order = ", the newest first" if view.reverse else ""
     time = f"from {short_time(view.first)} to {short_time(view.last)}"
     print(f"ticks     {view.ticks} {time}{order}")

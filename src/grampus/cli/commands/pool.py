@@ -8,7 +8,7 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
-from grampus.cli.output import ago, count_text, note, print_json, print_table
+from grampus.cli.output import ago, count_text, note, print_json, print_line, print_table
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import PoolInfo
@@ -94,7 +94,7 @@ def show(connect: Connect, name: Name, output: Output = Format.text) -> None:
     print(f"{pool.name}: {pool.used} of {count_text(pool.places, 'place')} in use")
     print(f"waiting:   {count_text(pool.waiting, 'task')}")
     print(f"used by:   {', '.join(pool.workflows) or 'no workflow'}")
-    print(f"changed:   {ago(pool.changed, now)} by {pool.author}")
+    print_line(f"changed:   {ago(pool.changed, now)} by {pool.author}")
     if pool.holders:
         print()
         rows = [

@@ -15,7 +15,7 @@ from grampus.cli.definitions import definition_of, load_all, source_text
 from grampus.cli.label_options import Owners, Tags, split_commas
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.origin import commit_text, print_origin
-from grampus.cli.output import note, print_json, print_table
+from grampus.cli.output import note, print_json, print_line, print_table
 from grampus.cli.project import deploy as project
 from grampus.cli.project import history
 from grampus.errors import UsageError
@@ -100,11 +100,11 @@ def validate(files: Files, output: Output = Format.text) -> None:
         return
     for each in loaded:
         if each.workflow.service is not None:
-            print(f"{source_text(each)}: service {each.workflow.name} is valid")
+            print_line(f"{source_text(each)}: service {each.workflow.name} is valid")
             continue
         count = len(each.workflow.tasks)
         tasks = "1 task" if count == 1 else f"{count} tasks"
-        print(f"{source_text(each)}: {each.workflow.name}, {tasks}, is valid")
+        print_line(f"{source_text(each)}: {each.workflow.name}, {tasks}, is valid")
 
 
 def _note_outside_modules(loaded: list[Loaded]) -> None:
@@ -314,26 +314,26 @@ def _print(info: WorkflowInfo) -> None:
         note(f"{info.name} is a service: see grampus service show {info.name}")
     marks = f"{', a trial: not published' if info.trial else ''}{', PAUSED' if info.paused else ''}"
     print(f"workflow  {info.name}, version {info.version}{marks}")
-    if spec.get("description"):
-        print(f"          {spec['description']}")
+    for line in spec.get("description", "").splitlines():
+        print_line(f"          {line}")
     if info.owners:
-        print(f"owners    {', '.join(info.owners)}")
+        print_line(f"owners    {', '.join(info.owners)}")
     if info.tags:
-        print(f"tags      {', '.join(info.tags)}")
+        print_line(f"tags      {', '.join(info.tags)}")
     if spec.get("schedule"):
-        print(f"schedule  {schedule_text(spec['schedule'], in_words=True)}")
+        print_line(f"schedule  {schedule_text(spec['schedule'], in_words=True)}")
     for name, schedule in sorted(spec.get("schedules", {}).items()):
-        print(f"schedule  {name}: {schedule_text(schedule, in_words=True)}{_given(schedule)}")
+        print_line(f"schedule  {name}: {schedule_text(schedule, in_words=True)}{_given(schedule)}")
     if spec.get("deadline"):
-        print(f"deadline  {deadline_text(spec['deadline'], spec.get('schedule'))}")
+        print_line(f"deadline  {deadline_text(spec['deadline'], spec.get('schedule'))}")
     print_origin(info.origin)
     print(f"runs      {info.active_runs} active")
     for param in spec.get("params", ()):
-        print(f"param     {describe_param(param)}")
+        print_line(f"param     {describe_param(param)}")
     claims = (task.get("pools") or [task.get("pool")] for task in spec.get("tasks", ()))
     pools = {claim["pool"] for each in claims for claim in each if claim}
     if used := [*_used_secrets(info), *(f"pool {name}" for name in sorted(pools))]:
-        print(f"uses      {', '.join(used)}")
+        print_line(f"uses      {', '.join(used)}")
     print()
     rows = []
     for task in spec.get("tasks", ()):

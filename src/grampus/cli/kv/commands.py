@@ -11,7 +11,15 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.kv import txn
 from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import escape, format_value, note, print_json, print_json_line, print_table
+from grampus.cli.output import (
+    escape,
+    format_value,
+    note,
+    print_json,
+    print_json_line,
+    print_result,
+    print_table,
+)
 
 app = CommandGroup("kv")
 Key = Annotated[str, typer.Argument(metavar="KEY", help="Name of the key.")]
@@ -43,10 +51,11 @@ def get(connect: Connect, key: Key, stale: Stale = False, output: Output = Forma
     if output is Format.json:
         print_json(found)
         return
+    if sys.stdout.isatty():
+        print_result(found.value.decode(errors="backslashreplace").removesuffix("\n"))
+        return
     sys.stdout.flush()
     sys.stdout.buffer.write(found.value)
-    if sys.stdout.isatty() and not found.value.endswith(b"\n"):
-        sys.stdout.buffer.write(b"\n")
     sys.stdout.buffer.flush()
 
 

@@ -24,7 +24,7 @@ from grampus.cli.options import (
     Yes,
     confirm,
 )
-from grampus.cli.output import ago, escape, note, print_data, print_json, print_table
+from grampus.cli.output import ago, escape, note, print_data, print_json, print_result, print_table
 from grampus.domain.note_path import read_note_path
 from grampus.errors import ConditionFailed, NotFound, Refused, UsageError
 
@@ -267,7 +267,7 @@ def run(
             if output is Format.json:
                 print_json(view)
             elif succeeded and (result := client.result(view.id, TASK)) is not None:
-                print_data(result) if isinstance(result, str) else print_json(result)
+                print_result(result) if isinstance(result, str) else print_json(result)
             code = print_summary(client, view)
             # There is none if the worker lacks packages, or the run was cancelled before.
             if client.result_info(view.id, TASK).encoding != "none":

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.options import Connect, Format, Output, RunArgument, find_run
-from grampus.cli.output import note, print_json
+from grampus.cli.output import note, print_json, print_result
 from grampus.errors import NotFound, Refused
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ def result(
             )
         value = found.value if found.inline else client.result(view.id, task)
     if output is Format.text and isinstance(value, str):
-        print(value)
+        print_result(value)
     else:
         print_json(value)
 

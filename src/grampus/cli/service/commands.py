@@ -22,6 +22,7 @@ from grampus.cli.output import (
     print_data,
     print_json,
     print_json_line,
+    print_line,
 )
 from grampus.cli.service import browser, logs, update
 from grampus.cli.service.last_output import find_crashed, print_last_output
@@ -133,7 +134,7 @@ def _print(info: ServiceInfo, origin: Origin | None = None) -> None:
         print(f"          {escape(text)}")
     print_origin(origin)
     if info.model:
-        print(f"model     {_model_text(info)}")
+        print_line(f"model     {_model_text(info)}")
     if back := info.rolled_back:
         print(f"rollback  {back.change}, by {escape(back.author)} {ago(back.at, now)}")
     print(f"address   {info.url or 'none'}")
@@ -246,9 +247,11 @@ def _print_explanation(
 
     wanted = 0 if info.stopped else info.replicas
     ready = info.ready - count_beside(info)
-    print(f"{info.name}: {ready} of {wanted} replicas are ready" + (info.note and f"; {info.note}"))
+    print_line(
+        f"{info.name}: {ready} of {wanted} replicas are ready" + (info.note and f"; {info.note}")
+    )
     if step:
-        print(f"  {step}")
+        print_line(f"  {step}")
     for member in waiting:
         where = f" on {member.worker}" if member.worker else ""
         revision = revision_text(member.version, member.model)

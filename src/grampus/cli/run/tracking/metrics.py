@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.options import Connect, find_run
-from grampus.cli.output import note, print_json, print_table
+from grampus.cli.output import csv_text, note, print_json, print_table
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.tracking.metric_lines import json_number
 from grampus.domain.training.outcome import MAX_SUMMARY_NAMES
@@ -185,15 +185,28 @@ def _as_json(row: MetricRow, names: Sequence[str]) -> dict[str, object]:
 def _print_points(client: Client, rows: Sequence[MetricRow], only: Sequence[str] | None) -> None:
     params, writer = _differing_params(rows), csv.writer(sys.stdout, lineterminator="\n")
     own = ("run", "task", "attempt", "metric", "step", "time", "value")
-    writer.writerow([*own, *(f"param.{name}" if name in own else name for name in params)])
+    writer.writerow(
+        [*own, *(f"param.{name}" if name in own else csv_text(name) for name in params)]
+    )
     for row in rows:
-        curves, texts = client.curves(row.run, row.task), [row.params.get(n, "") for n in params]
+        curves = client.curves(row.run, row.task)
+        texts = [csv_text(row.params.get(name, "")) for name in params]
         if row.metrics and not curves:
             note(f"the points of {row.name} were deleted with its logs")
         for name, points in curves.items():
             if not only or name in only:
+                metric = csv_text(name)
                 writer.writerows(
-                    (row.run, row.name, attempt, name, step, _time(at), json_number(value), *texts)
+                    (
+                        row.run,
+                        row.name,
+                        attempt,
+                        metric,
+                        step,
+                        _time(at),
+                        json_number(value),
+                        *texts,
+                    )
                     for step, value, at, attempt in points
                 )
 
