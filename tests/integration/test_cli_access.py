@@ -172,3 +172,13 @@ def test_bad_input_is_refused_with_the_fix(grampus):
     ]:
         assert text in grampus(line, code), line
     assert "roles:       viewer for etl_*\n" in grampus("user show anna")
+
+
+def test_disabling_a_user_prints_the_commands_that_end_what_is_left(grampus):
+    grampus("user add anna --role author --yes")
+    with Client() as root, Client(token=root.tokens.create("t", user="anna").token) as anna:
+        anna.put_hook("orders")
+    for command in ("show", "disable"):
+        assert "to end it: grampus webhook delete orders" in grampus(f"user {command} anna")
+    grampus("webhook delete orders --yes")
+    assert "webhook" not in grampus("user show anna")
