@@ -100,6 +100,9 @@ class Config(Struct, frozen=True, kw_only=True):
     #: How the worker contains the processes of an attempt; `auto` selects the best available
     #: mechanism.
     containment: str
+    #: Whether `grampus up` hides its token and ledger from tasks once it has users. None means yes,
+    #: unless it got its first user under a release without this setting.
+    hide_data: bool | None
     #: Names and patterns of further environment variables that the worker passes to its tasks.
     pass_env: tuple[str, ...]
     #: The GPUs that the worker offers: `all`, `none`, or numbers and UUIDs with commas.
@@ -325,6 +328,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "slots": _slots,
     "warm": _flag,
     "containment": _containment,
+    "hide_data": _flag,
     "pass_env": _pass_env,
     "gpus": worker_settings.read_gpus,
     "labels": worker_settings.read_labels,
@@ -474,6 +478,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "slots": len(os.sched_getaffinity(0)),
         "warm": True,
         "containment": "auto",
+        "hide_data": None,
         "pass_env": (),
         "gpus": worker_settings.NONE,
         "labels": (),

@@ -26,7 +26,7 @@ ROOT = Path(__file__).parents[2]
 #: makes no difference; a subreaper shows in some files that it finds and ends all processes.
 BY_THE_USER = (
     *("attempts", "deaths", "ending", "endpoints", "mounts", "numbers", "patience", "process"),
-    *("succession", "warm", "warm_ends"),
+    *("succession", "warm", "warm_ends", "hidden_data"),
 )
 DEPENDS_ON_THE_USER = (
     "(not subreaper or test_warden_deaths or test_warden_process or test_warden_succession)"

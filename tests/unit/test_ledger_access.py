@@ -21,9 +21,16 @@ from grampus.ledger.access.commands import (
     RevokeApiToken,
     RevokeRole,
 )
-from grampus.ledger.access.queries import AuditFilter, has_forgettable, list_audit, read_table
+from grampus.ledger.access.queries import (
+    AuditFilter,
+    has_forgettable,
+    hides_data_by_default,
+    list_audit,
+    read_table,
+)
 from grampus.ledger.actor import As
 from grampus.ledger.approvals.commands import AnswerTask
+from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys.commands import Put, Written
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, SubmitRun
 
@@ -195,3 +202,13 @@ def test_users_wait_for_the_upgrade_of_all_servers():
     assert not read_table(book.queries).is_supported
     with pytest.raises(VersionMismatch):
         book.ledger.check_apply_version([msgspec.msgpack.encode(AddPerson(1, "anna"))])
+
+
+@pytest.mark.parametrize("version", [8, 9])
+@pytest.mark.parametrize("first", [AddPerson(1, "anna"), GrantRole(1, "group:etl", ETL)])
+def test_an_upgrade_does_not_hide_the_data_of_a_node_that_has_users(version, first):
+    book = Book(version=version)
+    book.do(first)
+    book.do(RaiseVersion(2, 9))
+    assert book.do(AddPerson(3, "ben")) == "added"
+    assert hides_data_by_default(book.queries) is (version == 9)

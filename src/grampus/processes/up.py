@@ -41,6 +41,7 @@ from grampus.ledger.runs.commands import EndWorkerSession
 from grampus.ledger.runs.queries.workers.worker_sessions import live_sessions, newest_worker_name
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
+from grampus.processes.hidden_data import keep_data_hidden
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
 from grampus.processes.node_token import (
@@ -136,6 +137,7 @@ class StandaloneNode:
         self._token = follow_node_token(tokens.derive, renewals, replica)
         # The first token is not written again: its file may be mounted read-only.
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
+        keep_data_hidden(config, connections.loop_reader, replica)
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
         self._services = LeaderServices(
             config, self._cluster_id, replica, connections, self._blobs,

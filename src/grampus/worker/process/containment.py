@@ -26,6 +26,7 @@ import signal
 import struct
 from typing import Protocol
 
+from grampus.worker.process.hidden_data import HiddenPaths, hide_paths
 from grampus.worker.process.pids.pid_numbers import PidNumbers
 from grampus.worker.process.process_tree import descendants
 
@@ -91,6 +92,8 @@ class PidNamespace:
     def __init__(self, numbers: PidNumbers | None = None) -> None:
         self._uid, self._gid = os.geteuid(), os.getegid()
         self._numbers = numbers or PidNumbers()
+        #: What new shims hide from their attempts.
+        self.hidden = HiddenPaths()
 
     def fork(self, slot: int) -> int:
         flags = _NEWPID | _NEWNS | (_NEWUSER if self._uid else 0)
@@ -104,6 +107,7 @@ class PidNamespace:
     def enter(self) -> None:
         _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
         self._set_up()
+        hide_paths(self.hidden, _mount)
 
     def fork_nested(self) -> int:
         """Forks a shim below a fork server, in a PID namespace within that of its caller.

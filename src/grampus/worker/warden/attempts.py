@@ -28,6 +28,7 @@ from grampus.worker.core.slots import MAX_ENDPOINTS
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import Containment, PidNamespace
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
+from grampus.worker.process.hidden_data import PathsFile
 from grampus.worker.process.limits import cgroups
 from grampus.worker.process.mounts import Mounts
 from grampus.worker.process.secret_files import remove_files
@@ -94,6 +95,7 @@ class WardenAttempts:
         self._lock = lock
         self._containment = containment
         self._homes = homes
+        self._hidden_paths = PathsFile(folder, isinstance(containment, PidNamespace))
         attempts = os.path.join(folder, "attempts")
         self._slot_table = SlotTable(
             slots, lambda number: EndpointSlot(number, attempts, cap, instance)
@@ -228,6 +230,8 @@ class WardenAttempts:
             self._refuse(n, "unable", f"{MAX_ENDPOINTS} endpoints run here already")
         elif self._server.has_too_many_ends:
             self._refuse(n, "end", "too many ended attempts wait for the worker to record them")
+        elif problem := self._follow_hidden_paths():
+            self._refuse(n, "unable", problem)
         elif not self._queue.append(QueuedLaunch(launch, payload)):
             self._refuse(n, "unable", "too many launches are waiting in the warden")
         else:
@@ -457,11 +461,26 @@ class WardenAttempts:
         """Returns the slots whose shims are children of the warden, without fork servers."""
         return [*self._slots, *self._slot_table.endpoint_slots, *self._reuse_pool.slots]
 
+    def _follow_hidden_paths(self) -> str:
+        """Makes the next attempts hide what the node lists. Returns why it can't, or ""."""
+        if not isinstance(self._containment, PidNamespace):
+            return ""
+        try:
+            paths = self._hidden_paths.read_change()
+        except (OSError, msgspec.DecodeError) as error:
+            return f"the list of paths to hide can't be read: {error}"
+        if paths is not None:
+            self._containment.hidden = paths
+            self._replace_shims()
+        return ""
+
     def _on_mounts_changed(self, mounts: Mounts) -> None:
+        if mounts.check_for_changes():
+            self._replace_shims()
+
+    def _replace_shims(self) -> None:
         """Replaces the idle shims, so that the next attempt sees the current mounts. Running
         attempts keep theirs, and their shims are replaced afterwards."""
-        if not mounts.check_for_changes():
-            return
         for slot in self._slots:
             slot.has_old_mounts = slot.channel is not None
             if slot.has_old_mounts and slot.launch is None:

@@ -38,6 +38,9 @@ async def first_user_notices(backend: Backend, has_tls: bool) -> list[str]:
         "Browsers have to log in again, and links to services that were opened so far end.",
         "Tasks use their own credential instead of the node's token. They can start and steer runs"
         " within the pattern of the author who applied their workflow.",
+        "Where namespaces are available, `grampus up` hides its token and ledger from tasks,"
+        " kernels and services that start from now on (setting `hide_data`). To check: grampus"
+        " doctor",
         "The Workbench moves to a port of its own (API port + 9, setting `workbench`). Notes"
         " outside home/ and shared/ need a grant that fits their top folder.",
     ]
@@ -69,7 +72,8 @@ async def list_warnings(backend: Backend) -> list[str]:
         return []
     return [
         f"Tasks run on this server's machine (worker {listed(workers)}). If they run as the"
-        " server's system user, as with `grampus up`, any author can become an admin. To prevent"
+        " server's system user, as with `grampus up`, any author can become an admin: `hide_data`"
+        " doesn't stop them from changing that user's other files. To prevent"
         " that, start a worker as another system user, then: grampus worker drain " + workers[0]
     ]
 
