@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.node import Ground, until
+from tests.acceptance.test_warm import insist
 
 pytestmark = pytest.mark.faults
 
@@ -42,6 +43,7 @@ def flow(out: str):
 def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_path):
     ground, results = Ground(tmp_path), []
     with ground.up(slots=1), ground.client() as client:
+        insist(ground)
         client.apply(ground.write("flow.py", FLOW))
 
         def has_forked_twice():
