@@ -279,6 +279,32 @@ def test_a_second_incarnation_waits_unless_nothing_of_the_first_is_left() -> Non
     assert book.task("r1") == "READY"
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "boot", "folder", "is_proof"),
+    [
+        ("", "", "b2", "new", False),
+        ("id", "id", "b2", "new", False),
+        ("id", "id", "b2", "f", False),
+        ("hw@1", "hw@1", "b2", "new", False),
+        ("hw@1", "clone@1", "b2", "f", False),
+        ("hw@1", "hw@2", "b1", "f", False),
+        ("hw@1", "hw@2", "b2", "f", True),
+        ("hw@1", "container@1", "b1", "f", True),
+        ("id", "hw@1", "b1", "f", True),
+    ],
+)
+def test_a_clone_does_not_end_the_session_of_its_original(first, second, boot, folder, is_proof):
+    book = Book()
+    session = book.do(OpenWorkerSession(30, "w2", "i1", first, "b1", True, "default", 4, "f", True))
+    answer = book.do(
+        OpenWorkerSession(31, "w2", "i2", second, boot, True, "default", 4, folder, True)
+    )
+    if is_proof:
+        assert answer == session + 1
+    else:
+        refused(answer, "conflict")
+
+
 def test_the_same_incarnation_gets_its_session_back() -> None:
     book = Book()
     again = OpenWorkerSession(30, "w1", "i1", "m", "b", False, "default", 4)

@@ -41,9 +41,12 @@ def build(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> st
     return str(request.param)
 
 
-def test_starts_a_program_in_a_session_with_default_signals(build: str, tmp_path: Path) -> None:
+def test_starts_a_program_in_a_session_with_default_signals(
+    build: str, tmp_path: Path, request
+) -> None:
     said = tmp_path / "said"
     stdout = os.open(said, os.O_WRONLY | os.O_CREAT)
+    request.addfinalizer(lambda: os.close(stdout))
     spawner = SessionSpawner([stdout], {signal.SIGTERM})
     env = {"A": "ä", "PYTHONIOENCODING": "utf-8"}
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGUSR1})
@@ -51,7 +54,6 @@ def test_starts_a_program_in_a_session_with_default_signals(build: str, tmp_path
     try:
         pid = spawner.spawn(sys.executable, ["python", "-c", SHOWS, "é", ""], env)
     finally:
-        os.close(stdout)
         signal.signal(signal.SIGTERM, before)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGUSR1})
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0

@@ -64,3 +64,4 @@ ANCESTRY_VERSION = (
 )
 OWNER_VERSION = 9  # Jobs and invitations end with their owner. The first user turns on `hide_data`.
 TIMED_OUT_NOTEBOOK_VERSION = 9  # A notebook that times out is kept as far as it ran.
+SITE_VERSION = 9  # Equal IDs of machines and folders don't prove that a worker is gone.

@@ -71,6 +71,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     #: Memory in bytes and processors in thousandths that tasks can book; 0 from earlier releases.
     task_memory: Count = 0
     task_processors: Count = 0
+    #: See `domain.cluster.site`; "" from earlier releases.
+    site: Annotated[str, Meta(max_length=255)] = ""
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

@@ -45,6 +45,7 @@ from grampus.worker.gpus.monitor import GpuMonitor
 from grampus.worker.health import WorkerHealth
 from grampus.worker.instruction_executor import InstructionExecutor
 from grampus.worker.journal import Journal
+from grampus.worker.link import hardware
 from grampus.worker.offer import Offer
 from grampus.worker.output.deleted_runs import DeletedRuns
 from grampus.worker.output.log_times import LogTimes
@@ -248,6 +249,7 @@ class Worker:
             offer=offer,
             results=lambda: self._core.attempts.results(),
             checkpoint_folder=checkpoints.id,
+            site=hardware.site_of(folder),
         )
         #: Set while the worker is registered at a server.
         self.registered = self._registration.registered

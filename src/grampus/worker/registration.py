@@ -76,6 +76,7 @@ class Registration:
         offer: Offer,
         results: Callable[[], list[int]] = list,
         checkpoint_folder: str = "",
+        site: str = "",
     ) -> None:
         """`on_inputs` passes inputs to the core. `reregister` closes the connection, with a reason,
         so that the worker registers again. `on_registered` is called after each registration.
@@ -97,6 +98,7 @@ class Registration:
         self._capacity, self._offer = capacity, offer
         self._results = results
         self._checkpoint_folder = checkpoint_folder
+        self._site = site
         #: Warden instance in the last `Register`.
         self._instance = ""
         #: When the newest confirmed keep-alive was sent, in ms since boot.
@@ -137,6 +139,7 @@ class Registration:
             task_processors=offer.task_processors(processors),
             address=offer.address or "",
             checkpoint_folder=self._checkpoint_folder,
+            site=self._site,
             runs_images=has_programs(os.environ.get("PATH")),
         )
 

@@ -193,6 +193,7 @@ class OpenWorkerSession(
     at: int
     name: str
     instance: str
+    #: Its site (`domain.cluster.site`), or the machine ID of a worker that tells none.
     machine: str
     boot: str
     #: True if all containments of earlier instances in that data folder were found empty.

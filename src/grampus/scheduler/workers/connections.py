@@ -189,6 +189,8 @@ class WorkerConnections:
         self.heartbeats = Heartbeats(clock, self.stall_detector, self._on_silent)
         #: Containment of attempts by session.
         self._containments: dict[int, str] = {}
+        #: Name and boot ID of each connected worker, by session.
+        self._boots: dict[int, tuple[str, str]] = {}
         #: What is left of `Register.results`, by session.
         self._results: dict[int, set[int]] = {}
 
@@ -327,6 +329,7 @@ class WorkerConnections:
             self._loads.pop(session, None)
             self._known_loads.pop(session, None)
             self._containments.pop(session, None)
+            self._boots.pop(session, None)
             self._results.pop(session, None)
             self.gpu_watch.idle_since.pop(session, None)
             self.leadership.add_inputs([WorkerGone(session, last_heartbeat)])
@@ -346,6 +349,13 @@ class WorkerConnections:
         if not await self.leadership.wait_open():
             self.on_redirected(message)
             return RedirectToLeader(self._directory.leader())
+        if any(
+            name == message.name and boot != message.boot for name, boot in self._boots.values()
+        ):
+            raise Refused(
+                f"worker {message.name} is still connected from another machine, or from before a"
+                " reboot: each machine needs its own name and data folder"
+            )
         async with self._registering:
             answer = await self._worker_sessions.open(message) if self.leadership.is_open else None
         if isinstance(answer, Refusal):
@@ -360,6 +370,7 @@ class WorkerConnections:
         if message.opens_bulk:
             self._opens_bulk[message.name] = connection
         self.heartbeats.add(connection, message.leased)
+        self._boots[answer] = message.name, message.boot
         self._containments[answer] = message.containment
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
@@ -475,6 +486,7 @@ class WorkerConnections:
         self._loads.clear()
         self._known_loads.clear()
         self._containments.clear()
+        self._boots.clear()
         self._results.clear()
         self.gpu_watch.idle_since.clear()
         for connection in leaving.values():

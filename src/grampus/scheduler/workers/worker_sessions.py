@@ -61,8 +61,9 @@ class WorkerSessions:
             await asyncio.sleep(BATCH_S - now % BATCH_S)
 
     async def _open(self, worker: Register) -> int | Refusal:
+        machine = worker.site or worker.machine
         common = (
-            self._clock.now(), worker.name, worker.instance, worker.machine, worker.boot,
+            self._clock.now(), worker.name, worker.instance, machine, worker.boot,
             worker.clean, worker.group, worker.slots, worker.folder, worker.leased,
         )  # fmt: skip
         command = OpenWorkerSession(*common)

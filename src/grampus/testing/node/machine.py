@@ -59,6 +59,9 @@ class Machine:
         self.invariants = invariants
         self.folder = folder
         self.boots = 1
+        #: A clone may have the same `id`. Its boots and wardens have a prefix.
+        self.id = f"machine of {folder}"
+        self.prefix = ""
         #: The machine is suspended until this virtual time. Its clock continues.
         self.asleep_until = 0.0
         self.wardens: list[WardenProcess] = []
@@ -70,11 +73,11 @@ class Machine:
         self.takes_grants = True
 
     def boot_id(self) -> str:
-        return f"boot{self.boots}"
+        return f"{self.prefix}boot{self.boots}"
 
     def instance(self) -> str:
         self._instances += 1
-        return f"warden{self._instances}"
+        return f"{self.prefix}warden{self._instances}"
 
     def check_awake(self, do: Callable[[], None]) -> bool:
         """Returns True if the machine is awake. Otherwise calls `do` when it wakes."""

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.cluster.client_side.server_selection import Directory
+from grampus.domain.cluster.site import make_site
 from grampus.ledger.proposer import Proposer
 from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Message
 from grampus.rpc import server as rpc_server
@@ -45,6 +46,7 @@ from grampus.worker.driver import Worker
 from grampus.worker.endpoints import health_checks, ports
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.link import bulk as worker_bulk
+from grampus.worker.link import hardware
 from grampus.worker.offer import Offer
 from grampus.worker.staging.booked import process as booked_process
 
@@ -112,7 +114,8 @@ def simulated(world: World, machine: FindMachine, invariants: NodeInvariants) ->
         (booked_process, "refuse_port", lambda invocation: ""),
         (booked_process, "interface_variables", lambda invocation: {}),
         (registration, "boot_id", lambda: machine().boot_id()),
-        (registration, "machine_id", lambda: f"machine of {machine().folder}"),
+        (registration, "machine_id", lambda: machine().id),
+        (hardware, "site_of", lambda folder: make_site(str(folder)[-200:], "1")),
         (worker_server_link, "random", world.rng),
         (worker_bulk, "random", world.rng),
         (rpc_server, "_listen", lambda _, port: Port(port)),
@@ -207,13 +210,14 @@ class SimWorker:
         name: str = "w1",
         ports: Sequence[int] = (NODE_PORT,),
         leased: bool = False,
+        folder_id: str = "",
     ) -> None:
         self.loop = loop
         self._worker = Worker(
             folder / "worker", name=name, slots=SLOTS,
             addresses=[("127.0.0.1", port) for port in ports],
             blobs=LocalBlobStore(folder / "blobs"), credential="secret", cluster="sim",
-            leased=leased, offer=Offer(address=name),
+            leased=leased, offer=Offer(address=name), folder_id=folder_id,
         )  # fmt: skip
 
     async def run(self) -> None:

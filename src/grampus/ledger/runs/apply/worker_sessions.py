@@ -8,7 +8,9 @@ from typing import NamedTuple
 from msgspec import UNSET, UnsetType
 
 from grampus.domain.cluster.lease import KEEP
+from grampus.domain.cluster.site import is_other_device, is_same_hardware
 from grampus.domain.run import AttemptState
+from grampus.ledger.apply_versions import SITE_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.leases import record_leadership
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -61,9 +63,12 @@ def open_session(tx: RunTransaction, command: OpenWorkerSession) -> int | Refusa
         old = OldSession(*row)
         if old.instance == command.instance:
             return _register_again(tx, command, old)
-        why = _why_ended(old, command)
+        if tx.version >= SITE_VERSION:
+            why = _why_ended(tx, old, command)
+        else:
+            why = _why_ended_by_ids(old, command)
         if why is None:
-            return Refusal("conflict", _name_taken_text(old, command))
+            return Refusal("conflict", _name_taken_text(tx, old, command))
         _end(tx, command.at, old.id, command.name, why)
     return _open(tx, command)
 
@@ -77,6 +82,8 @@ def _register_again(
     tx.db.execute(
         "UPDATE session SET registered = ?, silent = NULL WHERE id = ?", (tx.index, old.id)
     )
+    if tx.version >= SITE_VERSION and old.machine != command.machine:
+        tx.db.execute("UPDATE session SET machine = ? WHERE id = ?", (command.machine, old.id))
     tx.emit(
         WorkerRegisteredAgain,
         at=command.at,
@@ -103,8 +110,24 @@ def _store_limits(
     return limits
 
 
-def _why_ended(old: OldSession, command: OpenWorkerSession) -> str | None:
+def _why_ended(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) -> str | None:
     """Returns why no process of the old session can still run, or None if one may run."""
+    if old.folder == command.folder:
+        # The folder of a single node contains the ledger, so a clone can't register here.
+        is_alone = not command.leased
+        if old.boot != command.boot:
+            if is_alone or is_same_hardware(old.machine, command.machine):
+                return "its machine was rebooted"
+        elif command.clean and (is_alone or not is_other_device(old.machine, command.machine)):
+            return "its worker was started anew"
+    live = "SELECT 1 FROM attempt INDEXED BY attempt_live WHERE session = ? AND ended IS NULL"
+    if old.silent is not None and tx.db.one(f"{live} LIMIT 1", (old.id,)) is None:
+        return "it was silent, and another worker has its name now"
+    return None
+
+
+def _why_ended_by_ids(old: OldSession, command: OpenWorkerSession) -> str | None:
+    """As `_why_ended`, before SITE_VERSION."""
     if old.machine == command.machine and old.boot != command.boot:
         return "its machine was rebooted"
     if command.clean and old.folder == command.folder:
@@ -114,8 +137,13 @@ def _why_ended(old: OldSession, command: OpenWorkerSession) -> str | None:
     return None
 
 
-def _name_taken_text(old: OldSession, command: OpenWorkerSession) -> str:
+def _name_taken_text(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) -> str:
     """Returns the reason of the refusal for a second instance."""
+    if old.folder == command.folder and command.clean and tx.version >= SITE_VERSION:
+        return (
+            f"worker {command.name} is registered from another machine or disk and may be alive:"
+            " this one takes over when that one is silent and its attempts are lost"
+        )
     if old.folder == command.folder:
         return f"worker {command.name} is registered and may be alive"
     return (
