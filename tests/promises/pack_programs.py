@@ -9,7 +9,7 @@ PYTHONVERBOSE=1.
 
 `programs.tar.xz` has all of 373c609, also its servers and workers. Of 9c57266 and cef9340 it has
 what `test_programs.py` runs of the command line and the clients, and of cef9340 and 277d7d1 what a
-running task has imported.
+running task has imported. Of ce5ea6d it has both.
 """
 
 from __future__ import annotations

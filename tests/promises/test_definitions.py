@@ -4,12 +4,14 @@ that a server of that release cannot read. The bytes were written by commit 373c
 from __future__ import annotations
 
 import datetime
+import hashlib
 from typing import Any
 
 from grampus import sleep, workflow
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.sdk.loading.yaml.file import read_yaml
+from tests.promises.team import PROJECT
 
 YAML = """\
 workflow: old
@@ -78,3 +80,28 @@ def test_params_of_yaml_have_the_bytes_of_the_first_release() -> None:
         b'{"default":{"a":[1.5]},"name":"h","type":"json"},'
         b'{"default":true,"name":"i","type":"bool"}],',
     )
+
+
+VERSION_8 = f"""{PROJECT}
+---
+workflow: gpu
+params: {{options: {{type: dict, default: {{a: 1, b: 2}}}}}}
+tasks:
+  train:
+    shell: python train.py
+    image: example.org/train:7
+    mounts: ["/data:ro"]
+    resources: {{gpu: 1, memory: 32G}}
+    checkpoints: true
+    env: {{Z: "1", A: "2"}}
+  report: {{shell: "true", when: "{{{{ tasks.train.output.loss < 1 }}}}"}}
+"""
+
+
+def test_features_of_version_8_have_the_bytes_of_their_release() -> None:
+    """Commit ce5ea6d computed the checksums."""
+    declared, problems = read_yaml(VERSION_8, "flows.yaml")
+    assert problems == []
+    sums = [hashlib.sha256(each.workflow.content()).hexdigest()[:16] for each in declared]
+    assert sums == ["ff70663fc2260b91", "604bce22932f0b9a"]
+    assert [required_apply_version(each.workflow) for each in declared] == [8, 8]

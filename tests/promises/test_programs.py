@@ -28,7 +28,7 @@ from tests.promises.make_folders import PYTHON, YAML
 pytestmark = [pytest.mark.faults, pytest.mark.raft]
 HERE = Path(__file__).parent
 #: Of the first one there are servers and workers too.
-FIRST, *_ = RELEASES = ("373c609", "9c57266", "cef9340")
+FIRST, *_ = RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d")
 
 PROGRAM = """
 import asyncio, os, sys

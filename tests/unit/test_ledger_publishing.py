@@ -154,3 +154,12 @@ def test_a_large_list_is_published_only_with_all_its_parts():
     site.do(*parts)
     site.do(*publish_commands(STAGED_LIFE_MS + 2, "later", [member(many[0])]))
     assert not site.rows()[1]["staged_part"]
+
+
+def test_small_parts_are_joined_in_order(monkeypatch):
+    """Unlike parts of the real size, these fit into the recorded logs of a release."""
+    monkeypatch.setattr("grampus.ledger.publishing.commands.PART_LIMIT", 30)
+    *parts, last = publish_commands(1, "id", [member(Workflow("w", (Task("a", Shell("x")),)))])
+    site = Site()
+    assert isinstance(site.do(parts[0], last), Refusal)
+    assert site.do(*parts, last) == [[1, True]]
