@@ -157,6 +157,7 @@ generate: console
 	@$(BIN)/python -m tests.promises.surface
 	@$(BIN)/python -m tests.promises.roles_page
 	@$(BIN)/python -m docs.generate
+	@$(BIN)/python -m pytest -q tests/scenarios/ledger --rewrite
 
 console-dev: console/node_modules/.package-lock.json
 	@cd console && GRAMPUS_SERVER="$(or $(SERVER),http://127.0.0.1:8470)" \

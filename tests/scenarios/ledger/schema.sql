@@ -1,0 +1,591 @@
+-- The ledger's schema at apply version 9. Written by `make generate`; don't edit it.
+-- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
+
+CREATE TABLE access (
+    who TEXT NOT NULL, pattern TEXT NOT NULL, role TEXT NOT NULL, PRIMARY KEY (who, pattern)
+) WITHOUT ROWID;
+
+CREATE TABLE alert (
+    revision INTEGER PRIMARY KEY, channel TEXT NOT NULL, event TEXT NOT NULL,
+    workflow TEXT NOT NULL, run TEXT NOT NULL, task TEXT NOT NULL, text TEXT NOT NULL,
+    at INTEGER NOT NULL, duration INTEGER, notification INTEGER
+, subject TEXT NOT NULL DEFAULT '', chain TEXT NOT NULL DEFAULT '');
+CREATE INDEX alert_by_notification ON alert (notification, revision)
+    WHERE notification IS NOT NULL;
+CREATE INDEX alert_waiting ON alert (channel, revision) WHERE notification IS NULL;
+
+CREATE TABLE alert_channel (
+    name TEXT PRIMARY KEY, waiting INTEGER NOT NULL, omitted INTEGER NOT NULL,
+    opened INTEGER NOT NULL, streak INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE alert_effect (
+    id TEXT PRIMARY KEY, chain TEXT NOT NULL, guesses INTEGER NOT NULL, at INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX alert_effect_by_time ON alert_effect (at, id);
+
+CREATE TABLE alert_mute (
+    scope TEXT PRIMARY KEY, until INTEGER NOT NULL, author TEXT NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE alert_rule (
+    id INTEGER PRIMARY KEY, events TEXT NOT NULL, scope TEXT NOT NULL, channel TEXT NOT NULL,
+    author TEXT NOT NULL, created INTEGER NOT NULL
+, tags TEXT NOT NULL DEFAULT '', owners TEXT NOT NULL DEFAULT '');
+
+CREATE TABLE alert_worker (session INTEGER PRIMARY KEY, registered INTEGER NOT NULL);
+
+CREATE TABLE api_token (
+    id TEXT PRIMARY KEY, person TEXT NOT NULL, kind TEXT NOT NULL, hash BLOB NOT NULL,
+    created INTEGER NOT NULL, expires INTEGER NOT NULL, cookie_hash BLOB NOT NULL, role TEXT,
+    pattern TEXT, operations TEXT NOT NULL, label TEXT NOT NULL, ended INTEGER,
+    ended_by TEXT NOT NULL
+, creator TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
+CREATE INDEX api_token_by_person ON api_token (person, created);
+
+CREATE TABLE attempt (
+    session INTEGER NOT NULL, n INTEGER NOT NULL, run TEXT NOT NULL, task INTEGER NOT NULL,
+    attempt INTEGER NOT NULL, state TEXT NOT NULL, slots INTEGER NOT NULL,
+    started INTEGER NOT NULL, running INTEGER, ended INTEGER, exit INTEGER, error TEXT NOT NULL,
+    stdout INTEGER NOT NULL, stderr INTEGER NOT NULL, token INTEGER NOT NULL,
+    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '',
+    PRIMARY KEY (session, n)
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX attempt_by_task ON attempt (run, task, attempt);
+CREATE INDEX attempt_live ON attempt (session, n) WHERE ended IS NULL;
+
+CREATE TABLE audit (
+    id INTEGER PRIMARY KEY, hour INTEGER NOT NULL, who TEXT NOT NULL, token TEXT NOT NULL,
+    operation TEXT NOT NULL, target TEXT NOT NULL, outcome TEXT NOT NULL,
+    of_rights INTEGER NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL,
+    count INTEGER NOT NULL, turn INTEGER NOT NULL DEFAULT 1
+);
+CREATE UNIQUE INDEX audit_by_change
+    ON audit (who, of_rights, hour, token, operation, target, outcome, turn);
+CREATE INDEX audit_by_target ON audit (target);
+CREATE INDEX audit_by_time ON audit (first);
+
+CREATE TABLE audit_size (
+    of_rights INTEGER NOT NULL, who TEXT NOT NULL, size INTEGER NOT NULL,
+    PRIMARY KEY (of_rights, who)
+) WITHOUT ROWID;
+
+CREATE TABLE backfill (
+    id TEXT PRIMARY KEY, seq INTEGER NOT NULL, schedule TEXT NOT NULL, workflow TEXT NOT NULL,
+    version INTEGER NOT NULL, params BLOB NOT NULL, selected TEXT NOT NULL,
+    first INTEGER NOT NULL, last INTEGER NOT NULL, ticks INTEGER NOT NULL,
+    max_parallel INTEGER NOT NULL, max_failed INTEGER NOT NULL,
+    state TEXT NOT NULL, changed_by TEXT NOT NULL DEFAULT '',
+    next_tick INTEGER, again INTEGER, again_until INTEGER,
+    passed INTEGER NOT NULL DEFAULT 0, open INTEGER NOT NULL DEFAULT 0,
+    succeeded INTEGER NOT NULL DEFAULT 0, failed INTEGER NOT NULL DEFAULT 0,
+    cancelled INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0,
+    author TEXT NOT NULL, created INTEGER NOT NULL, ended INTEGER
+, reverse INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+CREATE INDEX backfill_by_end ON backfill (ended) WHERE ended IS NOT NULL;
+CREATE UNIQUE INDEX backfill_by_seq ON backfill (seq);
+CREATE INDEX backfill_open ON backfill (workflow) WHERE open > 0;
+CREATE INDEX backfill_unfinished ON backfill (workflow, seq) WHERE ended IS NULL;
+
+CREATE TABLE backfill_tick (
+    backfill TEXT NOT NULL, tick INTEGER NOT NULL, run TEXT NOT NULL, state TEXT NOT NULL,
+    tries INTEGER NOT NULL, reason TEXT NOT NULL,
+    PRIMARY KEY (backfill, tick)
+) WITHOUT ROWID;
+CREATE INDEX backfill_tick_by_state ON backfill_tick (backfill, state, tick);
+
+CREATE TABLE booking (
+    session INTEGER NOT NULL, n INTEGER NOT NULL, memory INTEGER NOT NULL, gpus TEXT NOT NULL,
+    share INTEGER NOT NULL, priority INTEGER NOT NULL, since INTEGER NOT NULL,
+    stop TEXT NOT NULL DEFAULT '', notice INTEGER NOT NULL DEFAULT 0,
+    PRIMARY KEY (session, n)
+) WITHOUT ROWID;
+
+CREATE TABLE cluster_result (
+    session INTEGER NOT NULL, seq INTEGER NOT NULL, answer BLOB NOT NULL,
+    PRIMARY KEY (session, seq)
+) WITHOUT ROWID;
+
+CREATE TABLE cluster_session (
+    id INTEGER PRIMARY KEY, instance TEXT NOT NULL UNIQUE, name TEXT NOT NULL,
+    ttl INTEGER NOT NULL, opened INTEGER NOT NULL, acked INTEGER NOT NULL, keys INTEGER NOT NULL
+);
+
+CREATE TABLE data (
+    name TEXT NOT NULL, tick INTEGER NOT NULL, revision INTEGER NOT NULL, run TEXT NOT NULL,
+    at INTEGER NOT NULL, follows INTEGER NOT NULL,
+    PRIMARY KEY (name, tick)
+) WITHOUT ROWID;
+CREATE INDEX data_by_revision ON data (name, revision);
+
+CREATE TABLE data_name (name TEXT PRIMARY KEY, ticks INTEGER NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE deadline (
+    workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, moment INTEGER, since INTEGER,
+    changed INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE done_tick (
+    workflow TEXT NOT NULL, tick INTEGER NOT NULL, ended INTEGER NOT NULL,
+    PRIMARY KEY (workflow, tick)
+) WITHOUT ROWID;
+
+CREATE TABLE element (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, state TEXT NOT NULL, reason TEXT NOT NULL,
+    attempt INTEGER NOT NULL, failures INTEGER NOT NULL, lost INTEGER NOT NULL, due INTEGER,
+    started INTEGER, ended INTEGER, round INTEGER NOT NULL, PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+CREATE INDEX element_ready ON element (run, idx) WHERE state IN ('READY', 'RETRYING');
+
+CREATE TABLE endpoint (
+    session INTEGER NOT NULL, n INTEGER NOT NULL, run TEXT NOT NULL, change INTEGER NOT NULL,
+    ready INTEGER NOT NULL, has_answered INTEGER NOT NULL, port INTEGER NOT NULL,
+    relay TEXT NOT NULL, reason TEXT NOT NULL, since INTEGER NOT NULL, key BLOB,
+    PRIMARY KEY (session, n)
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX endpoint_by_key ON endpoint (key) WHERE key IS NOT NULL;
+
+CREATE TABLE event (
+    run TEXT NOT NULL, revision INTEGER NOT NULL, at INTEGER NOT NULL, kind TEXT NOT NULL,
+    data BLOB NOT NULL,
+    PRIMARY KEY (run, revision)
+) WITHOUT ROWID;
+
+CREATE TABLE event_start (
+    schedule TEXT NOT NULL, event INTEGER NOT NULL, last INTEGER NOT NULL, count INTEGER NOT NULL,
+    topic TEXT NOT NULL, outcome TEXT NOT NULL, run TEXT NOT NULL, reason TEXT NOT NULL,
+    received INTEGER NOT NULL, at INTEGER NOT NULL,
+    PRIMARY KEY (schedule, event)
+) WITHOUT ROWID;
+CREATE INDEX event_start_by_time ON event_start (at) WHERE outcome != 'waiting';
+CREATE INDEX event_start_of_event ON event_start (event) WHERE outcome = 'waiting';
+CREATE INDEX event_start_waiting ON event_start (schedule, event) WHERE outcome = 'waiting';
+
+CREATE TABLE failing (
+    workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE follower (schedule TEXT PRIMARY KEY, seen INTEGER NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE follower_name (
+    schedule TEXT NOT NULL, name TEXT NOT NULL, PRIMARY KEY (schedule, name)
+) WITHOUT ROWID;
+
+CREATE TABLE former_author (
+    person TEXT NOT NULL, pattern TEXT NOT NULL, last_save INTEGER NOT NULL,
+    PRIMARY KEY (person, pattern)
+) WITHOUT ROWID;
+
+CREATE TABLE heartbeat_failure (
+    connection TEXT PRIMARY KEY, since INTEGER NOT NULL, error TEXT NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE hook (
+    name TEXT PRIMARY KEY, scheme TEXT NOT NULL, token BLOB NOT NULL, secret TEXT NOT NULL,
+    created INTEGER NOT NULL, author TEXT NOT NULL, received INTEGER, events INTEGER NOT NULL
+, refused INTEGER NOT NULL DEFAULT 0, refused_at INTEGER, refusal TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
+
+CREATE TABLE join_group (token TEXT PRIMARY KEY, grp TEXT NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE join_token (
+    id TEXT PRIMARY KEY, hash TEXT NOT NULL, role TEXT NOT NULL, name TEXT NOT NULL,
+    created INTEGER NOT NULL, expires INTEGER NOT NULL, used INTEGER, used_by TEXT NOT NULL,
+    key TEXT NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX join_token_by_end ON join_token (expires, id);
+
+CREATE TABLE keyspace (
+    id INTEGER PRIMARY KEY CHECK (id = 1), bytes INTEGER NOT NULL, rows INTEGER NOT NULL,
+    row_bytes INTEGER NOT NULL, compacted INTEGER NOT NULL
+);
+
+CREATE TABLE kv (
+    key BLOB PRIMARY KEY, value BLOB NOT NULL, created INTEGER NOT NULL, modified INTEGER NOT NULL,
+    version INTEGER NOT NULL, session INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX kv_of_session ON kv (session) WHERE session != 0;
+
+CREATE TABLE kv_history (
+    revision INTEGER NOT NULL, place INTEGER NOT NULL, at INTEGER NOT NULL, key BLOB NOT NULL,
+    value BLOB, created INTEGER NOT NULL, version INTEGER NOT NULL, session INTEGER NOT NULL,
+    PRIMARY KEY (revision, place)
+) WITHOUT ROWID;
+
+CREATE TABLE last_success (workflow TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE look (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, due INTEGER NOT NULL, seen TEXT NOT NULL,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+CREATE INDEX look_by_due ON look (due);
+
+CREATE TABLE map (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, total INTEGER NOT NULL, places INTEGER NOT NULL,
+    cursor INTEGER NOT NULL, open INTEGER NOT NULL, done INTEGER NOT NULL, failed INTEGER NOT NULL,
+    since INTEGER NOT NULL, halted TEXT NOT NULL, round INTEGER NOT NULL,
+    has_rows INTEGER NOT NULL, told_retry INTEGER NOT NULL DEFAULT 0, told_lost INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE map_items (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, first INTEGER NOT NULL, items BLOB NOT NULL,
+    PRIMARY KEY (run, idx, first)
+) WITHOUT ROWID;
+
+CREATE TABLE meta (key TEXT PRIMARY KEY, value) WITHOUT ROWID;
+
+CREATE TABLE model (
+    name TEXT PRIMARY KEY, version INTEGER NOT NULL, versions INTEGER NOT NULL,
+    created INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX model_deleted ON model (created, name) WHERE versions = 0;
+
+CREATE TABLE model_alias (
+    model TEXT NOT NULL, alias TEXT NOT NULL, version INTEGER NOT NULL, before INTEGER,
+    changed INTEGER NOT NULL, author TEXT NOT NULL, rolled_back INTEGER NOT NULL DEFAULT 0, counts_for TEXT, PRIMARY KEY (model, alias)
+) WITHOUT ROWID;
+
+CREATE TABLE model_alias_past (
+    model TEXT NOT NULL, alias TEXT NOT NULL, n INTEGER NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (model, alias, n)
+) WITHOUT ROWID;
+
+CREATE TABLE model_blob (
+    hash TEXT NOT NULL, model TEXT NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (hash, model, version)
+) WITHOUT ROWID;
+CREATE INDEX model_blob_by_version ON model_blob (model, version);
+
+CREATE TABLE model_version (
+    model TEXT NOT NULL, version INTEGER NOT NULL, manifest TEXT NOT NULL, format TEXT NOT NULL,
+    files INTEGER NOT NULL, size INTEGER NOT NULL, base INTEGER, metrics BLOB NOT NULL,
+    origin BLOB, author TEXT NOT NULL, created INTEGER NOT NULL, learned INTEGER NOT NULL, counts_for TEXT,
+    PRIMARY KEY (model, version)
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX model_version_by_manifest ON model_version (model, manifest);
+CREATE INDEX model_version_learned ON model_version (model, version) WHERE learned;
+
+CREATE TABLE node_token (number INTEGER PRIMARY KEY, revision INTEGER NOT NULL, at INTEGER NOT NULL);
+
+CREATE TABLE note (
+    id INTEGER PRIMARY KEY, path TEXT NOT NULL, folder TEXT NOT NULL, kind TEXT NOT NULL,
+    version INTEGER NOT NULL, revision INTEGER NOT NULL, hash TEXT NOT NULL, size INTEGER NOT NULL,
+    created INTEGER NOT NULL, saved INTEGER NOT NULL, author TEXT NOT NULL, tag TEXT NOT NULL,
+    deleted INTEGER
+, origin INTEGER NOT NULL DEFAULT 0, executable INTEGER NOT NULL DEFAULT 0);
+CREATE INDEX note_by_folder ON note (folder, path) WHERE deleted IS NULL;
+CREATE UNIQUE INDEX note_by_path ON note (path) WHERE deleted IS NULL;
+CREATE INDEX note_deleted ON note (deleted, id) WHERE deleted IS NOT NULL;
+CREATE INDEX note_deleted_by_path ON note (path, deleted) WHERE deleted IS NOT NULL;
+
+CREATE TABLE note_piece (
+    upload TEXT NOT NULL, number INTEGER NOT NULL, hash TEXT NOT NULL, size INTEGER NOT NULL,
+    at INTEGER NOT NULL, PRIMARY KEY (upload, number)
+) WITHOUT ROWID;
+
+CREATE TABLE note_released (hash TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
+CREATE INDEX note_released_by_time ON note_released (at, hash);
+
+CREATE TABLE note_state (
+    id INTEGER PRIMARY KEY, size INTEGER NOT NULL, revision INTEGER NOT NULL, at INTEGER NOT NULL
+);
+
+CREATE TABLE note_version (
+    note INTEGER NOT NULL, version INTEGER NOT NULL, hash TEXT NOT NULL, size INTEGER NOT NULL,
+    saved INTEGER NOT NULL, author TEXT NOT NULL, origin INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (note, version)
+) WITHOUT ROWID;
+CREATE INDEX note_version_hash ON note_version (hash);
+
+CREATE TABLE notification (
+    id INTEGER PRIMARY KEY, channel TEXT NOT NULL, state TEXT NOT NULL, try INTEGER NOT NULL,
+    epoch INTEGER NOT NULL, next INTEGER, waited INTEGER NOT NULL, repeated INTEGER NOT NULL,
+    error TEXT NOT NULL, alerts INTEGER NOT NULL, test INTEGER NOT NULL, opened INTEGER NOT NULL,
+    ended INTEGER
+, parts TEXT NOT NULL DEFAULT '', partial INTEGER NOT NULL DEFAULT 0);
+CREATE INDEX notification_by_channel ON notification (channel, id);
+CREATE INDEX notification_by_end ON notification (ended, id) WHERE ended IS NOT NULL;
+CREATE INDEX notification_open ON notification (channel, id) WHERE ended IS NULL;
+CREATE INDEX notification_sent ON notification (channel, id) WHERE state = 'sent' AND test = 0;
+
+CREATE TABLE origin (
+    run TEXT PRIMARY KEY, schedule TEXT NOT NULL DEFAULT '', owner TEXT NOT NULL DEFAULT '',
+    idx INTEGER NOT NULL DEFAULT 0
+) WITHOUT ROWID;
+CREATE INDEX origin_by_owner ON origin (owner, idx, run) WHERE owner != '';
+CREATE INDEX origin_by_schedule ON origin (schedule, run) WHERE schedule != '';
+
+CREATE TABLE outcome (
+    run TEXT NOT NULL, task INTEGER NOT NULL, attempt INTEGER NOT NULL,
+    cause TEXT NOT NULL DEFAULT '', blamed INTEGER NOT NULL DEFAULT 0, usage BLOB, summary BLOB,
+    files BLOB, hash TEXT,
+    PRIMARY KEY (run, task, attempt)
+);
+CREATE INDEX outcome_by_hash ON outcome (hash) WHERE hash IS NOT NULL;
+
+CREATE TABLE output (
+    run TEXT NOT NULL, task INTEGER NOT NULL, encoding TEXT NOT NULL, data BLOB, blob TEXT,
+    size INTEGER NOT NULL,
+    PRIMARY KEY (run, task)
+) WITHOUT ROWID;
+CREATE INDEX output_blob ON output (blob) WHERE blob IS NOT NULL;
+
+CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE person (
+    name TEXT PRIMARY KEY, stamp INTEGER NOT NULL, created INTEGER NOT NULL,
+    can_login INTEGER NOT NULL, password BLOB, password_key TEXT,
+    issuer TEXT NOT NULL DEFAULT '', subject TEXT NOT NULL DEFAULT '',
+    groups TEXT NOT NULL DEFAULT '[]', last_login INTEGER, disabled INTEGER NOT NULL DEFAULT 0
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX person_by_identity ON person (issuer, subject) WHERE issuer <> '';
+
+CREATE TABLE pool (
+    name TEXT PRIMARY KEY, places INTEGER NOT NULL, used INTEGER NOT NULL,
+    changed INTEGER NOT NULL, author TEXT NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE pool_version (
+    pool TEXT NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (pool, workflow, version)
+) WITHOUT ROWID;
+
+CREATE TABLE replica (
+    service TEXT NOT NULL, run TEXT NOT NULL, version INTEGER NOT NULL, outdated INTEGER NOT NULL,
+    stopping INTEGER, PRIMARY KEY (service, run)
+) WITHOUT ROWID;
+
+CREATE TABLE reserved_group (
+    name TEXT NOT NULL, pattern TEXT NOT NULL, author TEXT NOT NULL, created INTEGER NOT NULL,
+    PRIMARY KEY (name, pattern)
+) WITHOUT ROWID;
+
+CREATE TABLE restart (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, since INTEGER NOT NULL, memory INTEGER NOT NULL,
+    folder TEXT NOT NULL, checkpoints TEXT NOT NULL, members TEXT NOT NULL, blamed BLOB,
+    setbacks INTEGER NOT NULL DEFAULT 0,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE run (
+    id TEXT PRIMARY KEY, seq INTEGER NOT NULL, workflow TEXT NOT NULL, version INTEGER NOT NULL,
+    state TEXT NOT NULL, reason TEXT NOT NULL, params BLOB NOT NULL, request TEXT NOT NULL,
+    priority INTEGER NOT NULL, tick INTEGER NOT NULL,
+    created INTEGER NOT NULL, started INTEGER, ended INTEGER,
+    tasks INTEGER NOT NULL, remaining INTEGER NOT NULL, failed INTEGER NOT NULL,
+    round INTEGER NOT NULL, expires INTEGER, expired INTEGER NOT NULL,
+    alone INTEGER NOT NULL DEFAULT 0
+, ruled INTEGER NOT NULL DEFAULT 0, hard INTEGER NOT NULL DEFAULT 0, edits INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+CREATE INDEX run_by_end ON run (ended) WHERE ended IS NOT NULL;
+CREATE UNIQUE INDEX run_by_seq ON run (seq);
+CREATE INDEX run_by_state ON run (state, seq);
+CREATE INDEX run_by_workflow ON run (workflow, seq);
+CREATE INDEX run_by_workflow_state ON run (workflow, state, seq);
+CREATE INDEX run_queued ON run (workflow, priority DESC, seq) WHERE state = 'QUEUED';
+
+CREATE TABLE run_author (
+    run TEXT NOT NULL REFERENCES run (id) ON DELETE CASCADE, who TEXT NOT NULL, user TEXT NOT NULL,
+    sender TEXT NOT NULL, PRIMARY KEY (run, who, sender)
+) WITHOUT ROWID;
+
+CREATE TABLE run_deadline (
+    run TEXT PRIMARY KEY, due INTEGER, late TEXT NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX run_deadline_due ON run_deadline (due, run) WHERE due IS NOT NULL;
+
+CREATE TABLE run_model (
+    run TEXT NOT NULL, task INTEGER NOT NULL, model TEXT NOT NULL, version INTEGER NOT NULL,
+    PRIMARY KEY (run, task)
+) WITHOUT ROWID;
+CREATE INDEX run_model_by_version ON run_model (model, version);
+
+CREATE TABLE run_note (
+    run TEXT NOT NULL, task INTEGER NOT NULL, version INTEGER NOT NULL, hash TEXT NOT NULL,
+    size INTEGER NOT NULL, author TEXT NOT NULL DEFAULT '', PRIMARY KEY (run, task)
+) WITHOUT ROWID;
+CREATE INDEX run_note_hash ON run_note (hash);
+
+CREATE TABLE run_tick (
+    run TEXT PRIMARY KEY, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
+    schedule TEXT NOT NULL DEFAULT '', backfill TEXT NOT NULL DEFAULT ''
+) WITHOUT ROWID;
+CREATE INDEX run_tick_by_tick ON run_tick (workflow, tick, run);
+
+CREATE TABLE run_warning (
+    run TEXT NOT NULL, number INTEGER NOT NULL, task INTEGER NOT NULL, label TEXT NOT NULL,
+    attempt INTEGER NOT NULL, text TEXT NOT NULL, count INTEGER NOT NULL,
+    PRIMARY KEY (run, number)
+) WITHOUT ROWID;
+
+CREATE TABLE run_window (
+    run TEXT PRIMARY KEY, tz TEXT NOT NULL, start INTEGER, schedule TEXT NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE schedule (
+    workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, paused INTEGER NOT NULL, paused_by TEXT NOT NULL,
+    next_tick INTEGER, since INTEGER
+) WITHOUT ROWID;
+
+CREATE TABLE service (
+    name TEXT PRIMARY KEY, version INTEGER NOT NULL, first INTEGER NOT NULL, live INTEGER NOT NULL,
+    replicas INTEGER NOT NULL, stopped INTEGER NOT NULL, updating INTEGER NOT NULL,
+    failing INTEGER NOT NULL, token_number INTEGER NOT NULL, applied_at INTEGER NOT NULL
+, step INTEGER NOT NULL DEFAULT 0, step_since INTEGER NOT NULL DEFAULT 0, paused INTEGER NOT NULL DEFAULT 0, rejected TEXT, follows INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+
+CREATE TABLE service_event (
+    service TEXT NOT NULL, revision INTEGER NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL,
+    PRIMARY KEY (service, revision)
+) WITHOUT ROWID;
+
+CREATE TABLE service_failure (
+    service TEXT PRIMARY KEY, times INTEGER NOT NULL, crashed INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE service_run (
+    run TEXT PRIMARY KEY, service TEXT NOT NULL, version INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX service_run_by_version ON service_run (service, version);
+
+CREATE TABLE service_withdrawn (
+    service TEXT NOT NULL, version INTEGER NOT NULL, at INTEGER, author TEXT, restored INTEGER,
+    change TEXT, file TEXT, refused INTEGER, PRIMARY KEY (service, version)
+) WITHOUT ROWID;
+
+CREATE TABLE session (
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL, instance TEXT NOT NULL, machine TEXT NOT NULL,
+    boot TEXT NOT NULL, folder TEXT NOT NULL, grp TEXT NOT NULL, slots INTEGER NOT NULL,
+    busy INTEGER NOT NULL, next_n INTEGER NOT NULL, opened INTEGER NOT NULL,
+    registered INTEGER NOT NULL, silent INTEGER, draining INTEGER NOT NULL,
+    leased INTEGER NOT NULL, ended INTEGER, reason TEXT NOT NULL
+, endpoints INTEGER NOT NULL DEFAULT 0, memory INTEGER NOT NULL DEFAULT 0, processors INTEGER NOT NULL DEFAULT 0, running_endpoints INTEGER NOT NULL DEFAULT 0, draining_since INTEGER, available_since INTEGER NOT NULL DEFAULT 0);
+CREATE INDEX session_by_name ON session (name, id);
+CREATE INDEX session_live ON session (name) WHERE ended IS NULL;
+
+CREATE TABLE source (
+    name TEXT PRIMARY KEY, number INTEGER NOT NULL, commit_id TEXT NOT NULL, committed_at INTEGER
+, earlier TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
+
+CREATE TABLE source_member (
+    workflow TEXT PRIMARY KEY, source TEXT NOT NULL, file TEXT NOT NULL, paused INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX source_member_by_source ON source_member (source, workflow);
+
+CREATE TABLE source_pool (
+    pool TEXT NOT NULL REFERENCES pool (name) ON DELETE CASCADE, source TEXT NOT NULL,
+    PRIMARY KEY (pool, source)
+) WITHOUT ROWID;
+
+CREATE TABLE source_rule (
+    source TEXT NOT NULL, rule INTEGER NOT NULL, PRIMARY KEY (source, rule)
+) WITHOUT ROWID;
+
+CREATE TABLE staged_part (
+    id TEXT NOT NULL,
+    number INTEGER NOT NULL,
+    at INTEGER NOT NULL,
+    data BLOB NOT NULL,
+    PRIMARY KEY (id, number)
+) STRICT;
+
+CREATE TABLE sub_run (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, child TEXT NOT NULL, due INTEGER,
+    late INTEGER NOT NULL DEFAULT 0,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+CREATE INDEX sub_run_by_due ON sub_run (due) WHERE due IS NOT NULL;
+
+CREATE TABLE task_run (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, state TEXT NOT NULL, reason TEXT NOT NULL,
+    attempt INTEGER NOT NULL, failures INTEGER NOT NULL, lost INTEGER NOT NULL,
+    waits INTEGER NOT NULL, due INTEGER, started INTEGER, ended INTEGER, mark TEXT NOT NULL DEFAULT '',
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE tick (
+    workflow TEXT NOT NULL, tick INTEGER NOT NULL, last INTEGER NOT NULL, count INTEGER NOT NULL,
+    outcome TEXT NOT NULL, run TEXT NOT NULL, reason TEXT NOT NULL, at INTEGER NOT NULL,
+    PRIMARY KEY (workflow, tick)
+) WITHOUT ROWID;
+CREATE INDEX tick_by_time ON tick (at);
+
+CREATE TABLE topic_event (
+    revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
+, request BLOB NOT NULL DEFAULT x'');
+
+CREATE TABLE topic_key (
+    topic TEXT NOT NULL, key TEXT NOT NULL, event INTEGER NOT NULL, at INTEGER NOT NULL,
+    PRIMARY KEY (topic, key)
+) WITHOUT ROWID;
+CREATE INDEX topic_key_by_time ON topic_key (at);
+
+CREATE TABLE topic_log (
+    revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
+);
+CREATE INDEX topic_log_by_topic ON topic_log (topic, revision);
+
+CREATE TABLE topic_schedule (schedule TEXT PRIMARY KEY, topic TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX topic_schedule_by_topic ON topic_schedule (topic, schedule);
+
+CREATE TABLE vault_item (
+    name TEXT NOT NULL, scope TEXT NOT NULL, kind TEXT NOT NULL, fields BLOB NOT NULL,
+    key TEXT NOT NULL, sealed BLOB NOT NULL, stamp INTEGER NOT NULL, changed INTEGER NOT NULL,
+    author TEXT NOT NULL, PRIMARY KEY (name, scope)
+) WITHOUT ROWID;
+
+CREATE TABLE vault_key (
+    id TEXT NOT NULL, root TEXT NOT NULL, wrapped BLOB NOT NULL, number INTEGER NOT NULL,
+    created INTEGER NOT NULL, PRIMARY KEY (id, root)
+) WITHOUT ROWID;
+
+CREATE TABLE vault_key_backup (
+    id TEXT PRIMARY KEY, taken INTEGER NOT NULL, author TEXT NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE version_author (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, who TEXT NOT NULL,
+    PRIMARY KEY (workflow, version),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) WITHOUT ROWID;
+
+CREATE TABLE version_origin (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, source TEXT NOT NULL, file TEXT NOT NULL,
+    commit_id TEXT NOT NULL, branch TEXT NOT NULL, author TEXT NOT NULL, message TEXT NOT NULL,
+    committed_at INTEGER, dirty INTEGER NOT NULL, restored INTEGER,
+    PRIMARY KEY (workflow, version),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) WITHOUT ROWID;
+
+CREATE TABLE version_scope (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, pattern TEXT NOT NULL, user TEXT NOT NULL,
+    PRIMARY KEY (workflow, version),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) WITHOUT ROWID;
+
+CREATE TABLE work (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, opened INTEGER NOT NULL, kind TEXT NOT NULL,
+    due INTEGER, reason TEXT NOT NULL,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE worker_key (
+    name TEXT PRIMARY KEY, key TEXT NOT NULL, token TEXT NOT NULL, at INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE workflow (
+    name TEXT PRIMARY KEY, version INTEGER NOT NULL, paused INTEGER NOT NULL,
+    deleted INTEGER NOT NULL, applied_at INTEGER NOT NULL
+, numbered INTEGER NOT NULL DEFAULT 0, has_endpoint INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+
+CREATE TABLE workflow_deletion (
+    workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, at INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE workflow_label (
+    kind TEXT NOT NULL, label TEXT NOT NULL, workflow TEXT NOT NULL,
+    PRIMARY KEY (kind, label, workflow)
+) WITHOUT ROWID;
+CREATE INDEX workflow_label_by_workflow ON workflow_label (workflow, kind, label);
+
+CREATE TABLE workflow_version (
+    name TEXT NOT NULL, version INTEGER NOT NULL, content BLOB NOT NULL, bundle TEXT,
+    applied_at INTEGER NOT NULL, trial INTEGER NOT NULL DEFAULT 0, PRIMARY KEY (name, version)
+) WITHOUT ROWID;
+CREATE INDEX workflow_version_bundle ON workflow_version (bundle) WHERE bundle IS NOT NULL;
