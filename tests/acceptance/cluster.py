@@ -61,7 +61,9 @@ class Site(Ground):
         return node
 
     def found(self, name: str = "a") -> Node:
-        return self.launch(name, "--init").ready()
+        node = self.launch(name, "--init").ready()
+        self.wait_for_version()
+        return node
 
     def token(self, role: str = "server") -> str:
         """The path of a file with a new join token."""
@@ -115,7 +117,11 @@ class Site(Ground):
 
     def worker(self, name: str, *options: str, prefix: Sequence[str] = ()) -> Node:
         """A process of `grampus worker`, ready; `prefix` is a command that runs it."""
-        return self.launch_worker(name, *options, prefix=prefix).ready(pattern=rf"ready {name}\n")
+        is_new = not self.folder_of(name).exists()
+        node = self.launch_worker(name, *options, prefix=prefix).ready(pattern=rf"ready {name}\n")
+        if is_new:
+            self.wait_for_worker(name)
+        return node
 
     def launch_worker(self, name: str, *options: str, prefix: Sequence[str] = ()) -> Node:
         """Not ready yet."""

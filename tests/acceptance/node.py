@@ -14,28 +14,19 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, Any
+from typing import IO
 
 import psutil
 
 from grampus.config import load_config
+from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
+from tests.waiting import PATIENCE, until
 
 COMMAND = [sys.executable, "-m", "grampus.cli.main"]
-#: Seconds. Nothing here takes longer on a machine that works.
-PATIENCE = 90.0
-
-
-def until(what: Callable[[], Any], within: float = PATIENCE, every: float = 0.02) -> Any:
-    """Asks until the answer is true, and returns it."""
-    end = time.monotonic() + within
-    while not (answer := what()):
-        assert time.monotonic() < end, f"not within {within:g} s"
-        time.sleep(every)
-    return answer
 
 
 def says_something(pipe: IO[bytes], within: float) -> bool:
@@ -90,6 +81,20 @@ class Ground:
                     serving.append(pid)
         return serving
 
+    def wait_for_gateway(self) -> int:
+        """Returns the process id of the only gateway, which starts with the first endpoint."""
+        return until(lambda: len(found := self.gateways()) == 1 and found[0])
+
+    def wait_for_version(self) -> None:
+        """Waits for the newest apply version, which the leader may raise only after `ready`."""
+        with self.client(PATIENCE) as client:
+            until(lambda: client.cluster().apply_version >= newest())
+
+    def wait_for_worker(self, name: str) -> None:
+        """Waits until a worker has published its key, which is the last step of its start."""
+        with self.client(PATIENCE) as client:
+            until(lambda: any(k.key.endswith(f"/{name}") for k in client.kv.range("/workers/")))
+
     def wardens(self) -> list[int]:
         """Wardens and their shims; a warden is the parent of its shims."""
         return [pid for pid, line in self.processes().items() if "grampus.worker.warden" in line]
@@ -124,6 +129,7 @@ class Ground:
         node = self.start(*options, slots=slots, prefix=prefix)
         try:
             node.ready()
+            self.wait_for_version()
             yield node
             node.stop()
         except BaseException:

@@ -65,7 +65,7 @@ def test_no_read_fails_while_replicas_are_killed(tmp_path: Path) -> None:
                 os.kill(until(lambda: find("-m http.server"))[0], signal.SIGKILL)
                 time.sleep(0.5)
                 assert set(reader.answers) <= {"200"}
-            (gateway,) = ground.gateways()
+            gateway = ground.wait_for_gateway()
             os.kill(gateway, signal.SIGKILL)
             until(lambda: ground.gateways() not in ([], [gateway]))
             until(lambda: reader.answers["200"] > 20)
@@ -115,7 +115,7 @@ def test_connections_outlive_a_killed_node(tmp_path: Path) -> None:
             numbers = map(int, answer.iter_lines())
             assert next(numbers) == 0
             # Until the gateway has started, requests wait at the socket that the node has opened.
-            (gateway,) = ground.gateways()
+            gateway = ground.wait_for_gateway()
             node.kill()
             # Requests are answered also while there is no node.
             with httpx.stream("GET", url, headers=headers, timeout=30) as other:
@@ -130,7 +130,7 @@ def test_connections_outlive_a_killed_node(tmp_path: Path) -> None:
         node.kill()
         moved = free_port()
         node = ground.start("--listen", f"127.0.0.1:{moved}").ready()
-        until(lambda: len(ground.gateways()) == 1)
+        ground.wait_for_gateway()
         with ground.client() as client:
             url = client.service("clock").url
         assert f":{moved + 2}/" in url

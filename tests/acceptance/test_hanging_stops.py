@@ -80,7 +80,7 @@ def test_a_worker_whose_disk_hangs_ends(tmp_path: Path) -> None:
         try:
             worker.ready(pattern="ready w\n")
             # Before it publishes its key, a new worker syncs one file on its event loop.
-            until(lambda: client.kv.snapshot("/workers/default/w")[0])
+            ground.wait_for_worker("w")
             set_disk(disk, "hang")
             client.apply(ground.write("large.yaml", LARGE))
             client.submit("large")

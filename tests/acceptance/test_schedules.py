@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
 from pathlib import Path
@@ -16,6 +16,7 @@ from typing import Any
 import pytest
 
 from grampus.sdk.client import Client
+from tests.waiting import until
 
 pytestmark = pytest.mark.faults
 
@@ -60,13 +61,6 @@ def up(env: dict[str, str]) -> Iterator[subprocess.Popen[str]]:
                 process.wait(PATIENCE)
             finally:
                 process.kill()
-
-
-def until(true: Callable[[], bool]) -> None:
-    end = time.monotonic() + PATIENCE
-    while not true():
-        assert time.monotonic() < end
-        time.sleep(0.1)
 
 
 def ms(when: datetime) -> int:

@@ -9,9 +9,8 @@ from pathlib import Path
 import pytest
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.versions import newest
 from tests.acceptance import buggy
-from tests.acceptance.node import Ground, until
+from tests.acceptance.node import Ground
 
 pytestmark = pytest.mark.faults
 
@@ -51,7 +50,7 @@ def test_a_node_with_bugs_in_its_side_work_logs_them_and_runs_workflows(tmp_path
         node.ready()
         client = stack.enter_context(ground.client(timeout=60))
         # The planted bug delays the first leadership, which raises the apply version.
-        until(lambda: client.cluster().apply_version == newest())
+        ground.wait_for_version()
         client.apply(ground.write("flow.yaml", FLOW))
         run = client.submit("flow").id
         assert client.wait(run, timeout=60).state is RunState.SUCCEEDED

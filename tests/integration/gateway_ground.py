@@ -19,6 +19,7 @@ from grampus.gateway.core.visitors.site import Site
 from grampus.gateway.proxy import Proxy
 from grampus.gateway.router import GatewayRouter
 from grampus.ledger.services.queries.views import EndpointView
+from tests.waiting_async import until as until
 
 TOKEN = "the API token of a test"
 KEY = endpoint_key(TOKEN)
@@ -156,11 +157,6 @@ def raw(request: str, *lines: str) -> bytes:
     first, *headers = request.split("\n")
     all_lines = [f"{first} HTTP/1.1", "Host: gate:1", *headers, *filter(None, lines)]
     return "\r\n".join(all_lines).encode("latin-1") + b"\r\n\r\n"
-
-
-async def until(is_so: Callable[[], object]) -> None:
-    while not is_so():  # noqa: ASYNC110, of what nobody is told
-        await asyncio.sleep(0.02)
 
 
 @contextlib.asynccontextmanager

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -30,6 +30,7 @@ from grampus.rpc.limits import Limits
 from grampus.rpc.wire.codec import Codec, OneWay, Request, Response
 from grampus.rpc.wire.frames import frame
 from tests.ports import free_ports
+from tests.waiting_async import until
 
 pytestmark = [pytest.mark.faults, pytest.mark.raft]
 
@@ -101,12 +102,6 @@ async def two_sinks() -> AsyncIterator[tuple[Peers, Sink, Sink]]:
             peers.close()
             for sink in sinks:
                 await sink.close()
-
-
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(20):
-        while not holds():  # noqa: ASYNC110, of what nobody is told
-            await asyncio.sleep(0.01)
 
 
 def test_what_a_peer_does_not_take_is_dropped_and_the_other_one_gets_all() -> None:

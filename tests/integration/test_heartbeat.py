@@ -13,6 +13,7 @@ from grampus.server.alerts import heartbeat_calls as heartbeat
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from tests.integration.api_node import Node, play
 from tests.receivers import Answer, WebReceiver, receiving
+from tests.waiting_async import until
 
 
 class Site:
@@ -47,10 +48,6 @@ class Site:
         found = (await self.node.client.get("/api/v1/cluster")).json()["advice"]
         return [text for text in found if "heartbeat" in text]
 
-    async def until(self, is_done: Callable[[], Awaitable[bool]]) -> None:
-        while not await is_done():  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
-
 
 def with_site(folder: Path, scenario: Callable[[Site], Awaitable[None]], *answers: Answer) -> None:
     async def go(node: Node) -> None:
@@ -74,7 +71,7 @@ def test_a_heartbeat_is_called_and_its_failure_is_shown(tmp_path: Path) -> None:
         async def works() -> bool:
             return not await site.advice()
 
-        await site.until(fails)
+        await until(fails)
         (text,) = await site.advice()
         receiver = f"127.0.0.1:{site.web.port}"
         assert text.startswith("the heartbeat watch fails since 20")
@@ -82,7 +79,7 @@ def test_a_heartbeat_is_called_and_its_failure_is_shown(tmp_path: Path) -> None:
         assert text.endswith("grampus connection put watch heartbeat")
         assert "secret-part" not in text
         await site.put(site.web.url)
-        await site.until(works)
+        await until(works)
         assert [each.path for each in site.web.received] == ["/hook/secret-part"] * 2
 
     with_site(tmp_path, scenario, Answer(500, body="full"), Answer())
@@ -96,7 +93,7 @@ def test_a_heartbeat_is_called_again_by_time(tmp_path: Path, monkeypatch) -> Non
         async def was_called_twice() -> bool:
             return len(site.web.received) >= 2
 
-        await site.until(was_called_twice)
+        await until(was_called_twice)
 
     with_site(tmp_path, scenario)
 
@@ -116,12 +113,12 @@ def test_a_leader_that_is_confirmed_late_calls_without_a_further_minute(
         async def was_called() -> bool:
             return len(site.web.received) == 1
 
-        await site.until(was_called)
+        await until(was_called)
         site.leads = False
         site.look()
-        await site.until(is_refused)
+        await until(is_refused)
         site.leads = True
-        await site.until(was_called_twice)
+        await until(was_called_twice)
 
     with_site(tmp_path, scenario)
 
@@ -134,11 +131,11 @@ def test_a_heartbeat_that_is_deleted_fails_no_more(tmp_path: Path) -> None:
         async def works() -> bool:
             return not await site.advice()
 
-        await site.until(fails)
+        await until(fails)
         answer = await site.node.client.delete("/api/v1/connections/watch")
         assert answer.is_success, answer.text
         site.look()
-        await site.until(works)
+        await until(works)
 
     with_site(tmp_path, scenario, Answer(404))
 
@@ -155,7 +152,7 @@ def test_a_heartbeat_beyond_the_limit_is_not_taken_for_a_good_one(
         fields = {"url": site.web.url}
         await site.vault.put_connection("watch2", ConnectionKind.HEARTBEAT, fields, by="user")
         site.look()
-        await site.until(fails)
+        await until(fails)
         (text,) = await site.advice()
         assert text.startswith("the heartbeat watch2 fails")
         assert "it is not called, because there are more than 1" in text
@@ -170,7 +167,7 @@ def test_a_service_that_never_answers_holds_up_nothing(tmp_path: Path, monkeypat
         async def fails() -> bool:
             return bool(await site.advice())
 
-        await site.until(fails)
+        await until(fails)
         assert "did not respond" in (await site.advice())[0]
 
     with_site(tmp_path, scenario, Answer(delay=2))

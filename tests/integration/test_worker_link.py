@@ -40,6 +40,7 @@ from grampus.scheduler.workers.reports import ReportWriter
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker import server_link
 from grampus.worker.server_link import ServerLink
+from tests.waiting_async import until
 
 SESSION = 7
 
@@ -371,12 +372,6 @@ def test_without_a_leader_there_is_no_registration_and_requests_time_out(
     play(blobs, scenario)
 
 
-async def eventually(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(10):
-        while not holds():  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
-
-
 @pytest.fixture
 def delays(monkeypatch: pytest.MonkeyPatch) -> list[tuple[float, float]]:
     """Makes the cluster large and all random delays short. Returns the ranges of these delays."""
@@ -393,15 +388,15 @@ def test_in_a_large_cluster_a_worker_returns_after_a_delay_and_without_a_handsha
     async def scenario(cluster: FakeCluster) -> None:
         cluster.elect(0)
         link = cluster.link(0, 1, 2, leased=True)
-        await eventually(lambda: all(server.connections for server in cluster.servers))
-        await eventually(lambda: len(link._standby._open) == 2)
+        await until(lambda: all(server.connections for server in cluster.servers))
+        await until(lambda: len(link._standby._open) == 2)
         before = [server.connections for server in cluster.servers]
         delays.clear()
         cluster.elect(2)
-        await eventually(cluster.registered.is_set)
+        await until(cluster.registered.is_set)
         assert WorkerConnected(SESSION, offer=ANY) in cluster.leaderships[2].events
         cluster.elect(0)
-        await eventually(cluster.registered.is_set)
+        await until(cluster.registered.is_set)
         assert cluster.leaderships[0].events.count(WorkerConnected(SESSION, offer=ANY)) == 2
         assert [server.connections for server in cluster.servers] == before
         assert (pytest.approx(0.98), pytest.approx(3.92)) in delays
@@ -421,9 +416,9 @@ def test_in_a_large_cluster_a_keep_alive_without_a_majority_is_repeated_once(
         confirm = AsyncMock(side_effect=itertools.chain(answers, itertools.repeat(True)))
         cluster.leaderships[0].confirm_leadership = confirm
         cluster.link(0, leased=True)
-        await eventually(lambda: confirm.call_count)
+        await until(lambda: confirm.call_count)
         before = cluster.servers[0].connections
-        await eventually(lambda: confirm.call_count > 3)
+        await until(lambda: confirm.call_count > 3)
         assert cluster.servers[0].connections == before
         assert (
             cluster.leaderships[0].events.count(WorkerConnected(SESSION, offer=ANY)) == 1
@@ -453,15 +448,15 @@ def test_in_a_large_cluster_a_batch_confirms_only_keep_alives_that_came_before_i
         cluster.leaderships[0].confirm_leadership = confirm
         link, leader = cluster.link(0, leased=True), cluster.handlers[0]
         cluster.loops.append(batches := cluster.tasks.create_task(leader.keep_alives.run()))
-        await eventually(cluster.registered.is_set)
+        await until(cluster.registered.is_set)
         first = ping()
-        await eventually(lambda: barriers)
+        await until(lambda: barriers)
         later = [ping() for _ in range(5)]
-        await eventually(lambda: len(leader.keep_alives._waiting) == 6)
+        await until(lambda: len(leader.keep_alives._waiting) == 6)
         assert not leader._control[SESSION]._queue._running
         barriers[0].set_result(True)
         assert await first == Pong(1_000)
-        await eventually(lambda: len(barriers) == 2)
+        await until(lambda: len(barriers) == 2)
         if ending == "cancelled":
             batches.cancel()
         else:
@@ -490,7 +485,7 @@ def test_only_some_registrations_are_committed_at_a_time(blobs: LocalBlobStore) 
         asked = asyncio.gather(
             *[leader.on_request(connection, cluster._register()) for _ in range(200)]
         )
-        await eventually(lambda: begun)
+        await until(lambda: begun)
         cluster.elect(1)
         committed.set()
         assert {type(answer) for answer in await asked} == {RedirectToLeader}
@@ -507,7 +502,7 @@ def test_in_a_large_cluster_the_bulk_connection_opens_on_demand(
     async def scenario(cluster: FakeCluster) -> None:
         cluster.elect(0)
         link, leader = cluster.link(0, 1, 2, leased=True), cluster.handlers[0]
-        await eventually(lambda: len(link._standby._open) == 2)
+        await until(lambda: len(link._standby._open) == 2)
         assert cluster.servers[0].connections == [leader._control[SESSION]]
         assert (leader.names(), link.shared_connection()) == (["w1"], link._control)
         if who == "worker":
@@ -528,7 +523,7 @@ def test_in_a_large_cluster_only_a_load_with_news_is_sent_at_once(blobs: LocalBl
     async def scenario(cluster: FakeCluster) -> None:
         cluster.elect(0)
         link = cluster.link(0, leased=True)
-        await eventually(cluster.registered.is_set)
+        await until(cluster.registered.is_set)
         link._control.send = send = Mock()
         loads = [Load(SESSION, 1, 1), Load(SESSION, 90, 1), Load(SESSION, 90, 1, "disk full")]
         for load in loads:

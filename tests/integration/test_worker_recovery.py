@@ -12,17 +12,16 @@ import signal
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
-from grampus.errors import GrampusError
 from grampus.sdk.client import Client
 from grampus.worker.process.process_tree import find_marked
+from tests.waiting import until
 
 pytestmark = pytest.mark.faults
 
@@ -35,19 +34,6 @@ echo after
 echo "end $GRAMPUS_ATTEMPT" >> {folder}/diary
 echo answer=42 > $GRAMPUS_OUTPUT
 """
-Something = TypeVar("Something")
-
-
-def until(ask: Callable[[], Something | None], what: str, within: float = 20) -> Something:
-    deadline = time.monotonic() + within
-    while True:
-        try:
-            if answer := ask():
-                return answer
-        except GrampusError:
-            pass  # The node is still starting.
-        assert time.monotonic() < deadline, f"after {within} s still not: {what}"
-        time.sleep(0.02)
 
 
 class Site:
@@ -132,7 +118,7 @@ class Site:
         file.write_text(f"workflow: flow\ntasks:\n  work: {{shell: {text}}}\n")
         client.apply(file)
         run = client.start("flow")
-        until(lambda: self.diary() or None, "it has started")
+        until(lambda: self.diary())
         return run.id
 
     def close(self) -> None:
@@ -179,7 +165,7 @@ def test_an_attempt_outlives_its_node_repeatedly_and_runs_once(site: Site) -> No
         client = site.up()
         assert site.instance == instance
     # Its log so far can be read.
-    until(lambda: lines(client, run) == ["before"], "the live log is there")
+    until(lambda: lines(client, run) == ["before"])
     [attempt] = attempts(client, run)
     assert attempt.state == "RUNNING"
     site.go()
@@ -194,8 +180,8 @@ def test_the_result_of_an_attempt_that_ended_without_a_node_is_kept(site: Site) 
     run = site.start(site.up())
     site.kill()
     site.go()
-    until(lambda: "end 1" in site.diary(), "it has ended")
-    until(lambda: not find_marked(site.instance), "nothing of it is left")
+    until(lambda: "end 1" in site.diary())
+    until(lambda: not find_marked(site.instance))
     succeeded(site.up(), run)
     assert site.diary() == ["start 1", "end 1"]
 
@@ -223,7 +209,7 @@ def test_attempts_of_a_dead_warden_are_lost_and_run_again(site: Site, node_too: 
     os.kill(warden, signal.SIGKILL)
     if node_too:
         client = site.up()
-    until(lambda: "start 2" in site.diary(), "it has started again")
+    until(lambda: "start 2" in site.diary())
     assert find_marked(instance) == []
     assert site.instance != instance
     site.go()
@@ -292,7 +278,7 @@ def test_a_python_attempt_is_taken_over_with_its_bundle_and_its_result(site: Sit
     client = site.up()
     client.apply(site.folder / "flow.py")
     run = client.start("flow", {"folder": str(site.folder)}).id
-    until(lambda: site.diary() or None, "it has started")
+    until(lambda: site.diary())
     site.kill()
     client = site.up()
     site.go()
@@ -302,7 +288,7 @@ def test_a_python_attempt_is_taken_over_with_its_bundle_and_its_result(site: Sit
     assert site.diary() == ["start"]
     # Copies of bundles do not accumulate on a node that always takes over attempts.
     copies = site.data / "worker" / "copies"
-    until(lambda: not list(copies.iterdir()), "the copies of the first start are gone")
+    until(lambda: not list(copies.iterdir()))
 
 
 @pytest.mark.faults
@@ -322,9 +308,9 @@ def test_a_service_goes_on_while_its_node_is_killed_or_detached(site: Site) -> N
     assert site.diary() == [port]
     # The new process checks it: when its program ends, another one starts.
     os.kill(_servers(site)[0], signal.SIGKILL)
-    until(lambda: len(site.diary()) == 2, "it has started again")
+    until(lambda: len(site.diary()) == 2)
     client.service("pages").delete()
-    until(lambda: not _servers(site), "it has ended")
+    until(lambda: not _servers(site))
 
 
 def _servers(site: Site) -> list[int]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import TypeVar
@@ -19,6 +18,7 @@ from grampus.worker.process import cgroup
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.process.warden_messages import End, Ended, Launch, Started, Stuck, WardenNotice
 from grampus.worker.warden_client import WardenClient
+from tests.waiting_async import until as until
 
 KINDS = ("pid-namespace", "subreaper")
 #: For tests whose result may depend on the kind of containment.
@@ -122,21 +122,6 @@ class Ground:
     def _heard(self, batch: list[WardenNotice]) -> None:
         self.said += batch
         self._news.set()
-
-
-Something = TypeVar("Something")
-
-
-async def until(ask: Callable[[], Something | None], what: str, within: float = 15) -> Something:
-    """Asks again until the answer is true."""
-    deadline = time.monotonic() + within
-    while True:
-        answer = ask()
-        if answer:
-            return answer
-        if time.monotonic() > deadline:
-            pytest.fail(f"after {within} s still not: {what}")
-        await asyncio.sleep(0.005)
 
 
 def play(
