@@ -1,0 +1,29 @@
+"""Simulations of machines with cloned disks, and with equal or empty machine IDs."""
+
+import pytest
+
+from grampus.ledger.runs.apply import worker_sessions
+from grampus.testing.node.clones import MODULE, run_seed
+from tests.simulation.play import Seeds, soaks
+
+pytestmark = pytest.mark.faults
+
+SEEDS = Seeds(run_seed, MODULE)
+
+
+def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
+    seen = SEEDS.end_well(range(1, 7))
+    assert all(seen[f"fault {kind}"] for kind in ("cloned disk", "cloned ID", "empty ID"))
+
+
+def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
+    monkeypatch.setattr(worker_sessions, "SITE_VERSION", 1000)
+    with pytest.raises(
+        (AssertionError, pytest.fail.Exception), match="is LOST, but its warden runs"
+    ):
+        Seeds(run_seed, MODULE).end_well(range(1, 7))
+
+
+@soaks
+def test_many_other_seeds() -> None:
+    SEEDS.soak()
