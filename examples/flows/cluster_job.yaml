@@ -11,7 +11,8 @@ tasks:
       echo "path=$CLUSTER" >> "$GRAMPUS_OUTPUT"
     env: {CLUSTER: "{{ params.folder }}/{{ run.id }}"}
   job:
-    shell: cd {{ tasks.cluster.output.path }} && sh -c {{ params.job }}
+    shell: cd {{ tasks.cluster.output.path }} && sh -c "$JOB"
+    env: {JOB: "{{ params.job }}"}
     timeout: 1h
   tell:
     shell: echo the job has ended as {{ tasks.job.state }}

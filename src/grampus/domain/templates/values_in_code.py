@@ -25,10 +25,7 @@ from grampus.domain.templates.shell_commands import (
 )
 from grampus.domain.templates.template import render_placeholders
 
-ADVICE = (
-    "pass it in `env:` or as an argument, and let that code read it from there, or add `| raw` if"
-    " it is trusted"
-)
+ADVICE = "pass it in `env:` or as an argument, and let that code read it from there"
 _WORD = re.compile(r"[\w@%+=:,./-]*")
 _WORDS = re.compile(r"[\w@%+=:,./ *?~\[\]-]*")
 _NUMBERS = re.compile(r"-?[\d.]+(?:e[-+]?\d+)?(?:(?:, ?|-)\d+)*|true|false")
