@@ -29,7 +29,8 @@ def _hardware() -> str:
     marks = [machine_id(), socket.gethostname(), *(each.hex() for each in _network_addresses())]
     with suppress(OSError):  # Only root may read it.
         marks.append(Path("/sys/class/dmi/id/product_uuid").read_text())
-    return hashlib.sha256(repr(marks).encode()).hexdigest()[:32]
+    # A server finds the workers on its own machine by this prefix.
+    return f"{machine_id()}:{hashlib.sha256(repr(marks).encode()).hexdigest()[:32]}"
 
 
 def _network_addresses() -> list[bytes]:
