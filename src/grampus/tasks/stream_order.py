@@ -30,7 +30,9 @@ _MAX_READS = 4
 
 def unread_bytes(pipe: int) -> int:
     """Returns how many bytes a pipe holds. `pipe` is either of its ends."""
-    return int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, b"\0\0\0\0"), sys.byteorder)
+    count = bytearray(4)
+    fcntl.ioctl(pipe, termios.FIONREAD, count)
+    return int.from_bytes(count, sys.byteorder)
 
 
 def make_point(out: os.stat_result, err: os.stat_result) -> bytes:
@@ -83,7 +85,7 @@ class _Recorder:
     def __init__(self) -> None:
         #: The original method of the file below `sys.stderr`, once it is replaced.
         self._write: Callable[[bytes], Any] | None = None
-        self._output = ""
+        self._base = ""
         #: Size of stdout at the last point; None while no points are added.
         self._known: int | None = None
         #: Size of stderr if no other process has written to it since the last point.
@@ -92,7 +94,7 @@ class _Recorder:
     def start(self, output: str) -> None:
         """Begins for an attempt. `output` is `$GRAMPUS_OUTPUT`, beside which the slot has the files
         of both streams. In a fork of a process that has called it, this costs almost nothing."""
-        self._output, self._known, self._expected = output, -1, 0
+        self._base, self._known, self._expected = output.removesuffix(".output"), -1, 0
         if self._write is None and sys.__stderr__ is not None:
             # The stream stays the same object, because handlers of a module may refer to it.
             raw: Any = getattr(sys.__stderr__.buffer, "raw", sys.__stderr__.buffer)
@@ -101,15 +103,25 @@ class _Recorder:
     def _write_in_order(self, data: bytes) -> Any:
         if self._known is not None:
             try:
-                self._add_points(len(data))
+                if self._may_have_grown():
+                    self._add_points(len(data))
+                self._expected += len(data)
             except OSError:
                 self._known = None
         assert self._write is not None
         return self._write(data)
 
+    def _may_have_grown(self) -> bool:
+        """A quick check of stdout. Bytes that move to the file meanwhile are counted twice."""
+        try:
+            unread = unread_bytes(1)
+        except OSError:
+            unread = 0  # The task has redirected it.
+        return unread + os.stat(f"{self._base}.out").st_size != self._known
+
     def _add_points(self, size: int) -> None:
         """Adds the points before and after a write of `size` bytes, if stdout has grown."""
-        base = self._output.removesuffix(".output")
+        base = self._base
         out, out_time = _read_stream(1, f"{base}.out")
         if out != self._known:
             err, err_time = _read_stream(2, f"{base}.err")
@@ -117,7 +129,6 @@ class _Recorder:
             points = POINT.pack(out, err, first) + POINT.pack(out, err + size, RUNNER)
             self._known = out if add_points(base, os.environ, points) else None
             self._expected = err
-        self._expected += size
 
 
 ORDER_RECORDER = _Recorder()

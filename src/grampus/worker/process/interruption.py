@@ -17,7 +17,8 @@ STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 MAX_HOLD_MS, _HANDLER_HOLD_MS = 2_000, 500
 #: Other results wait for this fraction of the attempt's duration, unless it took under a second.
 _HOLD_DIVISOR, _SHORT_MS = 50, 1_000
-_MIN_SEARCH_INTERVAL_MS, _MAX_SEARCH_INTERVAL_MS = 10, 10_000
+#: Attempts that are younger than the first interval are not searched for handlers.
+_MIN_SEARCH_INTERVAL_MS, _MAX_SEARCH_INTERVAL_MS = 40, 10_000
 _MAX_SEARCHED = 32
 #: Exit codes after one of the signals, of the process itself or of the shell above it.
 _SIGNAL_EXITS = frozenset(code for each in STOP_SIGNALS for code in (-each, 128 + each))
@@ -50,7 +51,9 @@ class Interruption:
         if age < _MIN_SEARCH_INTERVAL_MS or self._is_suspect or self._fails_on_term:
             return
         if has_news or now >= self._next_search_at:
-            self._next_search_at = now + min(age // 4, _MAX_SEARCH_INTERVAL_MS)
+            self._next_search_at = now + min(
+                _MIN_SEARCH_INTERVAL_MS + age // 4, _MAX_SEARCH_INTERVAL_MS
+            )
             self._is_suspect = _has_handler_below(os.getpid())
 
     def on_exit(self, now: int, code: int | None, grace: int) -> None:

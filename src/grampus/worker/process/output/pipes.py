@@ -6,16 +6,20 @@ a file. See `tasks.stream_order` for how the two streams keep their order.
 
 from __future__ import annotations
 
+import fcntl
 import os
 import select
+from contextlib import suppress
 
 from grampus.tasks.stream_order import unread_bytes
 from grampus.worker.process.output.files import SlotFiles
 
 #: How long output collects in the pipes, in ms, so that the shim doesn't wake up for each line.
 PAUSE_MS = 10
-#: There is no pause after this many bytes, because the attempt would soon wait for a full pipe.
-_BUSY_BYTES = 16 * 1024
+#: After this many bytes at once, the pause is short and the pipe gets larger. Only such pipes do,
+#: because the kernel limits the size of all pipes of a user.
+_BUSY_BYTES, _BUSY_PAUSE_MS, _BUSY_PIPE_BYTES = 32 << 10, 1, 512 << 10
+_F_SETPIPE_SZ = 1031
 _MAX_READS = 4
 
 
@@ -37,30 +41,31 @@ class OutputPipes:
         self.writers = out[1], err[1]
         #: None while the pipes are polled.
         self.paused_until: int | None = 0
-        self._busy_until = 0
 
-    def pause(self, now: int) -> None:
+    def pause(self, now: int, duration: int = PAUSE_MS) -> None:
         if self.paused_until is None:
             for fd in self.readers:
                 self._poll.unregister(fd)
-        self.paused_until = now + PAUSE_MS
+        self.paused_until = now + duration
 
     def check(self, now: int) -> None:
         """Moves output to the files, unless there is a pause."""
         if self.paused_until is not None and now < self.paused_until:
             return
         moved = self.drain()
-        if moved >= _BUSY_BYTES:
-            self._busy_until = now + 10 * PAUSE_MS
-        if moved and now >= self._busy_until:
-            self.pause(now)
+        for fd, count in zip(self.readers, moved, strict=True):
+            if count >= _BUSY_BYTES:
+                with suppress(OSError):
+                    fcntl.fcntl(fd, _F_SETPIPE_SZ, _BUSY_PIPE_BYTES)
+        if any(moved):
+            self.pause(now, _BUSY_PAUSE_MS if max(moved) >= _BUSY_BYTES else PAUSE_MS)
         elif self.paused_until is not None:
             self.paused_until = None
             for fd in self.readers:
                 self._poll.register(fd, select.POLLIN)
 
-    def drain(self) -> int:
-        """Moves what both pipes held at one moment to the files. Returns the number of bytes."""
+    def drain(self) -> tuple[int, int]:
+        """Moves what both pipes held at one moment to the files. Returns the numbers of bytes."""
         stdout, stderr = self.readers
         out = unread_bytes(stdout)
         for _ in range(_MAX_READS):
@@ -69,7 +74,7 @@ class OutputPipes:
                 break
         if out or err:
             self._files.append(self.readers, (out, err))
-        return out + err
+        return out, err
 
     def close(self) -> None:
         self.pause(0)
