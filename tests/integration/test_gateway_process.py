@@ -17,7 +17,8 @@ import pytest
 from grampus.auth.login import LoginChecker, make_code
 from grampus.clock import SystemClock
 from grampus.config import load_config
-from grampus.gateway.messages import MAX_FRAME_BYTES, Endpoints, Ports, ToGateway
+from grampus.gateway.messages import MAX_FRAME_BYTES, Certificate, Endpoints, Ports, ToGateway
+from grampus.gateway.supervision.relay_process import RelayProcess
 from grampus.gateway.supervision.supervisor import _Link, _listen
 from grampus.ledger.runs.events import EndpointChanged
 from grampus.ledger.services.queries.views import EndpointView
@@ -269,3 +270,16 @@ async def test_connections_of_sleeping_clients_are_found_out() -> None:
             with accepted:
                 assert accepted.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
                 assert accepted.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 60
+
+
+@looped_within(60)
+async def test_a_relay_has_no_address_until_it_serves(tmp_path: Path) -> None:
+    certificates, seen = [None, Certificate(b"damaged", b"damaged")], []
+    relay = RelayProcess(tmp_path, "127.0.0.1", "w", certificates.pop, port=0)
+    relay.on_address = lambda: seen.append((bool(relay.address), len(certificates)))
+    relay.set_ports({"secret": free_port()})
+    async with asyncio.TaskGroup() as tasks:
+        run = tasks.create_task(relay.run())
+        await until(lambda: relay.address)
+        run.cancel()
+    assert [left for has_address, left in seen if has_address] == [0]
