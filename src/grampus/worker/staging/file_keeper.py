@@ -110,10 +110,9 @@ class FileKeeper:
             warnings += self._leave(leftovers, is_wanted, has_succeeded)
         if loss and has_succeeded:
             # Notebooks are shown after a failure, too. A cleanup task may need the other results.
-            output, partial = read.output, None
-            if output is not None and output.encoding != "notebook":
-                output, partial = None, output if output.encoding == "json" else None
-            read = replace(read, output=output, partial=partial)
+            if read.output is not None and read.output.encoding != "notebook":
+                partial = read.output if read.output.encoding == "json" else None
+                read = replace(read, output=None, partial=partial)
             read = replace(read, error=loss, exception=(OUTPUT_NOT_KEPT,), broken=True)
         elif loss:
             warnings.insert(0, loss)
