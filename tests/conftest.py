@@ -48,6 +48,9 @@ def _has_room(folder: Path) -> bool:
     return found.f_bavail * found.f_frsize >= _MIN_FREE_BYTES and not found.f_flag & os.ST_NOEXEC
 
 
+# Each worker tries the container engine when it starts. Keep it away from the machine's daemon.
+os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
+
 if "TMPDIR" not in os.environ and _has_room(_MEMORY):
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", str(_MEMORY))
 

@@ -31,7 +31,7 @@ class FakeGpus:
             self.set(index)
 
     def set(self, index: int, state: str = "ok", *, used: int = 0, busy: int = 0) -> None:
-        """`state` is ok, lost, hang or mig; `used` is in MiB."""
+        """`state` is ok, or one of those in `fake_nvml.c`; `used` is in MiB."""
         self._lines[index] = f"{self.uuids[index]} 81920 {used} {busy} {state} {self._name}\n"
         self._file.with_suffix(".new").write_text("".join(self._lines.values()))
         self._file.with_suffix(".new").replace(self._file)

@@ -8,10 +8,12 @@ import sysconfig
 from pathlib import Path
 
 #: `pull` fails for a name with "missing" and while the file `offline` exists, and hangs for one
-#: with "slow". The file `id` is the image that the registry has, and `local` the pulled one.
+#: with "slow". The file `id` is the image that the registry has, and `local` the pulled one. A
+#: command fails with the text of the file `COMMAND.error`.
 PODMAN = """#!/bin/sh
 cd "$(dirname "$0")"
 echo "$*" >> calls
+[ -e "$1.error" ] && { cat "$1.error" >&2; exit 125; }
 case "$*" in
   pull*slow*) exec sleep 600 ;;
   pull*missing-short*) echo 'Error: short-name did not resolve to an alias' >&2; exit 125 ;;
@@ -19,7 +21,8 @@ case "$*" in
   pull*) [ -e offline ] && { echo "Error: no route to host" >&2; exit 125; }; cp id local ;;
   "image inspect"*missing* | "image inspect"*slow*) echo "Error: image not known" >&2; exit 125 ;;
   "image inspect"*)
-    printf '[{"Id": "sha256:%s", "Config": {"Env": %s}}]' "$(cat local)" \\
+    printf '[{"Id": "sha256:%s", "RepoDigests": ["x@sha256:0", "docker.io/acme/train@sha256:d%.3s"],
+      "Config": {"User": "app", "Env": %s}}]' "$(cat local)" "$(cat local)" \\
       '["PATH=/usr/bin:/bin", "COLOUR=red", "SIZE=s", "LD_LIBRARY_PATH=/opt/lib"]' ;;
   export*) [ -e broken ] && { echo "Error: layer not known" >&2; exit 125; }; tar -C root -c . ;;
 esac

@@ -107,6 +107,8 @@ class Config(Struct, frozen=True, kw_only=True):
     pass_env: tuple[str, ...]
     #: The GPUs that the worker offers: `all`, `none`, or numbers and UUIDs with commas.
     gpus: str
+    #: What shows that a GPU is used outside of Grampus: `processes`, `memory` or `never`.
+    gpu_in_use: str
     #: Labels of the worker, each as NAME=VALUE.
     labels: tuple[str, ...]
     #: The size of memory and the number of processors that tasks can book, or `all`.
@@ -331,6 +333,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "hide_data": _flag,
     "pass_env": _pass_env,
     "gpus": worker_settings.read_gpus,
+    "gpu_in_use": worker_settings.read_gpu_in_use,
     "labels": worker_settings.read_labels,
     "memory": _memory,
     "cpu": worker_settings.read_processors,
@@ -481,6 +484,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "hide_data": None,
         "pass_env": (),
         "gpus": worker_settings.NONE,
+        "gpu_in_use": worker_settings.PROCESSES,
         "labels": (),
         "memory": worker_settings.ALL,
         "cpu": worker_settings.ALL,

@@ -2,6 +2,7 @@
 
 import sys
 
+import httpx
 import pytest
 
 from tests.acceptance.node import Ground
@@ -38,7 +39,7 @@ def limited():
 def test_gpus_and_limits_on_a_node(tmp_path):
     ground, gpus = Ground(tmp_path), FakeGpus(tmp_path / "gpus")
     ground.env |= gpus.env
-    with ground.up("--gpus", "1"), ground.client() as client:
+    with ground.up("--gpus", "1") as node, ground.client() as client:
         run = client.wait(client.start(ground.write("limited.py", FLOW)), timeout=90)
         assert run.state == "SUCCEEDED", run.reason
         assert client.result(run, "on_gpu") == [gpus.uuids[1], "1"]
@@ -48,3 +49,9 @@ def test_gpus_and_limits_on_a_node(tmp_path):
         assert "ran out of memory: it may use 100 MB" in grows.attempts[0].error
         shown = ground.cli("run", "show", run.id).stdout
         assert " of 200 MB · " in shown
+        headers = {"Authorization": f"Bearer {(ground.data / 'token').read_text().strip()}"}
+        metrics = httpx.get(f"{node.url}/metrics", headers=headers, trust_env=False).text
+        counts = [line for line in metrics.splitlines() if line.startswith("grampus_gpus{")]
+        assert [line.rpartition(",")[2] for line in counts if line[-1] != "0"] == [
+            'state="free"} 1'
+        ]

@@ -89,6 +89,38 @@ def test_attempts_get_their_gpus_and_no_others(tmp_path, gpus):
     play(tmp_path, story, gpus="1,2", labels={"network": "ib"}, memory=10**9)
 
 
+def test_no_attempt_starts_once_new_processes_cannot_use_cuda(tmp_path, gpus, monkeypatch):
+    async def story(made, server):
+        await states(server, "ok", "ok", "ok")
+        gpus.set(0, "nocuda")
+        server.assign(1, Shell("true"), resources=ONE, gpus=gpus.uuids[:1])
+        returned = await server.final(1)
+        assert returned.state == AttemptState.CANCELLED
+        assert "cuInit returned error 803" in returned.error
+        await states(server, "broken", "broken", "broken")
+        gpus.set(0)
+        server.assign(2, Shell("true"), resources=ONE, gpus=gpus.uuids[:1])
+        assert (await server.final(2)).state == AttemptState.SUCCEEDED
+
+    monkeypatch.setattr(monitor, "INTERVAL_S", 600)
+    play(tmp_path, story, gpus="all")
+
+
+def test_odd_figures_are_no_faults_but_events_are(tmp_path, gpus):
+    async def story(made, server):
+        assert (await states(server, "ok", "ok", "ok"))[2].memory > 0
+        for index, state in enumerate(("xid31", "xid48", "reset")):
+            gpus.set(index, state)
+        assert "Xid 48" in (await states(server, "ok", "broken", "broken"))[1].problem
+        for index in range(3):
+            gpus.set(index)
+        await states(server, "ok", "broken", "ok")
+
+    for index, state in enumerate(("cached", "wsl", "unified")):
+        gpus.set(index, state, used=0 if index else 30_000)
+    play(tmp_path, story, gpus="all")
+
+
 def test_a_broken_gpu_and_a_hanging_driver_stop_no_other_attempt(tmp_path, gpus, monkeypatch):
     async def story(made, server):
         gpus.set(0, used=1024, busy=94)

@@ -10,14 +10,22 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from worker_ground import scene
 
+from grampus.cli.doctor.image_checks import check_images
 from grampus.clock import SystemClock
 from grampus.domain.training.images import Mount
 from grampus.domain.workflow import Shell, Task
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import LaunchSettings, Process
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
-from grampus.worker.staging.environments.images import engine, gpu_driver, image_launch, store
+from grampus.worker.staging.environments.images import (
+    engine,
+    gpu_driver,
+    image_launch,
+    store,
+    support,
+)
 from grampus.worker.staging.environments.images.gpu_driver import GpuDriver, find_driver
 from grampus.worker.staging.environments.images.image_files import adapt
 from grampus.worker.staging.environments.images.sandbox import base_variables, enter
@@ -231,3 +239,88 @@ def test_the_module_of_cuda_is_loaded_outside_of_the_image(podman, tmp_path, mon
     pulled(podman)
     assert (tmp_path / "nvidia-uvm").read_text() == "-u -c=0\n"
     assert command(str(podman)) == []
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        "unauthorized: authentication required",
+        "manifest unknown",
+        "toomanyrequests: rate limit",
+        "x509: certificate has expired",
+        "(Mirrors also failed: connection refused): requested access to the resource is denied",
+    ],
+)
+def test_a_refused_pull_never_runs_the_old_image(podman, answer):
+    pulled(podman)
+    (podman / "pull.error").write_text(f"Error: {answer}")
+    with pytest.raises(EnvironmentFailed, match=r"cannot be pulled.*localhost/train"):
+        pulled(podman)
+
+
+def test_reports_have_digest_and_fallback_after_a_restart(podman, tmp_path, monkeypatch):
+    async def story():
+        async with scene(tmp_path / "w", 2) as made:
+            script = f"until [ -e {podman}/go ]; do sleep 0.05; done"
+            made.server.assign(1, Shell(script), image="acme/train:7", mounts=(str(podman),))
+            await made.server.until(lambda: made.server.reports)
+            await made.restart()
+            (podman / "go").touch()
+            return await made.server.final(1)
+
+    pulled(podman)
+    (podman / "offline").touch()
+    (tmp_path / "w").mkdir()
+    monkeypatch.setenv("PATH", f"{podman}:{os.environ['PATH']}")
+    report = asyncio.run(story())
+    assert (report.state, report.image) == ("SUCCEEDED", "acme/train:7@sha256:d111")
+    (warning,) = report.warnings
+    assert warning.startswith("ran a cached image")
+    assert warning.endswith("no route to host")
+
+
+@pytest.mark.parametrize(
+    ("file", "advice"), [("images.error", "podman info"), ("bwrap", "userns,")]
+)
+def test_images_are_offered_only_while_the_programs_work(
+    podman, tmp_path, monkeypatch, file, advice
+):
+    async def story():
+        async with scene(tmp_path / "w", 2) as made:
+            assert not made.server.registrations[-1].runs_images
+            (podman / file).unlink()
+            await made.server.until(lambda: made.server.registrations[-1].runs_images)
+
+    (podman / file).write_text("#!/bin/sh\nexit 1")
+    (podman / file).chmod(0o755)
+    (tmp_path / "w").mkdir()
+    monkeypatch.setenv("PATH", f"{podman}:{os.environ['PATH']}")
+    monkeypatch.setattr(support, "RETRY_S", 0.05)
+    assert advice in check_images(None).advice
+    asyncio.run(story())
+
+
+def test_the_home_of_the_images_user_is_writable_without_overlays(podman):
+    home = podman / "root/home/app"
+    (home / ".cache").mkdir(parents=True)
+    (home / ".cache/weights").write_bytes(b"w" * (9 << 20))
+    (home / ".rc").write_text("old\n")
+    (podman / "root/etc/passwd").write_text("app:x:1234:1234::/home/app:/bin/sh\n")
+    image = pulled(podman)
+    image = replace(image, bubblewrap=replace(image.bubblewrap, has_overlay=False))
+    script = "cd; mkdir .triton .cache/x; echo new >> .rc; pwd; cat .rc; head -c 3 .cache/weights"
+    assert run_in(image, script).split() == ["/home/app", "old", "new", "www"]
+    assert (image.root / "home/app/.rc").read_text() == "old\n"
+
+
+def test_libraries_get_their_sonames_and_their_paths_as_on_wsl(tmp_path):
+    (tmp_path / "libcuda.so.1.1").touch()
+    libc = next(word for word in Path("/proc/self/maps").read_text().split() if "/libc.so" in word)
+    shutil.copy(libc, tmp_path / "libloader.so")
+    files = {f"/usr/lib/wsl/{path.name}": str(path) for path in tmp_path.iterdir()}
+    mounts = [{"hostPath": path, "containerPath": inside} for inside, path in files.items()]
+    specification = {"kind": "nvidia.com/gpu", "containerEdits": {"mounts": mounts}}
+    (tmp_path / "nvidia.json").write_text(json.dumps(specification))
+    driver = find_driver([str(tmp_path)], [])
+    assert {"libcuda.so.1", "libc.so.6"} <= driver.libraries.keys()
+    assert driver.files == files

@@ -49,6 +49,8 @@ def test_it_compares_the_numbers_of_gpus_and_names_broken_ones(tmp_path, monkeyp
     assert check_gpus(config) == Finding("gpus", "ok", "2 x NVIDIA H100 80GB HBM3")
     monkeypatch.setenv("FAKE_CUDA_FIRST", "1")
     assert check_gpus(config).state == "fail"
+    gpus.set(0, "nocuda")
+    assert "new processes cannot use CUDA" in check_gpus(config).found
     gpus.set(0, "mig")
     assert check_gpus(config).found.endswith("GPU 0 is not offered: it is in MIG mode")
     gpus.set(1, "lost")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.worker.gpus.devices import Device, Reading, read_amd
+from grampus.worker.gpus.devices import Cuda, Device, Reading, read_amd
 from grampus.worker.gpus.inventory import GpuInventory
 
 A, B = Device(0, "GPU-aa", "H100", 100), Device(1, "GPU-bb", "H100", 100)
@@ -27,6 +27,7 @@ def states(inventory):
         ("all", None, ["GPU-aa", "GPU-bb"]),
         ("all", "1", ["GPU-bb"]),
         ("all", "GPU-a", ["GPU-aa"]),
+        ("all", "0,-1,1", ["GPU-aa"]),
         ("0", "1", ["GPU-aa"]),
         ("1,GPU-bb", None, ["GPU-bb"]),
     ],
@@ -94,3 +95,26 @@ def test_amd_is_read_from_sysfs(tmp_path):
         "HIP_VISIBLE_DEVICES": "0",
         "CUDA_VISIBLE_DEVICES": "0",
     }
+
+
+def test_variables_count_as_the_frameworks_do():
+    fastest_first = Reading((A, B), cuda=Cuda(("GPU-bb", "GPU-aa")))
+    amd = Reading((A, B), is_amd=True)
+    for reading, environ in [
+        (fastest_first, {"CUDA_VISIBLE_DEVICES": "0"}),
+        (amd, {"HIP_VISIBLE_DEVICES": "1"}),
+        (amd, {"CUDA_VISIBLE_DEVICES": "1"}),
+        (amd, {"ROCR_VISIBLE_DEVICES": "1,0", "HIP_VISIBLE_DEVICES": "0"}),
+        (amd, {"ROCR_VISIBLE_DEVICES": "1", "CUDA_VISIBLE_DEVICES": "1"}),
+    ]:
+        assert states(read("all", reading, environ=environ)) == [("GPU-bb", "ok")]
+    sliced = read("all", [A], environ={"CUDA_VISIBLE_DEVICES": "MIG-1"})
+    assert "a MIG slice cannot be booked" in sliced.gpus[0].problem
+
+
+@pytest.mark.parametrize(("in_use", "foreign"), [("processes", 1), ("memory", 2), ("never", 0)])
+def test_a_setting_decides_which_gpus_are_foreign(in_use, foreign):
+    cached = Device(0, "GPU-aa", "H100", 100, 50, may_have_processes=False)
+    inventory = GpuInventory("all", {}, "w1", in_use)
+    inventory.update(Reading((cached, Device(1, "GPU-bb", "H100", 100, 50))), ())
+    assert [gpu.state for gpu in inventory.gpus].count("foreign") == foreign

@@ -76,3 +76,10 @@ def test_the_manual_has_the_exact_list():
     manual = (Path(__file__).parents[2] / "docs/settings.md").read_text()
     for subject, names in DEFAULTS.items():
         assert f"| {subject} | `{'`, `'.join(names.split())}` |" in manual
+
+
+def test_the_network_settings_of_training_are_passed_but_no_keys():
+    names = "NCCL_IB_PKEY UCX_IB_PKEY GLOO_SOCKET_IFNAME FI_PROVIDER UCX_NET_DEVICES".split()
+    environ = dict.fromkeys([*names, "GLOO_DEVICE_TRANSPORT_TCP_TLS_PKEY"], "x")
+    assert passed_variables(environ).keys() == set(names)
+    assert "TLS_PKEY" in describe_variables(environ, ())[0]

@@ -11,6 +11,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 ALL, NONE, AUTO, SYSTEMD = "all", "none", "auto", "systemd"
+#: The values of `gpu_in_use`.
+PROCESSES, MEMORY, NEVER = "processes", "memory", "never"
 _GPU = re.compile(r"(?:\d{1,3}|GPU-[A-Za-z0-9_.-]{1,90})\Z", re.ASCII)
 _LABEL = re.compile(r"[A-Za-z0-9][A-Za-z0-9_./-]{0,62}\Z")
 _MAX_GPUS, _MAX_LABELS = 64, 32
@@ -24,7 +26,15 @@ def read_gpus(value: object) -> str:
         return names[0] if names else NONE
     if len(names) <= _MAX_GPUS and all(map(_GPU.match, names)):
         return ",".join(dict.fromkeys(str(int(n)) if n.isdigit() else n for n in names))
+    if any(name.startswith("MIG-") for name in names):
+        raise ValueError("whole GPUs; for a MIG slice, set CUDA_VISIBLE_DEVICES instead of --gpus")
     raise ValueError("all, none, or numbers or UUIDs as `nvidia-smi -L` shows them, such as 0,1")
+
+
+def read_gpu_in_use(value: object) -> str:
+    if value not in (PROCESSES, MEMORY, NEVER):
+        raise ValueError(f"{PROCESSES}, {MEMORY} or {NEVER}")
+    return str(value)
 
 
 def read_labels(value: object) -> tuple[str, ...]:

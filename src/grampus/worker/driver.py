@@ -143,7 +143,12 @@ class Worker:
         env |= {COPIES_VARIABLE: str(self._copies), WORKER_VARIABLE: name}
         self._clock, offer = SystemClock(), offer or Offer()
         self._gpus = GpuMonitor(
-            offer.gpus, name, self._clock, lambda: self._staged.gpu_users(), self._send_health
+            offer.gpus,
+            name,
+            self._clock,
+            lambda: self._staged.gpu_users(),
+            self._send_health,
+            in_use=offer.gpu_in_use,
         )
         env |= self._gpus.hiding_variables()
         settings = LaunchSettings(env=env, warm=warm, installer=pack_settings(os.environ))
@@ -170,7 +175,7 @@ class Worker:
             self._shared,
             self._secret_folder,
             authority if tls is None else tls.folder.ca,
-            BookedProcesses(self._gpus.inventory),
+            BookedProcesses(self._gpus.inventory, self._gpus.check),
             checkpoints=checkpoints,
         )
         self._tracking = preparation.tracking
@@ -249,6 +254,7 @@ class Worker:
             offer=offer,
             results=lambda: self._core.attempts.results(),
             checkpoint_folder=checkpoints.id,
+            runs_images=lambda: self._shared.image_support.works,
             site=hardware.site_of(folder),
         )
         #: Set while the worker is registered at a server.
@@ -294,6 +300,7 @@ class Worker:
                     for loop in (
                         self._run_link(self._link),
                         self._link.run_bulk(),
+                        keep_running("checking for images", self._check_images),
                         self._link.run_standby(),
                         self._supervisor.run(),
                         self._health.run(self._report_health),
@@ -321,7 +328,12 @@ class Worker:
 
     async def _run_link(self, link: ServerLink) -> None:
         await self._gpus.first_reading()  # Else the leader would take the worker for one without.
+        await self._shared.image_support.first_check()
         await link.run_control()
+
+    async def _check_images(self) -> None:
+        why = "its support for images has changed"
+        await self._shared.image_support.run(lambda: self._reregister(why))
 
     async def _keep_certificate(self, tls: NodeTls) -> None:
         """Renews the certificate in time, until cancelled."""

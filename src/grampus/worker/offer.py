@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from grampus.config import Config
 from grampus.domain.scalars.size import parse_size
-from grampus.system.worker_settings import ALL, AUTO, NONE
+from grampus.system.worker_settings import ALL, AUTO, NONE, PROCESSES
 
 #: The machine keeps a tenth of its memory for itself, but no more than these bytes.
 _MAX_RESERVE = 2 << 30
@@ -17,6 +17,7 @@ _MAX_RESERVE = 2 << 30
 class Offer(Struct, frozen=True):
     #: The settings of these names.
     gpus: str = NONE
+    gpu_in_use: str = PROCESSES
     cgroup: str = AUTO
     labels: dict[str, str] = {}
     checkpoint_dir: str | None = None
@@ -29,6 +30,7 @@ class Offer(Struct, frozen=True):
     def of(cls, config: Config) -> Offer:
         return cls(
             gpus=config.gpus,
+            gpu_in_use=config.gpu_in_use,
             cgroup=config.cgroup,
             checkpoint_dir=config.checkpoint_dir,
             address=config.address,

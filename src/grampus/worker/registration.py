@@ -49,7 +49,6 @@ from grampus.worker.offer import Offer
 from grampus.worker.output.logs import LogHandler
 from grampus.worker.process.warden_messages import ExtendLeases, KeepAliveConfirmed, WatchStall
 from grampus.worker.staging.blob_transfer import BlobTransfer
-from grampus.worker.staging.environments.images.engine import has_programs
 from grampus.worker.staging.staged_attempts import StagedAttempts
 from grampus.worker.warden_supervisor import WardenSupervisor
 
@@ -77,6 +76,7 @@ class Registration:
         results: Callable[[], list[int]] = list,
         checkpoint_folder: str = "",
         site: str = "",
+        runs_images: Callable[[], bool] = bool,
     ) -> None:
         """`on_inputs` passes inputs to the core. `reregister` closes the connection, with a reason,
         so that the worker registers again. `on_registered` is called after each registration.
@@ -97,6 +97,9 @@ class Registration:
         self._ticks = ticks
         self._capacity, self._offer = capacity, offer
         self._results = results
+        self._runs_images = runs_images
+        #: Its answer in the last `Register`.
+        self._offered_images = False
         self._checkpoint_folder = checkpoint_folder
         self._site = site
         #: Warden instance in the last `Register`.
@@ -112,7 +115,7 @@ class Registration:
         name, group, slots = self._supervisor.identity
         self._instance = warden.instance
         processors, memory = self._capacity()
-        offer = self._offer
+        offer, self._offered_images = self._offer, self._runs_images()
         return Register(
             name,
             warden.instance,
@@ -140,7 +143,7 @@ class Registration:
             address=offer.address or "",
             checkpoint_folder=self._checkpoint_folder,
             site=self._site,
-            runs_images=has_programs(os.environ.get("PATH")),
+            runs_images=self._offered_images,
         )
 
     def on_confirmed(self, sent: int) -> None:
@@ -157,6 +160,9 @@ class Registration:
         if warden is None or warden.instance != self._instance:
             # The session belongs to a warden that has ended meanwhile.
             self._reregister("a new warden was started")
+            return
+        if self._offered_images != self._runs_images():
+            self._reregister("its support for images has changed")
             return
         self._on_inputs(Connected(session))
         self.registered.set()

@@ -9,6 +9,7 @@ from fastapi import Depends, Path, Query, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
+from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import render_runs
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
@@ -198,4 +199,9 @@ async def get_metrics(shared: TheState) -> Response:
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
+    # Only the leader has workers. Others don't ask it, so that they respond while it is down.
+    if backend.status.connected():
+        views = await backend.reads.query(RunQueries.workers)
+        names = {view.session: view.name for view in views}
+        text += render_gpus(await backend.read_room(()), names).encode()
     return Response(text, media_type=shared.metrics.media_type)

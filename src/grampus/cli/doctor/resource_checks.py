@@ -8,6 +8,8 @@ import subprocess
 import sys
 from collections import Counter
 
+from msgspec.structs import replace
+
 from grampus.cli.doctor.finding import Finding
 from grampus.config import Config
 from grampus.system.worker_settings import ALL, AUTO, NONE
@@ -41,7 +43,9 @@ def check_gpus(config: Config) -> Finding:
     if config.gpus == NONE and not (count_nvidia() or amd_nodes("/sys")):
         return Finding("gpus", "ok", "none")
     reading, cuda = asyncio.run(_ask_drivers())
-    inventory = GpuInventory(ALL if config.gpus == NONE else config.gpus, os.environ, config.name)
+    inventory = GpuInventory(
+        ALL if config.gpus == NONE else config.gpus, os.environ, config.name, config.gpu_in_use
+    )
     inventory.update(reading, ())
     if faults := [describe_fault(each) for each in inventory.gpus if each.state == "broken"]:
         advice = "check the setting gpus, and what nvidia-smi or rocm-smi says"
@@ -64,7 +68,8 @@ async def _ask_drivers() -> tuple[Reading, list[str]]:
     try:
         async with asyncio.timeout(_TIMEOUT_S):
             reading = await reader.read()
-            return reading, [] if reading.problem or reading.is_amd else await reader.cuda_uuids()
+            by_bus = await reader.try_cuda(reading, "PCI_BUS_ID")
+            return replace(reading, cuda=await reader.try_cuda(reading)), list(by_bus.uuids)
     except TimeoutError:
         return Reading(problem="the driver does not respond"), []
     finally:

@@ -49,6 +49,7 @@ from grampus.worker.link import bulk as worker_bulk
 from grampus.worker.link import hardware
 from grampus.worker.offer import Offer
 from grampus.worker.staging.booked import process as booked_process
+from grampus.worker.staging.environments.images import support
 
 SLOTS = 3
 NODE_PORT = 8471
@@ -108,6 +109,7 @@ def simulated(world: World, machine: FindMachine, invariants: NodeInvariants) ->
         (worker_driver, "WorkerCore", Core),
         (worker_driver, "ServerLink", Noise),
         (worker_health, "LoadAverage", _NoLoad),
+        (support, "has_programs", lambda path: False),
         (health_checks, "probe", probe),
         (worker_driver, "Ports", lambda: Ports(world.rng.randrange)),
         (ports, "_is_free", lambda port: True),

@@ -146,7 +146,11 @@ class Attempts:
                 attempt.health.record = replace(attempt.health.record, port=prepared.port)
                 attempt.record = replace(attempt.record, endpoint=attempt.health.record)
             attempt.record = replace(
-                attempt.record, dependencies=prepared.dependencies, folder=prepared.folder
+                attempt.record,
+                dependencies=prepared.dependencies,
+                folder=prepared.folder,
+                image=prepared.image,
+                warnings=prepared.warnings,
             )
             self.seen.add(n)
             self._step.record(attempt.record)
@@ -189,7 +193,6 @@ class Attempts:
         summary: Summary | None = None,
         files: KeptFiles | None = None,
         warnings: tuple[str, ...] = (),
-        image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
     ) -> None:
@@ -203,6 +206,10 @@ class Attempts:
             text = f"ended {attempt.name}: {hide_passwords(error)}"
             self._step.add(LogLine("warning" if state is AttemptState.LOST else "info", text))
         self._remove(attempt)
+        if ended is not None and ended.took is not None:
+            warnings += attempt.record.warnings
+            if ended.cause in ("exit", "timeout") and ended.error not in error:
+                warnings += (ended.error,)  # A part of its log is missing.
         self.add_report(
             attempt.n,
             state,
@@ -213,7 +220,7 @@ class Attempts:
             summary=summary,
             files=files,
             warnings=warnings,
-            image=image,
+            image=attempt.record.image,
             ended=ended,
             stderr=stderr,
             cause=cause_of(attempt, state, ended),

@@ -83,6 +83,8 @@ class Prepared(Struct, frozen=True):
     #: As in `Launched`.
     dependencies: tuple[str, ...] = ()
     folder: FolderRecord | None = None
+    image: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 class PrepareFailed(Struct, frozen=True):
@@ -156,8 +158,6 @@ class ResultRead(Struct, frozen=True):
     summary: Summary | None = None
     files: KeptFiles | None = None
     warnings: tuple[str, ...] = ()
-    #: As in `Report`.
-    image: str = ""
 
 
 class WardenReady(Struct, frozen=True):

@@ -98,6 +98,9 @@ class Launched(Struct, frozen=True, array_like=True, tag="launched"):
     secrets: bool = False
     booked: BookedRecord | None = None
     folder: FolderRecord | None = None
+    #: As in `Report`.
+    image: str = ""
+    warnings: tuple[str, ...] = ()
 
     @property
     def stem(self) -> str:

@@ -188,7 +188,6 @@ class WardenState:
             summary=read.summary,
             files=read.files,
             warnings=read.warnings,
-            image=read.image,
             ended=attempt.ended,
         )
 

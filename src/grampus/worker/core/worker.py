@@ -330,7 +330,12 @@ class WorkerCore:
         attempt = self.attempts.live[n]
         attempt.start_reported = True
         return Report(
-            self.session, n, AttemptState.RUNNING, attempt.started_at, ticks=attempt.ticks
+            self.session,
+            n,
+            AttemptState.RUNNING,
+            attempt.started_at,
+            ticks=attempt.ticks,
+            image=attempt.record.image,
         )
 
     def _set_timer(self) -> None:

@@ -24,6 +24,18 @@ class Device(Struct, frozen=True):
     problem: str = ""
     #: Why it is not offered although it works, or "".
     obstacle: str = ""
+    #: A fault that the driver has announced since the last reading, and won't repeat.
+    event: str = ""
+    #: False if the driver says that no process uses it.
+    may_have_processes: bool = True
+
+
+class Cuda(Struct, frozen=True):
+    """What a new process gets from CUDA."""
+
+    #: The UUID of each device, in CUDA's order.
+    uuids: tuple[str, ...] = ()
+    problem: str = ""
 
 
 class Reading(Struct, frozen=True):
@@ -31,6 +43,7 @@ class Reading(Struct, frozen=True):
     is_amd: bool = False
     #: Why nothing is known about any device, or "".
     problem: str = ""
+    cuda: Cuda = Cuda()
 
 
 def count_nvidia() -> int:

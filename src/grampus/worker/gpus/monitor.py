@@ -14,11 +14,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from grampus.clock import Clock
 from grampus.domain.training.booking import Gpu
-from grampus.system.worker_settings import NONE
+from grampus.system.worker_settings import NONE, PROCESSES
 from grampus.worker.core.inputs import GpuOutcome
-from grampus.worker.gpus.devices import amd_nodes, count_nvidia
+from grampus.worker.gpus.devices import Cuda, Reading, amd_nodes, count_nvidia
 from grampus.worker.gpus.inventory import GpuInventory, describe_fault
 from grampus.worker.gpus.reader_process import ReaderProcess
 from grampus.worker.process.limits.samples import SAMPLE_INTERVAL_MS, append_sample
@@ -26,8 +28,10 @@ from grampus.worker.process.limits.samples import SAMPLE_INTERVAL_MS, append_sam
 log = logging.getLogger("grampus.worker")
 
 INTERVAL_S = 5.0
+#: While CUDA works, it is tried again after this many readings.
+_READINGS_PER_TRY = 12
 #: How long a worker waits for its first reading before it registers.
-FIRST_READING_S = 3.0
+FIRST_READING_S = 5.0
 
 
 class GpuUser(NamedTuple):
@@ -58,12 +62,15 @@ class GpuMonitor:
         users: Callable[[], list[GpuUser]],
         on_change: Callable[[], None],
         sysfs: str = "/sys",
+        in_use: str = PROCESSES,
     ) -> None:
         """`on_change` is called when a GPU has appeared, or its state has changed."""
         self.is_on = setting != NONE
-        self.inventory = GpuInventory(setting, os.environ, machine)
+        self.inventory = GpuInventory(setting, os.environ, machine, in_use)
         self._clock, self._users, self._on_change = clock, users, on_change
-        self._reader = ReaderProcess(sysfs)
+        self._reader, self._prober = ReaderProcess(sysfs), ReaderProcess(sysfs)
+        #: The last try of CUDA, and the number of its reading.
+        self._cuda, self._tried = Cuda(), 0
         nvidia, amd = count_nvidia(), len(amd_nodes(sysfs))
         self._is_amd = amd > 0 and not nvidia
         #: Number of the machine's GPUs, if none is offered.
@@ -98,24 +105,35 @@ class GpuMonitor:
         """Returns what is known about the GPUs of an attempt that has ended. After a failure they
         are read again, because a program notices a broken GPU before the next regular reading."""
         use, fault = self._uses.pop(n, None), ""
-        if has_failed and self.is_on:
-            await self._refresh()
+        if has_failed:
+            await self.check()
             offered = (each for each in self.inventory.gpus if each.uuid in uuids)
             fault = next((describe_fault(each) for each in offered if each.state == "broken"), "")
         if use is None or not use.readings:
             return GpuOutcome(fault)
         return GpuOutcome(fault, round(use.busy / use.readings), use.peak)
 
-    async def _refresh(self) -> None:
+    async def check(self) -> None:
+        """Updates the inventory now, including whether a new process can use CUDA."""
+        if self.is_on:
+            await self._refresh(must_try=True)
+
+    async def _read(self, must_try: bool) -> Reading:
+        reading = await self._reader.read()
+        if must_try or not self._cuda.uuids or self._begun - self._tried >= _READINGS_PER_TRY:
+            self._cuda, self._tried = await self._prober.try_cuda(reading), self._begun
+        return replace(reading, cuda=self._cuda)
+
+    async def _refresh(self, must_try: bool = False) -> None:
         """Returns after a reading that has begun after the call."""
         asked = self._begun
         async with self._turn:
-            if self._begun > asked:
+            if (self._tried if must_try else self._begun) > asked:
                 return
             before, notes, users = self.inventory.gpus, self.inventory.notes, self._users()
             self._begun += 1
             try:
-                reading = await self._reader.read()
+                reading = await self._read(must_try)
             except asyncio.CancelledError:
                 self._begun -= 1
                 self._reader.close()  # Its answer would be taken for that to the next request.

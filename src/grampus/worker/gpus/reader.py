@@ -1,7 +1,7 @@
 """The process that asks the drivers about the GPUs, because a call to a driver can hang for good.
 
-For each line on stdin it prints a `Reading` as one line of JSON. For the line `cuda` it prints the
-UUIDs of the devices of CUDA instead, in the order of their numbers.
+For each line on stdin it prints a `Reading` as one line of JSON. For the line `cuda` it prints a
+`Cuda` instead, which is current only in a new process.
 
     python -m grampus.worker.gpus.reader /sys
 """
@@ -9,6 +9,7 @@ UUIDs of the devices of CUDA instead, in the order of their numbers.
 from __future__ import annotations
 
 import ctypes
+import os
 import signal
 import sys
 import uuid
@@ -18,17 +19,26 @@ from typing import Any
 
 import msgspec
 import pynvml as nvml
+from msgspec.structs import replace
 
-from grampus.worker.gpus.devices import Device, Reading, count_nvidia, read_amd
+from grampus.worker.gpus.devices import Cuda, Device, Reading, count_nvidia, read_amd
 
 _PR_SET_PDEATHSIG = 1
-_UNSUPPORTED = (nvml.NVML_ERROR_NOT_SUPPORTED, nvml.NVML_ERROR_FUNCTION_NOT_FOUND)
+_FAULTS = (nvml.NVML_ERROR_GPU_IS_LOST, nvml.NVML_ERROR_RESET_REQUIRED)
+#: Xid errors that programs cause, according to NVIDIA's device plugin for Kubernetes.
+_APPLICATION_XIDS = (13, 31, 43, 45, 68, 109)
+_MAX_EVENTS = 1_000
+#: NVML_FI_DEV_GET_GPU_RECOVERY_ACTION and its values, which older versions of pynvml don't name.
+_RECOVERY_FIELD = 230
+_RECOVERIES = {1: "a reset", 2: "a reboot", 4: "a reset", 6: "a reset", 7: "a reboot"}
 
 
 class Drivers:
     def __init__(self, sysfs: str) -> None:
         self._sysfs = sysfs
         self._is_open = False
+        #: The set of events of each GPU that has one, by number.
+        self._events: dict[int, Any] = {}
 
     def read(self) -> Reading:
         """Returns NVIDIA's GPUs, or AMD's if there are none."""
@@ -51,12 +61,34 @@ class Drivers:
         if not self._is_open:
             nvml.nvmlInit()
             self._is_open = True
-        devices = tuple(_read_device(index) for index in range(nvml.nvmlDeviceGetCount()))
+        devices = tuple(
+            replace(_read_device(index), event=self._read_events(index))
+            for index in range(nvml.nvmlDeviceGetCount())
+        )
         if not devices or any(each.problem for each in devices):
             self._close()  # A GPU cannot be reset, nor found again, while the library is open.
         return devices
 
+    def _read_events(self, index: int) -> str:
+        """Returns a fault that the driver has announced for a GPU since the last call, or ""."""
+        with suppress(nvml.NVMLError):  # There is no further event, or the driver has none at all.
+            if index not in self._events:
+                handle = nvml.nvmlDeviceGetHandleByIndex(index)
+                events = self._events[index] = nvml.nvmlEventSetCreate()
+                nvml.nvmlDeviceRegisterEvents(handle, nvml.nvmlEventTypeXidCriticalError, events)
+                nvml.nvmlDeviceRegisterEvents(handle, nvml.nvmlEventTypeDoubleBitEccError, events)
+            for _ in range(_MAX_EVENTS):
+                event = nvml.nvmlEventSetWait_v2(self._events[index], 1)
+                if event.eventType == nvml.nvmlEventTypeDoubleBitEccError:
+                    return "an uncorrectable memory error"
+                if event.eventData not in _APPLICATION_XIDS:
+                    return f"Xid {event.eventData}"
+        return ""
+
     def _close(self) -> None:
+        while self._events:
+            with suppress(nvml.NVMLError):
+                nvml.nvmlEventSetFree(self._events.popitem()[1])
         if self._is_open:
             self._is_open = False
             with suppress(nvml.NVMLError):
@@ -69,41 +101,70 @@ def _read_device(index: int) -> Device:
         names = nvml.nvmlDeviceGetUUID(handle), nvml.nvmlDeviceGetName(handle)
         if (_optional(nvml.nvmlDeviceGetMigMode, handle) or [0])[0]:
             return Device(index, *names, obstacle="it is in MIG mode")
-        memory = _optional(nvml.nvmlDeviceGetMemoryInfo, handle)
+        if recovery := _optional(_needed_recovery, handle):
+            return Device(index, *names, problem=f"the driver says that it needs {recovery}")
+        total, used = _optional(_memory, handle) or (0, 0)
+        computing = _optional(nvml.nvmlDeviceGetComputeRunningProcesses_v3, handle)
+        drawing = _optional(nvml.nvmlDeviceGetGraphicsRunningProcesses_v3, handle)
         rates = _optional(nvml.nvmlDeviceGetUtilizationRates, handle)
     except nvml.NVMLError as error:
         if error.value == nvml.NVML_ERROR_NO_PERMISSION:
             return Device(index, obstacle="this account may not use it")
         return Device(index, problem=str(error))
-    total, used = (0, 0) if memory is None else (memory.total, memory.used)
-    return Device(index, names[0], names[1], total, used, 0 if rates is None else rates.gpu)
+    busy, is_idle = 0 if rates is None else rates.gpu, computing == [] and not drawing
+    return Device(index, names[0], names[1], total, used, busy, may_have_processes=not is_idle)
+
+
+def _memory(handle: Any) -> tuple[int, int]:
+    """Returns the total and the used bytes. A GPU with unified memory has the machine's."""
+    try:
+        memory = nvml.nvmlDeviceGetMemoryInfo(handle)
+    except nvml.NVMLError as error:
+        if error.value != nvml.NVML_ERROR_NOT_SUPPORTED:
+            raise
+        return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE"), 0
+    return memory.total, memory.used
+
+
+def _needed_recovery(handle: Any) -> str | None:
+    (field,) = nvml.nvmlDeviceGetFieldValues(handle, [_RECOVERY_FIELD])
+    return None if field.nvmlReturn else _RECOVERIES.get(field.value.uiVal)
 
 
 def _optional(ask: Callable[[Any], Any], handle: Any) -> Any:
-    """Returns None if the device or the driver does not have the function."""
+    """Returns None if the driver has no such figure, unless it says that the GPU has failed."""
     try:
         return ask(handle)
     except nvml.NVMLError as error:
-        if error.value in _UNSUPPORTED:
-            return None
-        raise
+        if error.value in _FAULTS:
+            raise
+        return None
 
 
-def _cuda_uuids() -> list[str]:
-    """Returns [] if CUDA cannot tell."""
+def _open_cuda() -> Cuda:
+    """Opens the driver as a task would. It creates no context, so it takes no memory of a GPU."""
     try:
-        cuda, count = ctypes.CDLL("libcuda.so.1"), ctypes.c_int()
-        if cuda.cuInit(0) or cuda.cuDeviceGetCount(ctypes.byref(count)):
-            return []
-        found = []
+        cuda, count, found = ctypes.CDLL("libcuda.so.1"), ctypes.c_int(), []
+        _call(cuda, "cuInit", 0)
+        _call(cuda, "cuDeviceGetCount", ctypes.byref(count))
         for number in range(count.value):
             device, data = ctypes.c_int(), ctypes.create_string_buffer(16)
-            if cuda.cuDeviceGet(ctypes.byref(device), number) or cuda.cuDeviceGetUuid(data, device):
-                return []
+            _call(cuda, "cuDeviceGet", ctypes.byref(device), number)
+            _call(cuda, "cuDeviceGetUuid", data, device)
             found.append(f"GPU-{uuid.UUID(bytes=data.raw)}")
-    except (OSError, AttributeError):
-        return []
-    return found
+        nvml.nvmlInit()  # NCCL needs it too.
+    except (OSError, AttributeError, nvml.NVMLError) as error:
+        return Cuda(problem=f"new processes cannot use CUDA: {error}")
+    return Cuda(tuple(found), "" if found else "CUDA finds no GPU")
+
+
+def _call(cuda: ctypes.CDLL, function: str, *arguments: object) -> None:
+    if code := getattr(cuda, function)(*arguments):
+        text = ctypes.c_char_p()
+        with suppress(AttributeError):
+            cuda.cuGetErrorString(code, ctypes.byref(text))
+        detail = f" ({text.value.decode(errors='replace')})" if text.value else ""
+        raise OSError(f"{function} returned error {code}{detail}")
 
 
 def main() -> None:
@@ -111,7 +172,7 @@ def main() -> None:
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))
     drivers = Drivers(sys.argv[1])
     for line in sys.stdin:
-        answer = _cuda_uuids() if line.strip() == "cuda" else drivers.read()
+        answer = _open_cuda() if line.strip() == "cuda" else drivers.read()
         print(msgspec.json.encode(answer).decode(), flush=True)
 
 

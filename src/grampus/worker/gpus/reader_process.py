@@ -10,7 +10,7 @@ import sys
 
 import msgspec
 
-from grampus.worker.gpus.devices import Reading
+from grampus.worker.gpus.devices import Cuda, Reading
 
 #: How long a reading may take, and the first one of a process, which may have to load the driver.
 TIMEOUT_S, FIRST_TIMEOUT_S = 10.0, 60.0
@@ -26,6 +26,8 @@ class ReaderProcess:
         self._sysfs = sysfs
         self._process: subprocess.Popen[bytes] | None = None
         self._socket: socket.socket | None = None
+        #: Variables of CUDA for the next process.
+        self._variables: dict[str, str] = {}
         self._killed: list[subprocess.Popen[bytes]] = []
 
     async def read(self) -> Reading:
@@ -39,13 +41,24 @@ class ReaderProcess:
         self.close()
         return Reading(problem=problem)
 
-    async def cuda_uuids(self) -> list[str]:
-        """Returns the UUID of each number of CUDA; [] if CUDA cannot tell."""
+    async def try_cuda(self, reading: Reading, order: str = "") -> Cuda:
+        """Tries CUDA on the working GPUs of a reading. That takes a new process: after an upgrade
+        of the driver, running ones notice nothing. `order` replaces CUDA_DEVICE_ORDER."""
+        working = [each.uuid for each in reading.devices if not (each.problem or each.obstacle)]
+        if reading.is_amd or not working:
+            return Cuda()
+        self.close()
+        self._variables = {"CUDA_DEVICE_ORDER": order} if order else {}
+        if len(working) < len(reading.devices):
+            self._variables["CUDA_VISIBLE_DEVICES"] = ",".join(working)
         try:
-            return msgspec.json.decode(await self._ask(b"cuda\n"), type=list[str])
-        except (OSError, msgspec.DecodeError):
+            return msgspec.json.decode(await self._ask(b"cuda\n"), type=Cuda)
+        except TimeoutError:
+            return Cuda(problem="the driver does not respond")
+        except (OSError, msgspec.DecodeError) as error:
+            return Cuda(problem=f"new processes cannot use CUDA: {error}")
+        finally:
             self.close()
-            return []
 
     async def _ask(self, request: bytes) -> bytes:
         loop, answer = asyncio.get_running_loop(), b""
@@ -64,7 +77,7 @@ class ReaderProcess:
             raise TimeoutError
         hidden = ("CUDA_VISIBLE_DEVICES", "GRAMPUS_TOKEN")
         env = {name: text for name, text in os.environ.items() if name not in hidden}
-        env["CUDA_DEVICE_ORDER"] = "PCI_BUS_ID"
+        env |= self._variables
         self._socket, theirs = socket.socketpair()
         self._socket.setblocking(False)
         with theirs:

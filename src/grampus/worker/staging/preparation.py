@@ -208,7 +208,7 @@ class Preparation:
             staged.folder = self._work_folders.take(self._bundles.folder(staged.bundle))
             if staged.folder is None:
                 return False
-        if invocation.files:
+        if invocation.files or invocation.gpus:
             return False
         if not all(self._transfer.has(blob.hash) for blob in needed_inputs(invocation)):
             return False
@@ -229,6 +229,7 @@ class Preparation:
                     try:
                         await self._fetch_all(staged)
                         await self._take_dependencies(staged, limit)
+                        await self._booked.check_gpus(staged.invocation)
                         return self._build_process(staged)
                     except OSError as error:
                         if not trouble:

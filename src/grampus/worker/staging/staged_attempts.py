@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
 from grampus.domain.run import AttemptState
-from grampus.domain.workflow import Endpoint, Python
+from grampus.domain.workflow import Endpoint, Python, Shell
 from grampus.protocol import Invocation, MakeEnvironment, ReadLog
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.system.side_work import contained, log_failure
@@ -214,6 +214,7 @@ class StagedAttempts:
             secrets,
             shared,
             limits_of(task, staged.invocation) if made.is_booked else None,
+            fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=libraries,
         )
 
@@ -335,7 +336,12 @@ class StagedAttempts:
 
 def _prepared(staged: StagedAttempt) -> Prepared:
     used = staged.dependencies
-    return Prepared(staged.n, staged.port, () if used is None else used.names, staged.folder_record)
+    names, image = ((), None) if used is None else (used.names, used.image)
+    prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
+    if image is None:
+        return prepared
+    warnings = (image.warning,) if image.warning else ()
+    return replace(prepared, image=image.description, warnings=warnings)
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:

@@ -19,6 +19,8 @@ DEFAULTS = {
     " GIT_SSL_CAINFO NODE_EXTRA_CA_CERTS GRPC_DEFAULT_SSL_ROOTS_FILE_PATH",
     "GPUs": "CUDA_* NVIDIA_* NCCL_* ROCR_* ROCM_* HIP_* HSA_* GPU_DEVICE_ORDINAL ZE_AFFINITY_MASK"
     " ONEAPI_DEVICE_SELECTOR PYTORCH_*ALLOC_CONF TF_FORCE_GPU_ALLOW_GROWTH XLA_*",
+    "Fast networks": "GLOO_* TP_SOCKET_IFNAME FI_* UCX_* OFI_NCCL_* RCCL_* NVSHMEM_* TORCH_NCCL_*"
+    " OMPI_MCA_* RDMAV_*",
     "Libraries": "LD_LIBRARY_PATH LIBRARY_PATH CPATH PKG_CONFIG_PATH JAVA_HOME",
     "Threads": "OMP_* *_NUM_THREADS *_MAX_THREADS",
     "Caches": "XDG_CACHE_HOME HF_HOME HF_HUB_* HF_*_CACHE HF_*_OFFLINE HF_ENDPOINT"
@@ -28,6 +30,8 @@ DEFAULTS = {
 _DEFAULTS = " ".join(DEFAULTS.values()).split()
 #: No default pattern passes such a name: `NVIDIA_API_KEY` is a credential.
 _CREDENTIAL = re.compile("TOKEN|SECRET|PASSW|CREDENTIAL|AUTH|KEY|_(PASS|PWD|PAT)(_|$)")
+#: The number of an InfiniBand partition, which is no secret.
+_PARTITION_KEY = re.compile("_IB_PKEY(_|$)")
 #: Variables that are probably meant for tasks. A worker names those that it does not pass.
 _EXPECTED = (
     "AWS_* AZURE_* GOOGLE_* HF_* MLFLOW_* WANDB_* DBT_* SPARK_* HADOOP_* TORCH_* NVIDIA_*"
@@ -58,7 +62,8 @@ def describe_variables(environ: Mapping[str, str], pass_env: Sequence[str]) -> l
     withheld = sorted(name for name, text in environ.items() if text and name not in passed)
     if names := [n for n in withheld if _is_selected(n, pass_env)]:
         notes.append(f"tasks do not get {_listed(names)}: the value is not valid UTF-8")
-    if names := [n for n in withheld if _matches(n, _EXPECTED) and not _is_selected(n, pass_env)]:
+    expected = [n for n in withheld if _matches(n, _EXPECTED + _DEFAULTS)]
+    if names := [n for n in expected if not _is_selected(n, pass_env)]:
         notes.append(f"tasks do not get {_listed(names)}; to pass a variable, use --pass-env NAME")
     if names := [each for each in pass_env if not any(fnmatchcase(n, each) for n in environ)]:
         notes.append(f"pass_env has {_listed(names)}, but no such variable is set")
@@ -70,7 +75,7 @@ def _is_selected(name: str, pass_env: Sequence[str]) -> bool:
         return False  # These configure the worker, and may hold its tokens.
     if _matches(name, pass_env):
         return True
-    return _matches(name, _DEFAULTS) and not _CREDENTIAL.search(name)
+    return _matches(name, _DEFAULTS) and not _CREDENTIAL.search(_PARTITION_KEY.sub("_", name))
 
 
 def _matches(name: str, patterns: Iterable[str]) -> bool:

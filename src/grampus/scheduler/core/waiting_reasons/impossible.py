@@ -53,7 +53,7 @@ def why_impossible(line: BookedLine, workers: Workers, others: Workers = ()) -> 
     if line.needs.image and not any(each.bookings.offer.runs_images for each in workers):
         return (
             f"needs an image, but no worker {where} can run one: install bubblewrap and podman or"
-            " docker there, and restart the worker"
+            " docker there, and restart the worker. If it has them, `grampus doctor` says why"
         )
     if line.needs.checkpoints and not any(each.bookings.offer.folder for each in workers):
         return f"needs checkpoints, but no worker {where} can use its `checkpoint_dir`"

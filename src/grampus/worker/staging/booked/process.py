@@ -6,6 +6,8 @@ limits. Attempts of other tasks never get here, so nothing in this package costs
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 from msgspec.structs import replace
 
 from grampus.domain.training.member_variables import framework_variables, own_variables
@@ -25,8 +27,16 @@ class CannotStartHere(GrampusError):
 class BookedProcesses:
     """Has what the worker knows about its machine."""
 
-    def __init__(self, gpus: GpuInventory | None = None) -> None:
-        self._gpus = gpus
+    def __init__(
+        self, gpus: GpuInventory | None = None, check: Callable[[], Awaitable[None]] | None = None
+    ) -> None:
+        """`check` brings `gpus` up to date."""
+        self._gpus, self._check = gpus, check
+
+    async def check_gpus(self, invocation: Invocation | None) -> None:
+        """Precedes `complete`. If CUDA doesn't work, most programs silently use the processor."""
+        if invocation is not None and invocation.gpus and self._check is not None:
+            await self._check()
 
     def complete(self, process: Process, task: Task, invocation: Invocation) -> Process:
         """Returns the process to launch. Raises TaskFailure if the task is to blame,

@@ -90,6 +90,7 @@ class SharedFolders:
         self._requested: set[str] = set()
         self._models = ModelFolders(folder / "models", clock, blob_path)
         self._images = Images(folder / "images", os.environ, clock)
+        self.image_support = self._images.support
 
     def take_now(self, invocation: Invocation, task: Task) -> Dependencies | None:
         """Returns the dependencies of an attempt, or None if one of them has to be made first.

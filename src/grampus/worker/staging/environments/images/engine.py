@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import os
 import platform
+import re
 import shutil
 import signal
 import tempfile
@@ -27,6 +28,16 @@ TRANSFER_TIMEOUT_S, COMMAND_TIMEOUT_S = 3600.0, 120.0
 _MAX_OUTPUT = 1 << 20
 #: The names that images have for the results of `platform.machine`.
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+#: How both programs say that a registry can't be reached. Any other failure may be a refusal.
+_UNREACHABLE = re.compile(
+    "no such host|no route to host|network is unreachable|connection refused|i/o timeout"
+    "|server misbehaving|failure in name resolution|handshake timeout|Client.Timeout exceeded"
+    "|502 Bad Gateway|503 Service Unavailable|504 Gateway Time",
+    re.IGNORECASE,
+)
+_REFUSED = re.compile(
+    "unauthorized|denied|forbidden|authentication|manifest unknown", re.IGNORECASE
+)
 #: Files belong to the worker's user, who has to be able to read and delete all of them.
 _EXPORT = """
 { "$1" export "$2" || : > "$3.failed"; } |
@@ -37,6 +48,7 @@ _EXPORT = """
 
 class _Config(Struct, rename="pascal"):
     env: list[str] | None = None
+    user: str | None = None
 
 
 class Inspected(Struct, rename="pascal"):
@@ -45,6 +57,22 @@ class Inspected(Struct, rename="pascal"):
     id: str
     architecture: str = ""
     config: _Config | None = None
+    repo_digests: list[str] | None = None
+
+    def describe(self, image: str) -> str:
+        """Returns the name `image` with its digest, or with its ID if no registry has it."""
+        if "@" in image:
+            return image
+        name = re.sub(r"^docker\.io/|:[^:/]*$", "", image)
+        for repository, _, digest in (each.partition("@") for each in self.repo_digests or ()):
+            # One of the two may leave out `docker.io/library/`.
+            if f"/{name}".endswith(f"/{repository}") or repository.endswith(f"/{name}"):
+                return f"{image}@{digest}"
+        return f"{image} (ID sha256:{self.id.rpartition(':')[2]})"
+
+    @property
+    def user(self) -> str:
+        return (self.config and self.config.user) or ""
 
     @property
     def name(self) -> str:
@@ -72,9 +100,33 @@ class Engine:
         self._program = program
         self._env = {name: text for name, text in environ.items() if name[:8] != "GRAMPUS_"}
 
+    async def check(self) -> None:
+        """Raises EnvironmentFailed, with advice after the last "; ", if no pull could work."""
+        name = os.path.basename(self._program)
+        what = f"{name} does not work"
+        try:
+            await self._run([self._program, "images", "--quiet"], what)
+        except EnvironmentFailed as error:
+            advice = f"run `{name} info` as the worker's user, who needs " + (
+                "a home folder" if name == "podman" else "access to a running daemon"
+            )
+            raise EnvironmentFailed(f"{error}; {advice}", error.log) from None
+        if name == "podman" and os.geteuid() and await self._has_one_uid():
+            raise EnvironmentFailed(
+                "podman cannot unpack images without a range of IDs; install uidmap, add the"
+                " worker's user to /etc/subuid and /etc/subgid, and run `podman system migrate`"
+            )
+
+    async def _has_one_uid(self) -> bool:
+        with suppress(EnvironmentFailed):  # A remote podman has no `unshare`.
+            ranges = await self._run([self._program, "unshare", "cat", "/proc/self/uid_map"], "")
+            if ranges.split()[2:] == [b"1"]:
+                return b"ignore_chown_errors" not in await self._run([self._program, "info"], "")
+        return False
+
     async def fetch(self, image: str) -> tuple[Inspected, str]:
-        """Pulls an image if it can have changed. Also returns why the pull failed, if the copy on
-        this machine is used instead."""
+        """Pulls an image if it can have changed. If its registry can't be reached, returns the
+        copy on this machine and the error."""
         if image.startswith("localhost/"):  # podman's name for images without a registry.
             return await self._inspect(image, "is not on this worker"), ""
         if "@" in image:
@@ -84,14 +136,22 @@ class Engine:
             pull = [self._program, "pull", "--", image]
             await self._run(pull, f"image {image} cannot be pulled", TRANSFER_TIMEOUT_S)
         except EnvironmentFailed as error:
-            try:
-                return await self._inspect(image), str(error)
-            except EnvironmentFailed:
-                if "short-name" in error.log:  # Unlike docker, podman assumes no registry.
-                    advice = f"name its registry, such as docker.io/{image}"
-                    raise EnvironmentFailed(f"{error}; {advice}", error.log) from None
-                raise error from None
+            if _UNREACHABLE.search(str(error)) and not _REFUSED.search(error.log):
+                with suppress(EnvironmentFailed):
+                    return await self._inspect(image), str(error)
+            raise EnvironmentFailed(
+                f"{error}{await self._advice(image, error)}", error.log
+            ) from None
         return await self._inspect(image), ""
+
+    async def _advice(self, image: str, error: EnvironmentFailed) -> str:
+        with suppress(EnvironmentFailed):
+            await self._inspect(image)
+            local = f"localhost/{image.rpartition('/')[2]}"
+            return f"; to run this worker's own copy instead, tag it and name it as {local}"
+        if "short-name" in error.log:  # Unlike docker, podman assumes no registry.
+            return f"; name its registry, such as docker.io/{image}"
+        return ""
 
     async def _inspect(self, image: str, problem: str = "cannot be inspected") -> Inspected:
         what = f"image {image} {problem}"

@@ -11,7 +11,9 @@ import logging
 import os
 import platform
 import shutil
+import struct
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
@@ -27,6 +29,9 @@ _LIBRARIES = (
     "libnvidia-ptxjitcompiler.so*", "libnvidia-nvvm*.so*", "libnvidia-gpucomp.so*",
     "libnvidia-opencl.so*", "libnvidia-encode.so*", "libnvidia-cfg.so*", "libdxcore.so*",
 )  # fmt: skip
+#: Magic, offset and number of the sections; type, offset, size and link of a section.
+_ELF_HEADER, _ELF_SECTION = struct.Struct("<6s34xQ12xH"), struct.Struct("<4xI16xQQI20x")
+_SHT_DYNAMIC, _DT_SONAME = 6, 14
 
 
 class GpuDriver(Struct, frozen=True):
@@ -78,7 +83,7 @@ def find_driver(
             files |= {each.container_path: each.host_path for each in edits.mounts or ()}
             devices |= {each.path: each.host_path or each.path for each in edits.device_nodes or ()}
     files = {inside: path for inside, path in files.items() if os.path.exists(path)}
-    libraries = [files.pop(inside) for inside in list(files) if ".so" in Path(inside).suffixes]
+    libraries = [path for inside, path in files.items() if ".so" in Path(inside).suffixes]
     # After an upgrade of the driver, a specification still names the libraries that have versions
     # of their own, such as libnvidia-egl-gbm, but not that of CUDA.
     if not any(Path(path).name.startswith("libcuda.so") for path in libraries):
@@ -113,9 +118,30 @@ def _by_name(libraries: Iterable[str]) -> dict[str, str]:
         for name in os.listdir(folder):
             if name.startswith(stems) and (path := os.path.realpath(f"{folder}/{name}")) in paths:
                 named.setdefault(name, path)
+    # A hook would run ldconfig, which links each SONAME to the last of the files that have it.
+    for path in sorted(paths, reverse=True):
+        is_cuda = os.path.basename(path).startswith("libcuda.so.")
+        if soname := "libcuda.so.1" if is_cuda else _soname(path):
+            named.setdefault(soname, path)
     if "libcuda.so.1" in named:  # A hook of the specification would add this name.
         named.setdefault("libcuda.so", named["libcuda.so.1"])
     return named
+
+
+def _soname(path: str) -> str:
+    """Returns the name by which programs ask for a 64-bit library, or ""."""
+    with suppress(OSError, ValueError, LookupError, struct.error), open(path, "rb") as file:
+        fd = file.fileno()
+        magic, start, count = _ELF_HEADER.unpack(os.pread(fd, _ELF_HEADER.size, 0))
+        if magic != b"\x7fELF\x02\x01":
+            return ""
+        sections = list(_ELF_SECTION.iter_unpack(os.pread(fd, count * _ELF_SECTION.size, start)))
+        for kind, offset, size, strings in sections:
+            if kind == _SHT_DYNAMIC:
+                entries = dict(struct.iter_unpack("<qQ", os.pread(fd, size, offset)))
+                text = os.pread(fd, 256, sections[strings][1] + entries[_DT_SONAME])
+                return os.path.basename(text.partition(b"\0")[0].decode())
+    return ""
 
 
 def _specifications(folders: Sequence[str]) -> list[_Specification]:

@@ -61,6 +61,19 @@ def home_of(variables: dict[str, str]) -> str:
     return home if home.startswith("/") else "/root"
 
 
+def with_home(root: Path, variables: dict[str, str], user: str) -> dict[str, str]:
+    """Returns the variables of an image, with the home folder of its `USER` unless it sets one."""
+    name, users = user.partition(":")[0], on_disk(root, "/etc/passwd")
+    if not name or not users.is_file():
+        return variables
+    for line in users.read_text(errors="replace").splitlines():
+        match line.split(":"):
+            case [login, _, uid, _, _, home, *_] if name in (login, uid):
+                if home != "/" and on_disk(root, home).is_dir():
+                    return {"HOME": home, **variables}
+    return variables
+
+
 def adapt(root: Path, variables: dict[str, str]) -> None:
     """Prepares a new export for attempts. `variables` are those of the image."""
     on_disk(root, home_of(variables)).mkdir(parents=True, exist_ok=True)

@@ -17,6 +17,7 @@ from msgspec import Struct
 from grampus.domain.training.images import Mount
 from grampus.tasks.failure import TaskFailure
 from grampus.worker.staging.environments.images.gpu_driver import GpuDriver
+from grampus.worker.staging.environments.images.home import copy_home
 from grampus.worker.staging.environments.images.image_files import (
     NETWORK_FILES,
     PACKAGES,
@@ -51,6 +52,9 @@ class Image(Struct, frozen=True):
     #: A folder on the disk for temporary files and caches. `enter` creates it.
     scratch: Path
     bubblewrap: Bubblewrap
+    #: Its name with its digest, and why it may be outdated, for the report.
+    description: str = ""
+    warning: str = ""
 
     @property
     def path(self) -> str:
@@ -91,7 +95,7 @@ def enter(
         # In memory: the end of a layer on the disk would wait until the whole disk is synced.
         argv += ["--overlay-src", str(root), "--tmp-overlay", "/"]
     else:
-        argv += ["--ro-bind", str(root), "/"]
+        argv += ["--ro-bind", str(root), "/", *_writable_home(image)]
 
     def bind(option: str, source: str, target: str) -> None:
         if not image.bubblewrap.has_overlay:
@@ -128,6 +132,17 @@ def enter(
     for name in sorted(inside.keys() - set(declared)):
         argv += ["--setenv", name, inside[name]]
     return argv
+
+
+def _writable_home(image: Image) -> list[str]:
+    home = resolve(image.root, home_of(image.variables))
+    source, copy = on_disk(image.root, home), image.scratch / "home"
+    if home == "/" or (left := copy_home(source, copy)) is None:
+        return []
+    options = ["--bind", str(copy), home]
+    for path in left:
+        options += ["--ro-bind", str(source / path), f"{home}/{path}"]
+    return options
 
 
 def with_driver(library_path: str) -> str:

@@ -26,8 +26,9 @@ from grampus.worker.staging.environments.environment_build import EnvironmentFai
 from grampus.worker.staging.environments.environments import REMEMBERED_MS
 from grampus.worker.staging.environments.images.engine import Engine, Inspected, find_engine, run
 from grampus.worker.staging.environments.images.gpu_driver import missing_module_command
-from grampus.worker.staging.environments.images.image_files import adapt, on_disk
+from grampus.worker.staging.environments.images.image_files import adapt, on_disk, with_home
 from grampus.worker.staging.environments.images.sandbox import Bubblewrap, Image
+from grampus.worker.staging.environments.images.support import ImageSupport, find_bubblewrap
 from grampus.worker.staging.kept_folders import KeptFolders, size_of
 
 log = logging.getLogger("grampus.worker")
@@ -36,7 +37,17 @@ log = logging.getLogger("grampus.worker")
 MAX_BYTES = 100 << 30
 #: Maximum number of workflow versions whose image is remembered. The others pull again.
 MAX_PULLED = 1000
+#: For so many ms, the copy on this machine stands in for an image whose registry is unreachable.
+FALLBACK_MS = 300_000
 _VARIABLES = "variables.json"
+
+
+class _Pulled(msgspec.Struct, frozen=True):
+    image: str
+    found: Inspected
+    #: Why the pull failed, or "", and when, in ms since boot.
+    failure: str
+    at: int
 
 
 class Images:
@@ -53,8 +64,8 @@ class Images:
         #: Scratch folders of earlier processes that no attempt has claimed.
         self._left = set(os.listdir(folder / "scratch"))
         self._bubblewrap: Bubblewrap | None = None
-        #: Names of the folders by key.
-        self._pulled: dict[str, str] = {}
+        self.support = ImageSupport(environ)
+        self._pulled: dict[str, _Pulled] = {}
         #: Wall time in ms and error of failed pulls, by key.
         self._failures: dict[str, tuple[int, EnvironmentFailed]] = {}
         #: Running pulls by key, and running exports by the name of their folder.
@@ -62,16 +73,23 @@ class Images:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def __contains__(self, key: str) -> bool:
-        return self._pulled.get(key, "") in self._kept
+        pulled = self._pulled.get(key)
+        if pulled is None or pulled.found.name not in self._kept:
+            return False
+        return not pulled.failure or self._clock.ticks() - pulled.at < FALLBACK_MS
 
     def acquire(self, key: str) -> Image | None:
         """Returns an image with a new scratch folder, or None if it has to be pulled first. Give
         its `claim` to `release`. Raises OSError."""
-        name = self._pulled.get(key, "")
+        if key not in self:
+            return None
+        pulled = self._pulled[key]
+        name = pulled.found.name
         if self._bubblewrap is None or (path := self._kept.acquire(name)) is None:
             return None
         try:
             variables = msgspec.json.decode((path / _VARIABLES).read_bytes(), type=dict[str, str])
+            variables = with_home(path / "root", variables, pulled.found.user)
         except (FileNotFoundError, msgspec.DecodeError):
             self._kept.forget(name)  # Somebody has deleted it.
             self._start(_remove(path))
@@ -80,7 +98,11 @@ class Images:
             self._kept.release(name)
             raise
         scratch = self._folder / "scratch" / os.urandom(8).hex()
-        return Image(f"{name}/{scratch.name}", path / "root", variables, scratch, self._bubblewrap)
+        claim, description = f"{name}/{scratch.name}", pulled.found.describe(pulled.image)
+        warning = pulled.failure and f"ran a cached image that may be outdated: {pulled.failure}"
+        return Image(
+            claim, path / "root", variables, scratch, self._bubblewrap, description, warning
+        )
 
     def keep(self, claim: str) -> None:
         """Adds a user, for an attempt that an earlier process has launched."""
@@ -109,20 +131,21 @@ class Images:
     async def _pull(self, key: str, image: str) -> None:
         try:
             try:
-                name = await self._fetch(image)
+                pulled = await self._fetch(image)
             except OSError as error:
                 raise EnvironmentFailed(f"image {image} cannot be unpacked: {error}") from None
         except EnvironmentFailed as error:
             log.warning("%s", error)
+            self.support.check_again()
             self._failures[key] = self._clock.now(), error
             raise
         self._failures.pop(key, None)
-        self._pulled[key] = name
+        self._pulled[key] = pulled
         for old in list(self._pulled)[:-MAX_PULLED]:
             del self._pulled[old]
 
-    async def _fetch(self, image: str) -> str:
-        """Pulls and exports an image, and returns the name of its folder."""
+    async def _fetch(self, image: str) -> _Pulled:
+        """Pulls and exports an image."""
         program = find_engine(self._environ.get("PATH"))
         if program is None:
             raise EnvironmentFailed(
@@ -142,7 +165,7 @@ class Images:
         if (name := found.name) not in self._kept:
             export = self._running.get(name)
             await asyncio.shield(export or self._start(self._export(engine, image, found), name))
-        return name
+        return _Pulled(image, found, failure, self._clock.ticks())
 
     async def _export(self, engine: Engine, image: str, found: Inspected) -> None:
         with contained("removing old images"):
@@ -158,7 +181,7 @@ class Images:
             await engine.export(image, found, root, f"grampus-export-{own}-{found.name[:12]}")
             if not on_disk(root, "/bin/sh").is_file():
                 raise EnvironmentFailed(f"image {image} has no /bin/sh: use one with a shell")
-            await asyncio.to_thread(adapt, root, found.variables)
+            await asyncio.to_thread(adapt, root, with_home(root, found.variables, found.user))
             (folder / _VARIABLES).write_bytes(msgspec.json.encode(found.variables))
             size = await asyncio.to_thread(size_of, folder)
             self._kept.add(found.name, folder, size)
@@ -186,29 +209,6 @@ class Images:
         """Ends all pulls. The next process of the worker removes what they have left."""
         for task in list(self._tasks):
             task.cancel()
-
-
-async def find_bubblewrap(path: str | None, folder: Path) -> Bubblewrap:
-    """Returns the machine's bubblewrap, after trying what it can do with images in `folder`. Raises
-    EnvironmentFailed."""
-    program = shutil.which("bwrap", path=path)
-    if program is None:
-        raise EnvironmentFailed(
-            "this worker cannot run images: install bubblewrap, such as by `apt install bubblewrap`"
-        )
-    what, plain = "this worker cannot run images", [program, "--dev-bind", "/", "/"]
-    try:
-        await run([*plain, "/bin/sh", "-c", ":"], {}, what)
-    except EnvironmentFailed as error:
-        advice = "allow its user to create user namespaces, or run it as root"
-        raise EnvironmentFailed(f"{error}; {advice}", error.log) from None
-    overlay = ["--overlay-src", str(folder), "--tmp-overlay", str(folder)]
-    try:
-        await run([*plain, *overlay, "/bin/sh", "-c", ":"], {}, "images are read-only here")
-    except EnvironmentFailed as error:
-        log.warning("%s (writing needs bubblewrap 0.11 and Linux 5.11)", error)
-        return Bubblewrap(program, has_overlay=False)
-    return Bubblewrap(program, has_overlay=True)
 
 
 async def _remove(path: Path) -> None:
