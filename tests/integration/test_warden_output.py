@@ -65,6 +65,7 @@ def test_reader_follows_a_stream_past_its_hole(kind: str, tmp_path: Path) -> Non
     async def story(ground: Ground) -> None:
         ground.launch(1, sys.executable, "-S", "-c", program, timeout=60_000)
         path = str(ground.live(await ground.slot_of(1)))
+        await ground.written(Path(path))  # `Started` can arrive before the file exists.
         offset = left_out = most = 0
         while not ground.count(Ended, 1):
             try:

@@ -17,7 +17,7 @@ from grampus.worker.core.attempts import Attempts
 from grampus.worker.core.endpoint_checks import EndpointChecks
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.instructions import EndAttempt, ReadResult, ReplaceWarden, StepOutput
-from grampus.worker.process.warden_messages import Ended, KnownAttempt
+from grampus.worker.process.warden_messages import STOPPED_BY_SIGNAL, Ended, KnownAttempt
 
 _FAULTS_OF_THE_TASK = (AttemptState.FAILED, AttemptState.TIMED_OUT)
 
@@ -38,10 +38,12 @@ class WardenState:
         #: Instance of the warden for which the session was opened.
         self.session_instance = ""
         self._instance: str | None = None
+        #: The warden has got a signal, so it would never read a further launch.
+        self._is_exiting = False
 
     @property
     def may_start(self) -> bool:
-        return self.is_ready and not (self.stopping or self.needs_new_session)
+        return self.is_ready and not (self.stopping or self.needs_new_session or self._is_exiting)
 
     def restore(self, instance: str) -> None:
         self._instance = self.session_instance = instance
@@ -61,7 +63,7 @@ class WardenState:
     def on_ready(self, instance: str, running: tuple[KnownAttempt, ...]) -> None:
         """Compares the attempts of the worker with `running`, those that the warden knows."""
         same = self._instance == instance
-        self.is_ready, self._instance = True, instance
+        self.is_ready, self._instance, self._is_exiting = True, instance, False
         if same and self.session_instance == instance:
             self.needs_new_session = False
         self._attempts.waiting.restart_all(self._step.now)
@@ -146,6 +148,8 @@ class WardenState:
                 self._checks.on_started(attempt, attempt.health)
 
     def on_ended(self, ended: Ended, has_left_more: bool = False) -> None:
+        if ended.error == STOPPED_BY_SIGNAL:
+            self._is_exiting = True
         attempt = self._attempts.live.get(ended.n)
         if attempt is None:
             self._step.release_end(ended.n)
