@@ -27,7 +27,7 @@ class Slow(Site):
 def test_workers_come_in_while_a_new_leader_reads_its_ledger(tmp_path: Path) -> None:
     ground = Slow(tmp_path, "a")
     try:
-        ground.found("a")
+        ground.launch("a", "--init").ready()  # `found` would wait until the ledger is read.
         ground.worker("w")
         ground.launch("a").ready()
         with ground.client() as client:
