@@ -43,6 +43,9 @@ class Subject(Struct, frozen=True):
     #: Commands that contain other commands. Their handlers also get the complete handlers up to
     #: this subject. So no later subject may wrap those, or observe the events of all commands.
     contains: Mapping[type[Any], Callable[[Handlers, RunTransaction, Any], object]] = {}
+    #: Like `contains`, for an earlier command that applies others from now on. Its new handler
+    #: calls its earlier one, which is among the complete handlers.
+    extends: Mapping[type[Any], Callable[[Handlers, RunTransaction, Any], object]] = {}
 
 
 class Chain(Struct, frozen=True):
@@ -99,7 +102,7 @@ def compose(base: Handlers, subjects: Iterable[Subject]) -> dict[type[Any], Chai
             for kind in wrap.commands or earlier:
                 if kind in chains:
                     chains[kind] = Chain(chains[kind].handler, (*chains[kind].wraps, wrap))
-        for kind, handler in subject.contains.items():
+        for kind, handler in {**subject.contains, **subject.extends}.items():
             chains[kind] = Chain(partial(handler, handlers_of(chains)))
     return chains
 

@@ -71,7 +71,8 @@ def test_each_subject_is_in_a_place_where_it_takes_effect():
         wrapped = {kind for wrap in subject.wraps for kind in wrap.commands or earlier}
         assert wrapped <= earlier | set(subject.commands), "move it below what it wraps"
         assert not contained & {*wrapped, *subject.replaces}, "move it above those with `contains`"
-        if subject.contains:
+        assert set(subject.extends) <= earlier, "use `contains`"
+        if subject.contains or subject.extends:
             contained = earlier | set(subject.commands)
 
 

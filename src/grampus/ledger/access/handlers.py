@@ -140,6 +140,6 @@ OWNERS = Subject(
         around(people.hide_data_by_default, AddPerson, GrantRole),
     ],
 )
-LEAVERS = Subject(OWNER_VERSION, contains={DisablePerson: owners.disable_owner})
+LEAVERS = Subject(OWNER_VERSION, extends={DisablePerson: owners.disable_owner})
 #: The last subject of all, because `As` can contain any other command.
 ACTORS = Subject(ACCESS_VERSION, contains={As: apply_as})
