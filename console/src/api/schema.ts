@@ -117,6 +117,7 @@ export interface components {
             error: string;
             exit: number | null;
             files: components["schemas"]["FilesAnswer"] | null;
+            image: string;
             lease: number | null;
             metrics: {
                 [key: string]: components["schemas"]["MetricAnswer"];
@@ -460,6 +461,8 @@ export interface components {
             after: number | null;
             /** @default [] */
             alerts: components["schemas"]["AlertRuleRequest"][];
+            /** @default null */
+            ancestors: string[] | null;
             /** @default null */
             checkout: components["schemas"]["CheckoutRequest"] | null;
             /** @default false */
@@ -1504,6 +1507,13 @@ export interface components {
             waiting: components["schemas"]["RunSelectionAnswer"];
             workflows: components["schemas"]["WorkflowSummaryAnswer"][];
         };
+        OwnedAnswer: {
+            id: string;
+            /** @enum {string} */
+            kind: "job" | "invitation" | "token" | "webhook";
+            name: string;
+            user: string;
+        };
         Param: {
             /** @default [] */
             any_of: components["schemas"]["Schema"][];
@@ -1644,7 +1654,7 @@ export interface components {
         };
         ReasonAnswer: {
             /** @enum {string} */
-            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "no-free-slot" | "no-room" | "behind-others" | "unkillable" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
+            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "no-free-slot" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
             since: string | null;
             text: string;
@@ -1806,6 +1816,7 @@ export interface components {
             tick_local: string | null;
             trial: boolean;
             version: number;
+            warnings: components["schemas"]["RunWarningAnswer"][];
             workflow: string;
         };
         RunBrief: {
@@ -1846,6 +1857,12 @@ export interface components {
         RunStateAnswer: {
             id: string;
             state: components["schemas"]["RunState"];
+        };
+        RunWarningAnswer: {
+            attempt: number;
+            count: number;
+            task: string;
+            text: string;
         };
         ScaleRequest: {
             replicas: number;
@@ -2012,6 +2029,7 @@ export interface components {
             update: components["schemas"]["UpdateAnswer"] | null;
             updating: boolean;
             url: string | null;
+            url_pending: boolean;
             url_problem: string;
             version: number;
             workers: string[];
@@ -2048,6 +2066,7 @@ export interface components {
             update: components["schemas"]["UpdateAnswer"] | null;
             updating: boolean;
             url: string | null;
+            url_pending: boolean;
             url_problem: string;
             version: number;
             workers: string[];
@@ -2134,6 +2153,7 @@ export interface components {
             members: components["schemas"]["SourceMember"][];
             name: string;
             number: number;
+            takes_ancestors: boolean;
         };
         SourceFileAnswer: {
             path: string;
@@ -2175,6 +2195,8 @@ export interface components {
             from: string | null;
             /** @default null */
             id: string | null;
+            /** @default false */
+            keep_results: boolean;
             /** @default null */
             like: string | null;
             params?: {
@@ -2537,6 +2559,7 @@ export interface components {
             /** Format: date-time */
             created: string;
             disabled: boolean;
+            ended: components["schemas"]["OwnedAnswer"][];
             grants: components["schemas"]["GrantAnswer"][];
             groups: string[];
             has_password: boolean;
@@ -2545,6 +2568,7 @@ export interface components {
             /** @enum {string} */
             login: "password" | "oidc" | "invited" | "not-invited" | "none";
             name: string;
+            owned: components["schemas"]["OwnedAnswer"][];
         };
         UserList: {
             groups: components["schemas"]["GroupAnswer"][];

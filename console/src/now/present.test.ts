@@ -36,6 +36,7 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
     late: "",
     backfill: "",
     cleaning: [],
+    warnings: [],
     parent: null,
     parent_task: "",
     ...more,
