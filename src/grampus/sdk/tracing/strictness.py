@@ -1,0 +1,30 @@
+"""Decides what happens where a graph may differ from its function as plain Python."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Literal
+
+#: "warn" builds the graph that earlier releases built, and warns about each difference. "strict"
+#: turns those warnings into errors. "exact", for format 2, also preserves the types of arguments.
+Strictness = Literal["warn", "strict", "exact"]
+
+_chosen: ContextVar[Strictness] = ContextVar("grampus_strictness", default="warn")
+
+
+@contextlib.contextmanager
+def tracing_with(strictness: Strictness) -> Iterator[None]:
+    """Sets the strictness of the workflows that are traced within the block."""
+    token = _chosen.set(strictness)
+    try:
+        yield
+    finally:
+        _chosen.reset(token)
+
+
+def strictness_for(folder: Path | None) -> Strictness:
+    """Returns the strictness of a workflow whose file is in `folder`."""
+    return _chosen.get()
