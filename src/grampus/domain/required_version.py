@@ -19,6 +19,8 @@ from typing import NamedTuple
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.definition.canonical_forms import has_own_order
+from grampus.domain.definition.import_path import IMPORT_PATH
+from grampus.domain.definition.project_lines import has_project
 from grampus.domain.flow.rules import has_rules
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.resources.booking import BOOKING_VERSION, has_new_resources
@@ -209,6 +211,8 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("resources=tasks", "GPUs, or `resources` for tasks", has_new_resources, BOOKING_VERSION),
     _task("spark", "tasks that use a Spark service", lambda task: task.spark is not None),
     _task("requires", "tasks with an environment", lambda task: bool(task.requires), 4),
+    _task("requires=project", "projects that uv installs", lambda t: has_project(t.requires), 9),
+    _task(f"env={IMPORT_PATH}", "projects in format 2", lambda task: IMPORT_PATH in task.env, 9),
     _task("requires=order", "ordered index options", lambda t: has_own_order(t.requires), 8),
     *(
         Feature(4, field, "secrets and connections", _has_secrets)

@@ -33,7 +33,7 @@ from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
 from grampus.sdk.tracing.param_types import param_of, schema_of
 from grampus.sdk.tracing.refs import Item, ParamRef, TraceError
-from grampus.sdk.tracing.requirements import read_requires, with_default
+from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
@@ -247,6 +247,8 @@ class WorkflowFunction:
         notify = self._options.get("notify")
         rules = notify if isinstance(notify, list | tuple) else [] if notify is None else [notify]
         requires = self._options.get("requires")
+        if requires is None:
+            requires = default_requires(self.source.parent)
         if requires is not None:
             shared = read_requires(trace.reader, requires, "requires", self.source.parent)
             trace.tasks = [

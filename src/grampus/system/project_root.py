@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from pathlib import Path
 
 PROJECT_FILE = "grampus.yaml"
@@ -31,9 +32,32 @@ def find_root(folder: Path) -> Path | None:
     return next(filter(is_project, (folder, *folder.parents)), None)
 
 
+def format_2_root(folder: Path) -> Path | None:
+    """Returns the root of the project around `folder`, if that project has `format: 2`."""
+    if (root := find_root(folder.absolute())) is None:
+        return None
+    try:
+        return root if _is_format_2((root / PROJECT_FILE).read_bytes()) else None
+    except OSError:
+        return None
+
+
+@lru_cache(maxsize=8)
+def _is_format_2(content: bytes) -> bool:
+    import yaml  # Imported here, because most commands don't need it.
+
+    try:
+        fields = yaml.load(content, yaml.BaseLoader)
+    except (yaml.YAMLError, RecursionError):
+        return False  # Loading the project reports the error.
+    return isinstance(fields, dict) and fields.get("format") == "2"
+
+
 def base_of(folder: Path, names: Iterable[str]) -> Path:
     """Returns the folder in which a workflow of `folder` finds these relative paths: the root of
-    its project if only that has any of them, and otherwise `folder`."""
+    its project in format 2 or if only that has any of them, and otherwise `folder`."""
+    if top := format_2_root(folder):
+        return top
     paths = [name for name in names if name.strip("./") and not os.path.isabs(name)]
     if any(os.path.exists(folder / name) for name in paths) or not (root := find_root(folder)):
         return folder

@@ -51,7 +51,9 @@ def run() -> int:
             os.close(int(shim))  # With an older grampus, each attempt has a process of its own.
             shim = ""
     if bundle:
-        sys.path.insert(0, bundle)
+        # As in `domain.definition.import_path`, which an older grampus lacks.
+        names = os.environ.get("_GRAMPUS_IMPORT_PATH", ".").split(":")
+        sys.path[:0] = [bundle if name == "." else f"{bundle}/{name}" for name in names]
     return serve(int(shim)) if shim else main()
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.definition.import_path import import_path
 from grampus.domain.definition.polling import NOT_YET_EXIT, poll_interval
 from grampus.domain.templates.references import STRICT, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain, render
@@ -154,8 +155,10 @@ def _scope(spec: Spec) -> dict[str, Any]:
 
 def _run(spec: Spec, arguments: Mapping[str, Any] | None, hooks: python.Hooks | None) -> Any:
     """Executes the action of the task, and returns its output."""
-    if spec.bundle is not None and spec.bundle not in sys.path[:1]:
-        sys.path.insert(0, spec.bundle)
+    if spec.bundle is not None:
+        folders = import_path(spec.bundle, spec.task.env)
+        if sys.path[: len(folders)] != folders:
+            sys.path[:0] = folders
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
         return python.call(spec.task.action.call, arguments, hooks)

@@ -46,8 +46,16 @@ def init(
     if (above := find_root(root)) not in (None, root):
         raise UsageError(f"{root} is inside of the project {above}: choose a folder outside of it")
     name = name or re.sub(r"[^A-Za-z0-9_.-]+", "-", root.name).strip("_.-")[:64] or "project"
-    has_workflows = root.is_dir() and bool(open_project(root, name).sources)
-    files = project_files(root, name, with_example=not has_workflows)
+    sources = open_project(root, name).sources if root.is_dir() else {}
+    has_workflows = bool(sources)
+    # Listing the root itself would import scripts such as setup.py.
+    paths = {
+        os.path.relpath(path if path.parent == root else path.parent, root) for path in sources
+    }
+    listed = sorted(path for path in paths if paths.isdisjoint(map(str, Path(path).parents)))
+    files = project_files(
+        root, name, with_example=not has_workflows, workflows=listed or ["workflows"]
+    )
     created = _create(files)
     shown = {path: os.path.relpath(path, root) for path in files}
     if output is Format.json:
@@ -56,6 +64,11 @@ def init(
         return
     for path in files:
         print(f"{'created' if path in created else 'kept   '} {escape(shown[path])}")
+    if has_workflows and above is None:
+        note(f"note: deploying imports every Python file in {escape(', '.join(listed))}")
+    for path in created:
+        if path.parent.name == ".gitlab":
+            note(f"note: add `include: .gitlab/{path.name}` to your .gitlab-ci.yml")
     steps = [f"cd {shlex.quote(folder)}"] * (root != Path.cwd())
     steps.append("grampus up                            start a node, in another terminal")
     if has_workflows:

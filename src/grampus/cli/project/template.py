@@ -5,20 +5,28 @@ from __future__ import annotations
 import json
 import os
 import re
+import sys
+from collections.abc import Sequence
 from contextlib import suppress
 from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from grampus.sdk.loading.project.git import current_branch, default_branch, find_repository
+from grampus.sdk.loading.project.git import (
+    current_branch,
+    default_branch,
+    find_repository,
+    remote_url,
+)
 from grampus.system.project_root import PROJECT_FILE
 
 _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
+format: 2
 
-# Workflows and services are found in all subfolders. To search only some:
-# workflows: [workflows, services]
+# Grampus imports every Python file in these folders, and reads their YAML workflows.
+workflows: %(workflows)s
 
 # Paths that are neither searched nor sent to workers:
 # exclude: [drafts, dbt/target]
@@ -77,6 +85,7 @@ _JOB = """\
 #   GRAMPUS_SERVER      variable: the address of your server, such as https://grampus.example.org:8470
 #   GRAMPUS_CA_PEM      variable: its tls/ca.pem, unless its certificate is publicly trusted
 %(more)s#   GRAMPUS_TOKEN       secret of the environment "production": a token with the role author
+#     (a private repository on GitHub Free has no environments: use a repository secret)
 #   GRAMPUS_PLAN_TOKEN  secret: a token of the same user that can only plan, created with
 #     --only getSource,planDeployment,hasBundle,putBundle,getWorkflow,listBundleFiles
 name: grampus %(name)s
@@ -121,30 +130,82 @@ _INSTALL = """\
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0  # With the history, Grampus can tell which of two commits is newer.
+          submodules: recursive
+          lfs: true
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.12"
+          python-version: "%(python)s"
       - name: Install
         run: |
-          pip install "${GRAMPUS_PACKAGE:?set this variable to git+URL@REF of Grampus}"
-          if [ -f requirements.txt ]; then pip install -r requirements.txt; fi
+%(commands)s
+          echo "$VIRTUAL_ENV/bin" >> "$GITHUB_PATH"
           if [ -n "$CA_PEM" ]; then
             echo "$CA_PEM" > "$RUNNER_TEMP/ca.pem"
             echo "GRAMPUS_CA=$RUNNER_TEMP/ca.pem" >> "$GITHUB_ENV"
           fi"""
+#: These work in any CI system, and keep working when the project gets a lock file.
+_COMMANDS = (
+    "pip install uv && uv venv --seed && . .venv/bin/activate",
+    "if [ -f uv.lock ]; then uv sync --locked --inexact",
+    "elif [ -f requirements.txt ]; then pip install -r requirements.txt",
+    "elif grep -qsx '.project.' pyproject.toml; then uv pip install -r pyproject.toml; fi",
+    'pip install "${GRAMPUS_PACKAGE:?set this variable to git+URL@REF of Grampus}"',
+)
+_GITLAB_JOB = """\
+# Tests every change, shows the plan of a merge request, and deploys the default branch.
+# Under Settings > CI/CD > Variables, add:
+#   GRAMPUS_SERVER      the address of your server, such as https://grampus.example.org:8470
+#   GRAMPUS_CA          type File: its tls/ca.pem, unless its certificate is publicly trusted
+#   GRAMPUS_PACKAGE     what pip installs as Grampus, such as git+URL@REF
+#   GRAMPUS_TOKEN       protected and masked: a token with the role author
+#   GRAMPUS_PLAN_TOKEN  masked: a token of the same user that can only plan, created with
+#     --only getSource,planDeployment,hasBundle,putBundle,getWorkflow,listBundleFiles
+.grampus-%(name)s:
+  image: python:%(python)s
+  variables:
+    GIT_DEPTH: "0"  # With the history, Grampus can tell which of two commits is newer.
+    GIT_SUBMODULE_STRATEGY: recursive
+  before_script:
+    - |
+          cd %(folder)s
+%(commands)s
+check-%(name)s:
+  extends: .grampus-%(name)s
+  rules:
+    - if: $CI_MERGE_REQUEST_IID || $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  script:
+    - grampus workflow validate .
+%(test)s    - |
+      if [ -n "$CI_MERGE_REQUEST_IID" ] && [ -n "$GRAMPUS_PLAN_TOKEN" ]; then
+        GRAMPUS_TOKEN="$GRAMPUS_PLAN_TOKEN" grampus deploy --prune --dry-run
+      fi
+deploy-%(name)s:
+  extends: .grampus-%(name)s
+  stage: deploy
+  resource_group: grampus-%(name)s
+  rules:
+    - if: $GRAMPUS_SERVER && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
+  script:
+    - grampus deploy --prune
+"""
 
 
-def project_files(root: Path, name: str, *, with_example: bool) -> dict[Path, str]:
+def project_files(
+    root: Path, name: str, *, with_example: bool, workflows: Sequence[str] = ("workflows",)
+) -> dict[Path, str]:
     """Returns the text of each file. The CI job belongs at the top of the repository."""
     top = find_repository(root) or root
     branch = default_branch(top) or ("master" if current_branch(top) == "master" else "main")
     values = {
-        "name": name, "branch": json.dumps(branch), "install": _INSTALL,
+        "name": name, "branch": json.dumps(branch), "python": _python_version(root, top),
+        "workflows": json.dumps(list(workflows), ensure_ascii=False),
+        "commands": "\n".join(f"          {line}" for line in _COMMANDS),
         "requirement": _requirement(), "folder": json.dumps(os.path.relpath(root, top)),
         "test": "      - run: pip install pytest && pytest\n" * with_example,
         # A module of the user's with that name would hide the package, or lack the function.
         "package": "example_shared" if _has_other_shared(root) else "shared",
     }  # fmt: skip
+    values["install"] = _INSTALL % values
     line = "#   GRAMPUS_PACKAGE     variable: what pip installs as Grampus, such as git+URL@REF\n"
     values["more"] = line * ("vars." in values["requirement"])
     files = {root / PROJECT_FILE: _PROJECT % values}
@@ -157,9 +218,24 @@ def project_files(root: Path, name: str, *, with_example: bool) -> dict[Path, st
             root / "conftest.py": _CONFTEST,
         }
     job = "grampus.yml" if top == root else f"grampus-{name}.yml"
-    files[top / ".github/workflows" / job] = _JOB % values
+    pipeline = top / ".gitlab-ci.yml"
+    if pipeline.is_file() or re.match(r"(\w+://)?([^/]*@)?[^/:]*gitlab", remote_url(top)):
+        values["test"] = "    - pip install pytest && pytest\n" if with_example else ""
+        is_taken = pipeline.is_file() and f".grampus-{name}:".encode() not in pipeline.read_bytes()
+        files[top / ".gitlab" / job if is_taken else pipeline] = _GITLAB_JOB % values
+    else:
+        files[top / ".github/workflows" / job] = _JOB % values
     files[root / ".gitignore"] = "__pycache__/\n.pytest_cache/\n.venv/\n"
     return files
+
+
+def _python_version(root: Path, top: Path) -> str:
+    """Returns the version in `.python-version`, or else that of this Python."""
+    for folder in (root, top):
+        with suppress(OSError, ValueError):
+            if found := re.search(r"3\.\d+", (folder / ".python-version").read_text()):
+                return found[0]
+    return f"{sys.version_info.major}.{sys.version_info.minor}"
 
 
 def _has_other_shared(root: Path) -> bool:

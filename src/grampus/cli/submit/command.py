@@ -76,7 +76,7 @@ def submit(
         Path | None, _option("PATH", "The folder to send (default: the current one).")
     ] = None,
     no_folder: Annotated[bool, typer.Option("--no-folder", help="Send no files.")] = False,
-    include: Annotated[Texts, _option("PATTERN", "Also send files that git ignores.")] = None,
+    include: Annotated[Texts, _option("PATTERN", "Also send ignored or hidden files.")] = None,
     exclude: Annotated[Texts, _option("PATTERN", "Don't send these files.")] = None,
     requires: Annotated[
         Texts, _option("FILE", "Install a requirements file, or a package such as torch==2.5.")
@@ -136,8 +136,9 @@ def submit(
 ) -> None:
     """Run a command on the cluster with this folder's files.
 
-    It prints the command's output. Ctrl-C leaves the job running. Hidden files, virtual
-    environments and whatever .gitignore or .grampusignore names are not sent.
+    It prints the command's output. Ctrl-C leaves the job running. It sends the files that git
+    tracks, and new ones that are neither ignored nor hidden. Credential files such as .env need
+    --include. If the folder has a uv.lock, the job runs with its packages.
 
     Exit codes: that of the command; 1 if a part of a sweep failed; 124 after --timeout; 125 if the
     job could not run or was cancelled; 130 after Ctrl-C.
@@ -150,7 +151,7 @@ def submit(
       grampus submit --nodes 4 --gpu 8 -- torchrun train.py --out {checkpoints}
     """
     from grampus.cli.publishing import warn_of_groups
-    from grampus.cli.submit import definition, sent_files
+    from grampus.cli.submit import definition, job_project, sent_files
     from grampus.cli.submit.follow import follow_job, warn_if_impossible
 
     resources = {
@@ -170,10 +171,11 @@ def submit(
     task = definition.job_task(command, each or [], env or [], secret or [], options)
     root = sent_files.choose_folder(folder, no_folder, has_patterns=bool(include or exclude))
     sent = sent_files.select(root, include or [], exclude or [])
+    task, remarks = job_project.with_packages(task, sent, command[0])
     with connect() as client:
         name = name or definition.job_name(client, root)
         loaded = definition.load_job(name, task, sent, description)
-        for remark in (*sent.remarks(command), *(each.message for each in loaded.notes)):
+        for remark in (*sent.remarks(command), *remarks, *(each.message for each in loaded.notes)):
             note(f"note: {escape(remark)}")
         if gpu is None and any(word.partition("=")[0] == "--gpu" for word in command):
             note("note: the job gets no GPU. To ask for one, put --gpu before the command")

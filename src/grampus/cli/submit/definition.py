@@ -20,6 +20,7 @@ from typing import Any
 import msgspec
 
 from grampus import ids
+from grampus.cli.submit.job_project import with_checkout
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
 from grampus.domain.templates.template import is_template
@@ -238,6 +239,7 @@ def load_job(
     if problems:
         raise InvalidInput([_for_flag(problem) for problem in problems])
     workflow, bundle = declared[0].workflow, sent.pack()
+    workflow = msgspec.structs.replace(workflow, tasks=(with_checkout(workflow.tasks[0], sent),))
     if bundle is not None:
         tasks = with_digests(workflow.tasks, bundle)
         workflow = msgspec.structs.replace(workflow, bundle=ids.content_hash(bundle), tasks=tasks)

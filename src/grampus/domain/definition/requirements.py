@@ -21,6 +21,10 @@ from grampus.domain.definition.canonical_forms import (
     index_first,
     split_option,
 )
+from grampus.domain.definition.project_lines import (
+    is_itself,
+    project_line,
+)
 
 #: Options that can have a line of their own, with the type of their values.
 OPTIONS = {
@@ -192,6 +196,8 @@ def is_archive(text: str) -> bool:
 
 
 def _path(text: str) -> str:
+    if is_itself(text):
+        return text
     plain, _, digest = text.partition(_DIGEST)
     parts = [part for part in plain.split("/") if part not in ("", ".")]
     if plain.startswith(("/", "~")) or ".." in parts or not parts:
@@ -202,6 +208,10 @@ def _path(text: str) -> str:
 
 def local_path(line: str) -> str | None:
     """Returns the path in a canonical line, relative to the bundle; None if it contains none."""
+    if project := project_line(line):
+        return project.folder + project.file
+    if is_itself(line):
+        return "."
     return line.partition(_DIGEST)[0].removeprefix("./") if line.startswith("./") else None
 
 

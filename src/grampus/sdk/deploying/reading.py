@@ -15,6 +15,7 @@ from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.loading.load import DECLARES_NOTHING, finish, load_file
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
+from grampus.sdk.loading.project.format_1 import left_behind
 from grampus.sdk.loading.project.tree import Project
 from grampus.system.project_root import PROJECT_FILE, find_root, is_project
 from grampus.system.text_files import display_path
@@ -52,6 +53,8 @@ def load_project(project: Project) -> list[Loaded]:
     for path in project.sources:
         found, wrong = load_file(path, project)
         if [each.message for each in wrong] == [DECLARES_NOTHING]:
+            if project.whole:
+                continue  # A module with tasks or helpers.
             # Such as a file whose workflow is behind a condition.
             text = "is not deployed, because it has no workflow or service at its top level"
             project.notes.append(Problem(text, wrong[0].file))
@@ -66,6 +69,8 @@ def load_project(project: Project) -> list[Loaded]:
         if len(problems) >= MAX_PROBLEMS:
             break
     problems += project.problems
+    if not project.whole and not problems:
+        project.notes += left_behind(project)
     if not loaded and not problems:
         text = "no file of this project declares a workflow or service"
         problems += [Problem(text, display_path(str(project.root))), *project.notes]
@@ -77,6 +82,8 @@ def check_gone(project: Project, loaded: Sequence[Loaded], gone: Iterable[tuple[
     `gone` has the name and the file of each workflow that pruning would remove."""
     if gone := list(gone):
         read = {each.source for each in loaded}
+        if project.whole:
+            read.update(project.sources)
         if problems := [*_still_there(project, read, gone), *project.skipped]:
             raise InvalidInput(problems)
 

@@ -27,7 +27,12 @@ SKIPPED = frozenset({"__pycache__", "venv", "node_modules"})
 _TIME = (1980, 1, 1, 0, 0, 0)
 #: The first line of a file that Git LFS has not downloaded.
 _LFS_POINTER = b"version https://git-lfs.github.com/spec/v1"
-_ADVICE = "leave out what workers can fetch themselves; `include` names what is needed"
+_ADVICE = "leave out what workers can fetch themselves, for example in a .grampusignore"
+
+
+def is_environment(folder: Path) -> bool:
+    """Returns True for a virtual environment or a conda environment."""
+    return any(os.path.exists(folder / mark) for mark in ("pyvenv.cfg", "conda-meta"))
 
 
 def list_files(folder: Path) -> Iterator[Path]:
@@ -39,7 +44,7 @@ def list_files(folder: Path) -> Iterator[Path]:
             for name in folders
             if not name.startswith(".")
             and name not in SKIPPED
-            and not Path(base, name, "pyvenv.cfg").exists()
+            and not is_environment(Path(base, name))
         )
         for name in sorted(files):
             if not name.startswith(".") and not name.endswith((".pyc", ".pyo")):

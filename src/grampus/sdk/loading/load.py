@@ -14,13 +14,14 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
+from grampus.domain.definition.project_lines import PROJECT_FILES
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
 from grampus.domain.workflow import Python, Serve, Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.flow import WorkflowFunction
-from grampus.sdk.loading.bundle import list_files, pack
+from grampus.sdk.loading.bundle import list_files
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
 from grampus.sdk.loading.left_out import left_out, paths_above
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
@@ -31,7 +32,9 @@ from grampus.sdk.loading.named_files import add_named_files
 from grampus.sdk.loading.packages import ModuleLocation, locate_module
 from grampus.sdk.loading.program_size import PROGRAM_LIMITS, is_huge_program
 from grampus.sdk.loading.project.files import ProjectFiles
+from grampus.sdk.loading.project.format_1 import pack_guessed, unused_lock
 from grampus.sdk.loading.project.tree import Project
+from grampus.sdk.loading.project.whole import WholeFiles, with_import_path
 from grampus.sdk.loading.required_files import with_digests
 from grampus.sdk.loading.score_paths import with_folder
 from grampus.sdk.loading.source_files import SourceFiles
@@ -41,6 +44,7 @@ from grampus.sdk.service_declarations.model_service import ModelService
 from grampus.sdk.service_declarations.service import ServiceFunction
 from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
+from grampus.system.project_root import format_2_root
 from grampus.system.text_files import decode_text, working_in
 
 #: Matches a field of a task whose name ends with a number, such as `tasks.count_2.timeout`.
@@ -111,6 +115,8 @@ def load(path: Path) -> list[Loaded]:
     """
     path = Path(os.path.abspath(path))
     if os.path.isdir(path):
+        if format_2_root(path) and (project := Project.around(path)):
+            return _load_part(path, project)
         return _load_folder(path)
     return finish(*load_file(path, Project.around(path.parent)))
 
@@ -121,20 +127,68 @@ def load_file(path: Path, project: Project | None) -> tuple[list[Loaded], list[P
     if not found:
         return [], problems
     loaded: list[Loaded] = []
-    around = locate_module(path, project.module_roots if project else None)
+    around = project.locate(path) if project else locate_module(path)
     for read in found:
         location = read.location(around)
+        if project and project.whole:
+            each, wrong = _with_whole_project(read, path, location, project)
+            loaded.append(each)
+            problems += wrong
+            continue
         needed = _collector(project, path.parent, location, read.task_places)
         if path.suffix == ".py" and not location.package:
             needed.add_source(path)
         add_named_files(needed, read.workflow, read.include)
         problems += read.file_problems(needed)
-        bundle, wrong = pack(
-            path.parent, needed.files, path, needed.packages, project.root if project else None
+        bundle, wrong, notes = pack_guessed(
+            path.parent, needed.files, path, needed.packages, project
         )
+        notes += unused_lock(read.workflow, path.parent, project)
         problems += [] if read.stored else wrong
-        loaded.append(_loaded(read, bundle, path, read.all_notes(needed)))
+        loaded.append(_loaded(read, bundle, path, [*read.all_notes(needed), *notes]))
     return loaded, problems
+
+
+def _with_whole_project(
+    read: _Declaration, path: Path, location: ModuleLocation, project: Project
+) -> tuple[Loaded, list[Problem]]:
+    """Packs a workflow of a project in format 2. A service with `include` gets only those files, so
+    that other changes don't restart it."""
+    whole = project.whole
+    assert whole is not None
+    if read.stored or _is_model(read.workflow):
+        return _loaded(read, None, path, read.notes), []
+    files = list(whole.files)
+    is_service = read.workflow.service is not None
+    if is_service and read.include:
+        files = [file for file in files if file.name in PROJECT_FILES]
+    needed = WholeFiles(whole, [*files, path], location, read.task_places)
+    if is_service and not read.include:
+        needed.add_note("", "any change in the project restarts it: list its files in `include`")
+    for pattern in read.include:
+        needed.add_pattern(pattern)
+    add_named_files(needed, read.workflow, ())
+    bundle, wrong = whole.pack(frozenset(needed.files))
+    folders = [*read.roots, location.root, *project.module_roots, *location.extra_roots]
+    workflow = with_import_path(read.workflow, project.root, folders)
+    notes = [*read.all_notes(needed), *whole.notes(needed.files)]
+    loaded = _loaded(msgspec.structs.replace(read, workflow=workflow), bundle, path, notes)
+    return loaded, [*read.file_problems(needed), *wrong]
+
+
+def _load_part(folder: Path, project: Project) -> list[Loaded]:
+    """Returns the workflows in one folder of a project in format 2."""
+    loaded: list[Loaded] = []
+    problems: list[Problem] = []
+    for path in project.sources:
+        if path.is_relative_to(folder):
+            found, wrong = load_file(path, project)
+            loaded += found
+            problems += [each for each in wrong if each.message != DECLARES_NOTHING]
+    if not loaded and not problems:
+        text = "has none of the project's workflows: list it under `workflows` in grampus.yaml"
+        problems.append(Problem(text, display_path(str(folder))))
+    return finish(loaded, [*problems, *project.problems, *project.skipped])
 
 
 def _collector(
@@ -175,8 +229,9 @@ def _load_folder(folder: Path) -> list[Loaded]:
             packages |= needed.packages
             read.append((path, each, each.all_notes(needed)))
             problems += each.file_problems(needed, in_folder=True)
-    bundle, wrong = pack(folder, files, folder, packages)
+    bundle, wrong, warnings = pack_guessed(folder, files, folder, packages, None)
     if read and not wrong:
+        read[0][2].extend([*warnings, *unused_lock(read[0][1].workflow, folder, None)])
         read[0][2].extend(left_out(folder, files, sources, may_declare_workflow))
     loaded = [_loaded(each, bundle, path, notes) for path, each, notes in read]
     return finish(loaded, [*wrong, *problems])
@@ -309,10 +364,12 @@ def _read_yaml(path: Path) -> tuple[list[_Declaration], list[Problem]]:
 
 def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration], list[Problem]]:
     """Imports a Python file, and traces the workflow functions and services that it defines."""
-    location = locate_module(path, project.module_roots if project else None)
+    location = project.locate(path) if project else locate_module(path)
+    is_whole = project is not None and project.whole is not None
+    first = location.root if is_whole else path.parent
     # What a project declares must not depend on where its command is run.
     at_root = working_in(project.root) if project else contextlib.nullcontext()
-    with importing(path.parent, location, project.module_roots if project else ()), at_root:
+    with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
         with recording() as declared:
             module, problems = run_file(path, location)
@@ -324,7 +381,9 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
     found = [msgspec.structs.replace(_of_traced(each), roots=roots) for _, each in traced]
-    if not location.package and any(_calls(each.workflow, location.name) for each in found):
+    if not (is_whole or location.package) and any(
+        _calls(each.workflow, location.name) for each in found
+    ):
         notes += paths_above(path)
     found[0] = msgspec.structs.replace(found[0], notes=(*found[0].notes, *notes))
     problems += [problem for _, each in traced for problem in each.problems]
@@ -399,17 +458,22 @@ def _load_function(flow: object) -> tuple[Loaded, list[WorkflowFunction]]:
     folder = path.parents[depth + (1 if path.name == "__init__.py" else 0)]
     workflow = _rename_main(traced.workflow)
     read = msgspec.structs.replace(_of_traced(traced), workflow=workflow)
-    needed = _collector(project, folder, location, read.task_places)
-    needed.add_source(path)
-    if depth:
-        needed.add_module(module)
-    add_named_files(needed, workflow, read.include)
-    bundle, wrong = pack(
-        folder, needed.files, path, needed.packages, project.root if project else None
-    )
-    problems = [*traced.problems, *read.named(needed.problems), *wrong]
-    problems = _with_names(problems, location.name, path, [workflow])
-    (loaded,) = finish([_loaded(read, bundle, path, read.all_notes(needed))], problems)
+    if project and project.whole:
+        root = location.root if module == "__main__" else folder
+        location = msgspec.structs.replace(location, root=root)
+        loaded, wrong = _with_whole_project(read, path, location, project)
+    else:
+        needed = _collector(project, folder, location, read.task_places)
+        needed.add_source(path)
+        if depth:
+            needed.add_module(module)
+        add_named_files(needed, workflow, read.include)
+        bundle, wrong, notes = pack_guessed(folder, needed.files, path, needed.packages, project)
+        wrong = [*read.named(needed.problems), *wrong]
+        notes += unused_lock(workflow, folder, project)
+        loaded = _loaded(read, bundle, path, [*read.all_notes(needed), *notes])
+    problems = _with_names([*traced.problems, *wrong], location.name, path, [workflow])
+    (loaded,) = finish([loaded], problems)
     return loaded, [
         each for each in traced.functions.values() if isinstance(each, WorkflowFunction)
     ]

@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterator
 
 from msgspec import Struct
 
+from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.workflow import Python, Task
 from grampus.errors import Problem
 from grampus.sdk.loading.loaded import Loaded
@@ -77,6 +78,9 @@ def outside_modules(loaded: Loaded, bundled: Modules) -> Iterator[tuple[str, lis
     """Yields each module that is neither in the bundle nor known to be installed, with the tasks
     that call it."""
     for module, tasks in calls_of(loaded).items():
+        folders = tasks[0].env.get(IMPORT_PATH, "").split(":")
+        if any(f"{folder.replace('/', '.')}.{module}" in bundled for folder in folders):
+            continue
         top = module.partition(".")[0]
         if module in bundled:
             continue

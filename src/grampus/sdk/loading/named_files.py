@@ -16,6 +16,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from grampus.domain.definition.project_lines import (
+    PROJECT_FILES,
+    project_line,
+)
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.graph import references_of
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -36,6 +40,10 @@ from grampus.sdk.loading.shell_checks import (
 from grampus.sdk.loading.shell_words import expanded_words, fill_params, plain_words
 from grampus.sdk.loading.source_files import SourceFiles
 from grampus.sdk.tracing.trace import display_path
+from grampus.sdk.tracing.uv_projects import (
+    local_paths,
+    reader_of,
+)
 from grampus.system.text_files import decode_text
 from grampus.tasks.sql.file_templates import find_template
 from grampus.tasks.sql.statements import split_statements
@@ -88,10 +96,12 @@ def _add_task(
     if task.cwd and not is_template(task.cwd) and not task.cwd.startswith(("/", "~")):
         sources.add_path(f"{task.cwd.rstrip('/')}/", base)
         base = base / task.cwd
-    for path in filter(None, map(local_path, task.requires)):
+    for path in _required_paths(sources, task):
         # With a slash, it may also be a folder.
         if not sources.add_path(f"./{path}", sources.folder):
-            text = f"there is no file or folder {path} beside the workflow's"
+            text = f"there is no file or folder {path} {sources.beside}"
+            if path == ".":
+                text = "to install the project itself, add the line `format: 2` to its grampus.yaml"
             sources.add_problem(f"tasks.{task.name}.requires", text)
     match task.action:
         case Shell(command=command):
@@ -113,6 +123,15 @@ def _add_task(
                 taken = [defaults.get(name) for name in references_of(task).params]
                 texts = [fill_params(text, defaults) for text in texts_in([params, taken])]
                 add_notebook_files(sources, notebook, start, texts, field)
+
+
+def _required_paths(sources: SourceFiles, task: Task) -> Iterator[str]:
+    """Yields the files and folders from which a task installs packages."""
+    yield from filter(None, map(local_path, task.requires))
+    for project in filter(None, map(project_line, task.requires)):
+        read = reader_of(sources.locate(project.folder + project.file).parent)
+        for name in (*filter(read, PROJECT_FILES), *local_paths(read)):
+            yield os.path.normpath(project.folder + name)
 
 
 def _add_command(
@@ -169,7 +188,7 @@ def _note_missing(sources: SourceFiles, task: Task) -> None:
     script = _FIRST_SCRIPT.match(command)
     for field, name in (("cwd", cwd), ("shell", script and os.path.join(cwd, script[1]))):
         if name and not sources.can_send(name):
-            text = f"{name} is not in the folder of this file, so workers do not get it"
+            text = f"{name} is not {sources.inside}, so workers do not get it"
             sources.add_missing(
                 f"tasks.{task.name}.{field}", f"{text}: add it, or use an absolute path"
             )
@@ -193,7 +212,7 @@ def _add_file(sources: SourceFiles, field: str, file: str) -> bool:
     if sources.add_path(file, sources.folder):
         return True
     known = (str(path.relative_to(sources.folder)) for path in _beside(sources.folder))
-    text = f"there is no file {file} beside the workflow's{did_you_mean(file, known)}"
+    text = f"there is no file {file} {sources.beside}{did_you_mean(file, known)}"
     sources.add_problem(field, text)
     return False
 

@@ -48,10 +48,13 @@ class ModuleLocation(Struct, frozen=True):
         return [self.root / top] if own and top == own else find_module(top, self.extra_roots)
 
 
-def locate_module(path: Path, shared: Iterable[Path] | None = None) -> ModuleLocation:
+def locate_module(
+    path: Path, shared: Iterable[Path] | None = None, packages_below: Path | None = None
+) -> ModuleLocation:
     """Returns the location of the file `path`, which may also be a YAML file. The file is parsed,
     but not run. `shared`: the module folders of its project, which take the place of the working
-    directory."""
+    directory. Below the folder `packages_below`, a file beside an `__init__.py` is always part of
+    that package."""
     depth = 0
     while (path.parents[depth] / "__init__.py").is_file() and depth + 1 < len(path.parents):
         depth += 1
@@ -66,6 +69,9 @@ def locate_module(path: Path, shared: Iterable[Path] | None = None) -> ModuleLoc
     elif path.is_relative_to(here):
         extra_roots.append(here)
     level = max(_levels(tree.body), default=0)  # The most dots in a relative import.
+    if packages_below is not None:
+        depth = min(depth, len(path.relative_to(packages_below).parts) - 1)
+        level = max(level, depth)
     if not level or level >= len(path.parents):
         return ModuleLocation(path.stem, path.parent, tuple(dict.fromkeys(extra_roots)))
     root = path.parents[max(level, depth)]

@@ -8,12 +8,22 @@ from __future__ import annotations
 
 import hashlib
 import io
+import os
 import zipfile
 
 from msgspec.structs import replace
 
+from grampus.domain.definition.project_lines import (
+    LOCK,
+    PROJECT_FILES,
+    PYPROJECT,
+    project_line,
+)
 from grampus.domain.definition.requirements import local_path, with_digest
 from grampus.domain.workflow import Task
+from grampus.sdk.tracing.uv_projects import (
+    local_paths,
+)
 
 
 def with_digests(tasks: tuple[Task, ...], bundle: bytes) -> tuple[Task, ...]:
@@ -36,8 +46,18 @@ def with_digests(tasks: tuple[Task, ...], bundle: bytes) -> tuple[Task, ...]:
 
 def _digest(archive: zipfile.ZipFile, path: str) -> str:
     found = hashlib.sha256()
-    for name in archive.namelist():
-        if name == path or name.startswith(f"{path}/"):
+    names, paths = archive.namelist(), [path]
+    if project := project_line(f"./{path}"):
+        folder = project.folder
+
+        def read(name: str) -> bytes:
+            return archive.read(folder + name) if folder + name in names else b""
+
+        paths = [os.path.normpath(folder + name) for name in (*PROJECT_FILES, *local_paths(read))]
+        if not read(LOCK) and b"workspace" in read(PYPROJECT):
+            paths = ["."]  # Only a lock file lists the folders of the members.
+    for name in names:
+        if any(each in (".", name) or name.startswith(f"{each}/") for each in paths):
             content = hashlib.sha256(archive.read(name)).digest()
             found.update(name.removeprefix(path).encode() + b"\0" + content)
     return found.hexdigest()[:32]

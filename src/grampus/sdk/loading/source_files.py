@@ -32,6 +32,10 @@ _NO_ROOM = (
 class SourceFiles:
     """The files that a workflow needs, and the problems with them."""
 
+    #: For messages: where a relative path has to be.
+    beside = "beside the workflow's"
+    inside = "in the folder of this file"
+
     def __init__(
         self,
         folder: Path,

@@ -36,7 +36,9 @@ class ModelService:
         done = reader.read_fields(given, "", MODEL_SERVICE)
         if "requires" in done:
             folder = self.source.parent
-            done["requires"] = read_requires(reader, done["requires"], "requires", folder)
+            done["requires"] = read_requires(
+                reader, done["requires"], "requires", folder, has_bundle=False
+            )
         action = read_model(reader, done)
         workflow, replicas = make_service(reader, self.name, action, None, done)
         is_consequence = reader.consequence_filter()

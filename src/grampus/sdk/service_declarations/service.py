@@ -13,7 +13,7 @@ from grampus.sdk.declare import Duration, first_line
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import FieldReader
-from grampus.sdk.tracing.requirements import read_requires
+from grampus.sdk.tracing.requirements import default_requires, read_requires
 from grampus.sdk.tracing.trace import Traced, display_path
 
 P = ParamSpec("P")
@@ -67,6 +67,8 @@ class ServiceFunction(Generic[P, R]):
         include, python = given.pop("include", ()), given.pop("python", None)
         given.pop("name", None)
         done = reader.read_fields(given, "", SERVICE)
+        if not (python or done.get("image")) and (lock := default_requires(self.source.parent)):
+            done.setdefault("requires", lock)
         if "requires" in done:
             done["requires"] = read_requires(
                 reader, done["requires"], "requires", self.source.parent

@@ -1,7 +1,8 @@
 """Reads the dependencies in a `pyproject.toml`: those of the project, its extras and its groups.
 
-The project itself is not installed, because its files come with the workflow. A setting that would
-change which packages are meant is translated or refused, never ignored.
+Tasks use this only for projects without a lock file or settings for uv; the others go to uv as they
+are (`uv_projects`). uv's settings are translated only where no bundle can carry the project's
+files, as for a model. Don't extend that translation.
 """
 
 from __future__ import annotations

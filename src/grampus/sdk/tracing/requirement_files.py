@@ -12,6 +12,12 @@ from functools import partial
 from pathlib import Path
 
 from grampus.domain.definition.canonical_forms import index_first, split_option
+from grampus.domain.definition.project_lines import (
+    ITSELF,
+    LOCK,
+    PYPROJECT,
+    ProjectLine,
+)
 from grampus.domain.definition.requirements import (
     CONSTRAINT,
     canonical_line,
@@ -21,6 +27,10 @@ from grampus.domain.definition.requirements import (
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.tracing.conda_files import read_conda
 from grampus.sdk.tracing.project_files import PDM_EXPORT, POETRY_EXPORT, UV_EXPORT, read_project
+from grampus.sdk.tracing.uv_projects import (
+    check_project,
+    locked_requirements,
+)
 from grampus.system.text_files import decode_text, display_path
 
 #: Maximum size of a file in bytes. Neither people nor `pip freeze` write longer lists.
@@ -31,7 +41,7 @@ MAX_DEPTH, MAX_FILES = 5, 100
 _INCLUDES = {"-r": False, "--requirement": False, "-c": True, "--constraint": True}
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 #: `pyproject.toml[extra,other]` or `pyproject.toml:group`.
-_SELECTION = re.compile(r"(.*\.toml)\s*(?:\[([^\]]*)\]|:(\S+))")
+_SELECTION = re.compile(r"(.*(?:\.toml|uv\.lock))\s*(?:\[([^\]]*)\]|:(\S+))")
 _COMPILE = "run `uv pip compile {} -o requirements.txt`, and require that file"
 _BY_HAND = "list its packages in a requirements.txt or a conda.yaml"
 #: Files of other tools, with what to do instead.
@@ -67,6 +77,12 @@ def without_selection(name: str) -> str:
     return match[1] if match else name
 
 
+def as_itself(line: str) -> str:
+    """Returns the canonical line for `.` and `-e .`, and any other line unchanged."""
+    match = re.fullmatch(r"(?:-e *|--editable[ =])?\./?(\[[\w, .-]*\])?", line.strip())
+    return ITSELF + (match[1] or "") if match else line
+
+
 def check_requirement(line: str, with_paths: bool = False) -> str:
     """Returns what is wrong with a requirement, or "" if workers can install it. `with_paths`: see
     `read_requirements`."""
@@ -95,6 +111,7 @@ class _Reader:
         file = Path(without_selection(str(path)))
         place, found = display_path(str(file)), []
         for number, text in self._lines(file, _SELECTION.fullmatch(str(path)), place):
+            text = as_itself(text)
             option, value = split_option(text)
             other = file.parent / value.removeprefix("file:")
             if option in _INCLUDES and value and not _is_limit(option, value, other):
@@ -134,6 +151,12 @@ class _Reader:
             uv_toml = _read_text(beside, display_path(str(beside))) if beside.is_file() else ""
             try:
                 lines = read_project(text, re.findall(r"[^\s,]+", extras), group, uv_toml, note)
+                if file.name == PYPROJECT and file.with_name(LOCK).is_file():
+                    named = ProjectLine("", PYPROJECT, tuple(re.findall(r"[^\s,]+", extras)), group)
+                    for warning in check_project(file.parent, named):
+                        note(warning)
+                    lines = [line for line in lines if line.startswith("--")]
+                    lines.append(locked_requirements(file.parent, named))
             except (ValueError, RecursionError) as error:
                 raise InvalidInput([Problem(str(error), place)]) from None
         else:

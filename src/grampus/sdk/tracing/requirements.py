@@ -15,6 +15,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from grampus.domain.definition.canonical_forms import index_first, split_option
+from grampus.domain.definition.project_lines import (
+    ITSELF,
+    LOCK,
+    project_line,
+)
 from grampus.domain.definition.requirements import (
     FILE_NAME,
     MAX_LINES,
@@ -24,8 +29,14 @@ from grampus.domain.definition.requirements import (
 from grampus.domain.workflow import Notebook, Python, Shell, Task
 from grampus.errors import InvalidInput, Problem
 from grampus.sdk.tracing.field_reader import FieldReader
-from grampus.sdk.tracing.requirement_files import read_requirements, without_selection
-from grampus.system.project_root import base_of
+from grampus.sdk.tracing.requirement_files import as_itself, read_requirements, without_selection
+from grampus.sdk.tracing.uv_projects import (
+    check_project,
+    is_package,
+    is_uv_project,
+    workspace_lock,
+)
+from grampus.system.project_root import base_of, format_2_root
 
 #: These names mean a file if there is one. A script called `dbt` does not hide that package.
 _MAY_BE_FILE = re.compile(r"[./]|^(requirements|constraints)")
@@ -33,12 +44,13 @@ _ALLOWED = "requirements such as duckdb==1.4, or a file such as requirements.txt
 
 
 def read_requires(
-    reader: FieldReader, raw: Any, field: str, folder: Path | None
+    reader: FieldReader, raw: Any, field: str, folder: Path | None, *, has_bundle: bool = True
 ) -> tuple[str, ...]:
     """Returns the requirements in canonical form. `raw` is one, a list of them, or a file:
     `requirements.txt`, `pyproject.toml` or `conda.yaml`. Problems go to `reader`.
 
-    `folder` is that of the workflow; None is the working directory."""
+    `folder` is that of the workflow; None is the working directory. Without `has_bundle`, workers
+    get no files, so a project is turned into a list of packages."""
     lines = [raw] if isinstance(raw, str | os.PathLike) else raw
     if isinstance(lines, list | tuple):
         lines = [os.fspath(line) if isinstance(line, os.PathLike) else line for line in lines]
@@ -46,7 +58,7 @@ def read_requires(
         reader.add_problem(field, "cannot be used", raw, _ALLOWED)
         return ()
     try:
-        expanded = _expand(lines, folder or Path(), reader.notes)
+        expanded = _expand(lines, folder or Path(), reader.notes, has_bundle)
         return canonical_lines(index_first(canonical_lines(_limited(expanded))))
     except InvalidInput as error:
         reader.problems += [each for each in error.problems if each not in reader.problems]
@@ -66,16 +78,39 @@ def _limited(lines: Iterable[str]) -> Iterator[str]:
         yield line
 
 
-def _expand(lines: Iterable[str], folder: Path, notes: list[Problem]) -> Iterator[str]:
+def default_requires(folder: Path | None) -> str | None:
+    """Returns `requires` for a workflow in `folder` that sets none: in format 2, the lock file."""
+    root = format_2_root(folder) if folder else None
+    return LOCK if root and os.path.isfile(root / LOCK) else None
+
+
+def _expand(
+    lines: Iterable[str], folder: Path, notes: list[Problem], has_bundle: bool
+) -> Iterator[str]:
     """Yields requirements, with the content of files in place of their names."""
-    for line in lines:
-        name = _named_file(line.strip(), folder)
+    root = format_2_root(folder)
+    for line in map(as_itself, lines):
+        name = _named_file(line.strip(), root or folder)
         if name is None:
             yield line
-        elif os.path.isfile((base := base_of(folder, [file := without_selection(name)])) / file):
-            yield from read_requirements(base / name, with_paths=True, notes=notes)
+            continue
+        file = without_selection(name)
+        base = base_of(folder, [file])
+        if not os.path.isfile(base / file):
+            where = "in the project's root" if root else "beside the workflow's"
+            raise ValueError(f"there is no file {file} {where}")
+        home = (base / file).parent
+        path = os.path.relpath(base / name, base)
+        project = project_line(f"./{path}") if has_bundle and not path.startswith("../") else None
+        if project and not (home / LOCK).exists() and (lock := workspace_lock(home)):
+            notes.append(Problem(f"{lock} isn't used: require it from the root of the workspace"))
+        if project and is_uv_project(home):
+            notes += map(Problem, check_project(home, project))
+            yield f"./{path}"
         else:
-            raise ValueError(f"there is no file {without_selection(name)} beside the workflow's")
+            yield from read_requirements(base / name, with_paths=True, notes=notes)
+        if root and project and not project.folder and not project.group and is_package(root):
+            yield ITSELF
 
 
 def _named_file(line: str, folder: Path) -> str | None:

@@ -24,6 +24,7 @@ from nbclient import NotebookClient
 from nbclient.exceptions import CellExecutionError, CellTimeoutError, DeadKernelError
 from traitlets.config import Config
 
+from grampus.domain.definition.import_path import import_path
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.cell_outputs import CellMasks
@@ -263,7 +264,9 @@ async def _run(
     """Executes all cells, and returns the value of the last one. Raises TaskFailure."""
     env.pop("GRAMPUS_OUTPUT", None)
     if bundle is not None:
-        env["PYTHONPATH"] = os.pathsep.join(filter(None, (bundle, env.get("PYTHONPATH"))))
+        env["PYTHONPATH"] = os.pathsep.join(
+            filter(None, (*import_path(bundle, env), env.get("PYTHONPATH")))
+        )
     number, task = 0, asyncio.current_task()
     assert task is not None
     try:

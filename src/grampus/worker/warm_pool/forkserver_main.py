@@ -28,6 +28,7 @@ from typing import NoReturn
 
 import msgspec
 
+from grampus.domain.definition.import_path import import_path
 from grampus.system.syscalls import pidfd_open
 from grampus.tasks.arguments import cache_converters
 from grampus.tasks.default_logging import DEFAULT_LOGGING
@@ -65,7 +66,7 @@ def main() -> None:
         read = package_folders()
         reason = import_libraries(module.removeprefix(LIBRARIES).split(), bundle)
     else:
-        sys.path.insert(0, bundle)
+        sys.path[:0] = import_path(bundle, os.environ)
         watch = ImportWatch(module, bundle)
         reason = _import(module, watch) or _own_reason(module, watch.volatile_call)
         read = watch.files_read

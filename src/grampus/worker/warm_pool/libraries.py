@@ -12,6 +12,7 @@ import sysconfig
 from collections.abc import Iterable
 from contextlib import suppress
 
+from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
 from grampus.worker.warm_pool.import_watch import FileState, file_state
 
@@ -24,8 +25,9 @@ def import_libraries(imports: Iterable[str], bundle: str) -> str:
     """Runs the `imports` of `WarmLibraries`. Returns why attempts cannot share them, or ""."""
     if any(f"{path}/".startswith(f"{bundle}/") for path in sys.path):
         return "PYTHONPATH has a relative path"
-    own = {name.removesuffix(".py") for name in os.listdir(bundle)}
-    sys.path.insert(0, bundle)
+    folders = list(filter(os.path.isdir, import_path(bundle, os.environ)))
+    own = {name.removesuffix(".py") for folder in folders for name in os.listdir(folder)}
+    sys.path[:0] = folders
     try:
         for target in imports:
             module, _, name = target.partition(":")
@@ -33,7 +35,8 @@ def import_libraries(imports: Iterable[str], bundle: str) -> str:
     except BaseException as error:
         return one_line(error)
     finally:
-        sys.path.remove(bundle)
+        for folder in folders:
+            sys.path.remove(folder)
     _preloaded.update(sys.modules)
     if hidden := sorted(own.intersection(sys.modules)):
         return f"the workflow has a file named like the module {hidden[0]}"

@@ -18,7 +18,7 @@ from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
-_FIELDS = ("project", "workflows", "exclude", "pools", "alerts")
+_FIELDS = ("project", "format", "workflows", "exclude", "pools", "alerts")
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
 _RULE = {
@@ -38,6 +38,8 @@ class ProjectFile(Struct, frozen=True):
     #: Each rule as the API takes it. The server checks the values.
     alerts: tuple[dict[str, Any], ...] = ()
     places: Locations = {}
+    #: In format 2, the project ships whole. In format 1, its source text decides what is sent.
+    format: int = 1
 
 
 def read_project_file(root: Path) -> ProjectFile:
@@ -67,6 +69,7 @@ def read_project_file(root: Path) -> ProjectFile:
         fields.get("pools", {}),
         tuple(map(_as_request, fields.get("alerts", ()))),
         places,
+        fields.get("format", 1),
     )
 
 
@@ -88,6 +91,11 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     if not isinstance(name, str) or not re.fullmatch(SOURCE_NAME, name):
         text = "needs a name, such as `project: analytics`"
         yield Problem(text, field="project", allowed=SOURCE_FORMAT)
+    if type(number := fields.get("format", 1)) is not int or number not in (1, 2):
+        yield Problem("is not a known format", field="format", found=repr(number), allowed="1, 2")
+    elif number == 2 and not fields.get("workflows"):
+        text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
+        yield Problem(text, field="format")
     for field in ("workflows", "exclude"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:

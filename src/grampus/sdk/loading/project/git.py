@@ -66,7 +66,7 @@ def check_repository(folder: Path) -> list[str]:
         cause = f"git cannot read {top}"
     else:
         return []
-    return [f"{cause}, so no commit is recorded, and .gitignore does not apply"]
+    return [f"{cause}, so no commit is recorded, and tracked files are treated like new ones"]
 
 
 def _submodules(folder: Path) -> list[str]:
@@ -154,6 +154,19 @@ def ignored_paths(folder: Path) -> frozenset[str]:
         if os.path.exists(folder / name / ".git"):
             found.update(f"{name}/{path}" for path in ignored_paths(folder / name))
     return frozenset(found)
+
+
+def tracked_paths(folder: Path) -> list[str] | None:
+    """Returns the files below `folder` that git tracks, relative to it. Returns None if git can't
+    tell, or ignores the whole folder."""
+    listed = _git(folder, "ls-files", "-z")
+    if listed is None or (not listed and _git(folder, "check-ignore", "-q", ".") is not None):
+        return None
+    return listed.split("\0")[:-1]
+
+
+def remote_url(folder: Path) -> str:
+    return (_git(folder, "remote", "get-url", "origin") or "").strip()
 
 
 def absent_paths(folder: Path) -> list[str]:

@@ -10,24 +10,24 @@ import ast
 import os
 import re
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import SKIPPED
+from grampus.sdk.loading.bundle import SKIPPED, is_environment
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
+from grampus.sdk.loading.file_rule import FileRule
 from grampus.sdk.loading.left_out import has_tasks
-from grampus.sdk.loading.packages import imports_in, syntax_tree
+from grampus.sdk.loading.packages import ModuleLocation, imports_in, locate_module, syntax_tree
 from grampus.sdk.loading.project.data_files import path_words
 from grampus.sdk.loading.project.factories import usage_of
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
-from grampus.sdk.loading.project.git import absent_paths, ignored_paths
+from grampus.sdk.loading.project.git import absent_paths
+from grampus.sdk.loading.project.whole import WholeProject
 from grampus.system.project_root import find_root, is_project
 from grampus.system.text_files import display_path
 
-_ENVIRONMENT_MARKS = ("pyvenv.cfg", "conda-meta")
 #: Folders that are not searched for workflows, unless `workflows` names them.
 _NOT_SEARCHED = frozenset({"tests", "test", "site-packages", "dbt_packages"})
 #: Where `pip install .` leaves copies of the project's modules.
@@ -56,6 +56,9 @@ class Project:
     def __init__(self, root: Path, file: ProjectFile) -> None:
         self.root = root
         self.file = file
+        self.rule = FileRule(root, [(root, file.exclude)])
+        #: The files of a project in format 2; None in format 1.
+        self.whole = WholeProject(self.rule, file.workflows) if file.format == 2 else None
         #: The folders from which shared modules are imported.
         self.module_roots = tuple(each for each in (root, root / "src") if each.is_dir())
         #: Folders that could not be searched.
@@ -64,6 +67,10 @@ class Project:
         self.notes: list[Problem] = []
         #: Files that may be broken workflows. While there are any, nothing is pruned.
         self.skipped: list[Problem] = []
+        #: In format 1: the Python files that were searched, but not imported.
+        self.unread: list[Path] = []
+        #: In format 1: the files that are in any bundle.
+        self.packed: set[Path] = set()
         #: See `SourceFiles`.
         self.defined_names: dict[Path, set[str] | None] = {}
         self._resolved = root.resolve()
@@ -78,6 +85,12 @@ class Project:
         root = find_root(folder)
         return None if root is None else cls(root, read_project_file(root))
 
+    def locate(self, path: Path) -> ModuleLocation:
+        """Returns the name under which a file of the project is imported."""
+        return locate_module(
+            path, self.module_roots, packages_below=self.root if self.whole else None
+        )
+
     def name_of(self, path: Path) -> str:
         """Returns a path relative to the root."""
         return os.path.relpath(path, self.root)
@@ -86,13 +99,9 @@ class Project:
         """Returns True if `path` is in the project, also after following links."""
         return path.resolve().is_relative_to(self._resolved)
 
-    @cached_property
-    def _ignored(self) -> frozenset[str]:
-        return ignored_paths(self.root)
-
     def is_ignored(self, path: Path) -> bool:
         """Returns True if git ignores `path`, or a folder around it."""
-        return not self._ignored.isdisjoint(_with_parents(self.name_of(path)))
+        return self.rule.is_ignored(Path(os.path.normpath(path)))
 
     @cached_property
     def _absent(self) -> tuple[frozenset[str], frozenset[str]]:
@@ -111,15 +120,7 @@ class Project:
     def is_excluded(self, path: Path) -> bool:
         """Returns True if `exclude` matches `path`, or a folder around it. As in `.gitignore`, a
         pattern without a slash matches a name in any folder."""
-        for pattern in self.file.exclude:
-            is_anchored = "/" in pattern.rstrip("/") and not pattern.startswith("**/")
-            plain = pattern.removeprefix("**/").removeprefix("./").removesuffix("/**").strip("/")
-            for name in _with_parents(self.name_of(path)):
-                if fnmatchcase(name, plain) or (
-                    not is_anchored and fnmatchcase(name, f"*/{plain}")
-                ):
-                    return True
-        return False
+        return self.rule.is_excluded(Path(os.path.normpath(path)))
 
     def files_below(self, folder: Path, *, with_ignored: bool | None = None) -> list[Path]:
         """Returns the files of a folder that can be sent to workers. What git ignores is left out,
@@ -142,7 +143,7 @@ class Project:
         for base, folders, files in os.walk(top, onerror=fail):
             kept = []
             for path in filter(counts, (Path(base, name) for name in sorted(folders))):
-                if any(os.path.exists(path / mark) for mark in _ENVIRONMENT_MARKS):
+                if is_environment(path):
                     continue
                 if path.is_symlink():
                     yield path
@@ -165,13 +166,20 @@ class Project:
                 text = "is outside of the project's root" if top.exists() else "does not exist"
                 file, line = self.file.places.get("workflows", (None, None))
                 self.problems.append(Problem(text, file, line, "workflows", repr(name)))
+            elif top.is_dir() and self.whole:
+                for path in self.whole.files_below(top):
+                    if path.suffix == ".py" or self._is_source(path):
+                        found[path] = None
             elif top.is_dir():
                 paths = list(self._walk(top, self.is_ignored(top), searching=True))
                 searched += paths
                 found |= dict.fromkeys(filter(self._is_source, paths))
             else:
                 found[top] = None
+        if self.whole:
+            return found
         self._follow_factories(found, searched)
+        self.unread = [path for path in searched if path.suffix == ".py" and path not in found]
         deployed = {path.resolve() for path in found} if self._linked else set()
         for path in self._linked:
             if path.resolve() not in deployed:

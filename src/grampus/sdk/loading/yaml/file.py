@@ -54,7 +54,7 @@ from grampus.sdk.tracing.field_reader import (
     task_fields,
     text,
 )
-from grampus.sdk.tracing.requirements import read_requires, with_default
+from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
 from grampus.sdk.tracing.schedule_fields import read_schedules
 from grampus.sdk.tracing.service_fields import (
     MODEL_SERVICE,
@@ -234,6 +234,8 @@ def _read_workflow(
         if all(key.lower() != name or value is None for key, value in given.items()):
             reader.add_problem(name, f"`{name}` is missing")
     defaults = _defaults(reader, raw.get("defaults"))
+    if lock := default_requires(folder):
+        raw.setdefault("requires", lock)
     if "requires" in raw:
         defaults["requires"] = read_requires(reader, raw["requires"], "requires", folder)
     listed = reader.read_mapping(raw.get("tasks", {}), "tasks", "tasks by name")
@@ -292,8 +294,13 @@ def _read_service(
             action = with_text_arguments(reader, action, "python", TextArguments(folder))
         if "batch" in given:
             reader.add_problem("batch", "only a service with `model` computes requests together")
+    has_bundle = kinds != ["model"]
+    if has_bundle and not (interpreter or raw.get("image")) and (lock := default_requires(folder)):
+        raw.setdefault("requires", lock)
     if "requires" in raw:
-        raw["requires"] = read_requires(reader, raw["requires"], "requires", folder)
+        raw["requires"] = read_requires(
+            reader, raw["requires"], "requires", folder, has_bundle=has_bundle
+        )
     name = raw.get("service", "unnamed")
     workflow, replicas = make_service(reader, name, action, interpreter, raw)
     return workflow, raw.get("include", ()), replicas

@@ -1,4 +1,4 @@
-"""Makes a Python environment: by `uv` if that is on PATH, else by `venv` and pip.
+"""Makes a Python environment with uv, or with `venv` and pip if the installation lacks uv.
 
 The settings of the worker for packages apply: its pip.conf and uv.toml, proxies, and variables that
 begin with PIP_ or UV_ (see `installer_settings`). All other variables are those of tasks, because a
@@ -17,15 +17,22 @@ from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
 
+from grampus.domain.definition.project_lines import (
+    has_project,
+)
 from grampus.domain.definition.requirements import CONSTRAINT, local_path
 from grampus.errors import GrampusError
+from grampus.system.uv_program import find_uv
 from grampus.tasks.installer.installer_output import find_reason, read_log
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
+from grampus.worker.staging.environments.project_build import overriding_variables, project_steps
 
 #: The first version of pip that can install into another environment.
 _PIP_FOR_OTHERS = (22, 3)
 _LOG = "install.log"
+#: The folder with the copy of a project. It stays, because editable installs point to it.
+_PROJECT = "project"
 
 
 class EnvironmentFailed(GrampusError):
@@ -100,6 +107,10 @@ def _with_files(requires: Sequence[str], source: Path | None, folder: Path) -> l
         found = None if source is None else source / path
         if found is None or not found.exists():
             raise EnvironmentFailed(f"requires: the workflow has no file {path}")
+        if source is not None and has_project([line]):
+            if not (folder / _PROJECT).exists():
+                shutil.copytree(source, folder / _PROJECT)
+            continue
         if found.is_dir():
             # The build of a package writes into its folder, which belongs to all attempts.
             own = folder / "sources" / str(number) / found.name
@@ -112,7 +123,7 @@ def _with_files(requires: Sequence[str], source: Path | None, folder: Path) -> l
 def find_installer(path: str | None) -> str:
     """Returns the program that makes environments: `uv`, `pip`, or `ensurepip`, by which venv
     installs a pip of its own. Returns "" if there is none. `path` is the PATH of the worker."""
-    if shutil.which("uv", path=path):
+    if find_uv(path):
         return "uv"
     if _pip_version() >= _PIP_FOR_OTHERS:
         return "pip"
@@ -127,7 +138,7 @@ def _steps(
     from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv
 
     python, own = interpreter(folder), [sys.executable, "-m"]
-    if uv := shutil.which("uv", path=env.get("PATH")):
+    if uv := find_uv(env.get("PATH")):
         try:
             env, more = for_uv(env, requires)
         except ValueError as error:
@@ -137,10 +148,17 @@ def _steps(
         start = next((each for each in folder.parents if (each / "uv.toml").is_file()), "/")
         run = [uv, "--project", str(start)]
         # `folder` exists already, with the list.
-        return [
-            [*run, "venv", "--allow-existing", "--python", sys.executable, str(folder)],
-            [*run, "pip", "install", "--python", python, *more, "--requirement", str(listed)],
-        ], env
+        create = [*run, "venv", "--allow-existing", "--python", sys.executable, str(folder)]
+        install = ["pip", "install", "--python", python, *more, "--requirement", str(listed)]
+        if not has_project(requires):
+            return [create, [*run, *install]], env
+        steps = project_steps(folder / _PROJECT, requires, python, install)
+        unwanted = overriding_variables(folder / _PROJECT, requires)
+        env = {name: text for name, text in env.items() if name not in unwanted}
+        env = {**env, "UV_PROJECT_ENVIRONMENT": str(folder)}
+        return [create, *([uv, *step] for step in steps)], env
+    if has_project(requires):
+        raise EnvironmentFailed("this worker needs uv to install a project: run `pip install uv`")
     if SITE_CONFIG.is_file():
         # pip looks for this file in the environment into which it installs.
         (folder / SITE_CONFIG.name).symlink_to(SITE_CONFIG)

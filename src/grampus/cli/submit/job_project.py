@@ -1,0 +1,78 @@
+"""Gives a job what its command has in the checkout: the locked packages, the project itself, and
+the commit."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from msgspec.structs import replace
+
+from grampus.cli.submit.sent_files import SentFiles
+from grampus.domain.definition.project_lines import (
+    ITSELF,
+    LOCK,
+    PROJECT_FILES,
+    PYPROJECT,
+    is_itself,
+    project_line,
+)
+from grampus.domain.workflow import Shell, Task
+from grampus.errors import UsageError
+from grampus.sdk.loading.project.git import read_checkout
+from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
+
+
+def with_packages(
+    task: Mapping[str, Any], sent: SentFiles, program: str
+) -> tuple[dict[str, Any], list[str]]:
+    """Returns the fields of the task with the project in `requires`, and notes for the user."""
+    if sent.folder is None or "image" in task:
+        return dict(task), []
+    requires, notes = list(task.get("requires", ())), []
+    if not requires and program != "uv" and PYPROJECT in sent.sizes:
+        if LOCK in sent.sizes:
+            requires = [LOCK]
+            notes.append(f"installing {LOCK}; to use the worker's packages, add --exclude {LOCK}")
+        elif lock := workspace_lock(sent.folder):
+            notes.append(f"{lock} isn't used: to install it, submit from its folder")
+        elif is_package(sent.folder):
+            notes.append(f"to install this project for the job, add --requires {PYPROJECT}")
+    named = [line for name in requires if (line := project_line(f"./{os.path.normpath(name)}"))]
+    if any(not line.folder and not line.group for line in named):
+        if PYPROJECT in sent.sizes and is_package(sent.folder):
+            requires.append(ITSELF)
+    elif requires and not named and LOCK in sent.sizes:
+        notes.append(f"{LOCK} isn't used: to install it too, add --requires {LOCK}")
+    return {**task, "requires": requires} if requires else dict(task), notes
+
+
+def with_checkout(task: Task, sent: SentFiles) -> Task:
+    """Returns the task with the variables that describe its files. Raises UsageError if a file that
+    uv needs isn't sent."""
+    _check_sent(task.requires, sent)
+    if sent.folder is None or not isinstance(task.action, Shell):
+        return task
+    exports = ""
+    if (checkout := read_checkout(sent.folder)).commit:
+        exports += f"export GRAMPUS_COMMIT={checkout.commit}{'-dirty' if checkout.dirty else ''}; "
+    if any(map(is_itself, task.requires)) and task.cwd is None and "PYTHONPATH" not in task.env:
+        # Paths built from `__file__` then lead to the job's own folder, and not to a shared copy.
+        is_src_layout = (sent.folder / "src").is_dir() and "src/__init__.py" not in sent.sizes
+        exports += f'export PYTHONPATH="$PWD{"/src" if is_src_layout else ""}"; '
+    return replace(task, action=replace(task.action, command=exports + task.action.command))
+
+
+def _check_sent(requires: Sequence[str], sent: SentFiles) -> None:
+    for project in filter(None, map(project_line, requires)):
+        if sent.folder is None:
+            raise UsageError(f"--requires {project.file} needs its files: remove --no-folder")
+        read = reader_of(sent.folder / project.folder)
+        for name in (*filter(read, PROJECT_FILES), *local_paths(read)):
+            path = os.path.normpath(project.folder + name)
+            if not any(f"{file}/".startswith(f"{path}/") for file in sent.sizes):
+                raise UsageError(
+                    f"uv needs {path} to install the project, but it isn't sent: add it with"
+                    " --include, or submit from a folder that contains it"
+                )

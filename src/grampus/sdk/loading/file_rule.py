@@ -1,0 +1,212 @@
+"""Decides which files may leave this machine, for `submit`, `deploy` and `apply`.
+
+Git decides what git ignores. Grampus reads `.gitignore` itself only where there is no git to ask.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+from pathspec import GitIgnoreSpec
+
+from grampus.errors import UsageError
+from grampus.sdk.loading.bundle import FILES_LIMIT, SKIPPED, is_environment
+from grampus.sdk.loading.project.git import find_repository, ignored_paths, tracked_paths
+from grampus.system.project_root import find_root
+from grampus.system.text_files import decode_text
+
+#: The search ends after this many files: a data set may have millions.
+_MAX_SEEN = 5 * FILES_LIMIT
+_MAX_NAMED = 5
+#: Hidden files that usually hold credentials. Tracking one in git isn't enough to send it.
+_CREDENTIALS = GitIgnoreSpec.from_lines(
+    [
+        ".env", ".env.*", ".env-*", ".env_*", ".*.env", "!.env.example", "!.env.sample",
+        "!.env.template", ".envrc", ".netrc", ".pgpass", ".my.cnf", ".pypirc", ".npmrc", ".s3cfg",
+        ".boto", ".htpasswd", ".databrickscfg", ".*credentials*", ".*secret*", ".*token*", ".aws/",
+        ".azure/", ".gnupg/", ".kaggle/", ".kube/", ".ssh/", "**/.docker/config.json",
+        "**/.*/**/*secret*", "**/.*/**/*credentials*",
+    ]
+)  # fmt: skip
+#: Patterns, each with the folder to which they are relative. Later ones take precedence.
+_Rules = list[tuple[Path, GitIgnoreSpec]]
+
+
+class _Git(NamedTuple):
+    #: Tracked files, and the folders around them.
+    tracked: set[Path]
+    ignored: set[Path]
+
+
+@dataclass
+class Selection:
+    """The files to send. All paths are relative to the root."""
+
+    #: Sizes in bytes by path.
+    sizes: dict[str, int] = field(default_factory=dict)
+    #: Links to folders, and to files elsewhere. They aren't sent.
+    links: list[str] = field(default_factory=list)
+    #: Credential files and untracked hidden files that stay behind, although nothing ignores them.
+    withheld: list[str] = field(default_factory=list)
+    is_complete: bool = True
+
+
+class FileRule:
+    """The rule for the files below `root`. It caches what it reads, so use one per command."""
+
+    def __init__(self, root: Path, exclude: Sequence[tuple[Path, Sequence[str]]] = ()) -> None:
+        """`exclude`: lists of patterns, each with the folder to which they are relative."""
+        self.root = root
+        self._exclude = [(base, patterns(lines, "exclude")) for base, lines in exclude if lines]
+        self._top = find_repository(root) or find_root(root) or root
+        self._git = cache(self._ask_git)
+        self._rules = cache(self._read_rules)
+        self.is_excluded = cache(self._is_excluded)
+        self.is_private = cache(self._is_private)
+        self.is_ignored = cache(self._is_ignored)
+
+    def _is_below(self, path: Path) -> bool:
+        return path != self.root and path.is_relative_to(self.root)
+
+    def _is_excluded(self, path: Path) -> bool:
+        """Returns True if `exclude` matches `path`, or a folder around it."""
+        if not self._exclude or not self._is_below(path):
+            return False
+        return self.is_excluded(path.parent) or bool(_verdict(self._exclude, path))
+
+    def _is_private(self, path: Path) -> bool:
+        """Returns True if a `.grampusignore` matches `path`, or a folder around it."""
+        if not self._is_below(path):
+            return False
+        rules = self._rules(path.parent, ".grampusignore")
+        return self.is_private(path.parent) or bool(_verdict(rules, path))
+
+    def _is_ignored(self, path: Path) -> bool:
+        """Returns True if git ignores `path`, and no `!` line in a `.grampusignore` restores it."""
+        if not self._is_below(path):
+            return False
+        if _verdict(self._rules(path.parent, ".grampusignore"), path) is False:
+            return False
+        if self.is_ignored(path.parent):
+            return True
+        if (git := self._git(path.parent)) is not None:
+            return path in git.ignored
+        return bool(_verdict(self._rules(path.parent, ".git/info/exclude", ".gitignore"), path))
+
+    def is_tracked(self, path: Path) -> bool:
+        git = self._git(path.parent)
+        return git is not None and path in git.tracked
+
+    @property
+    def has_git(self) -> bool:
+        return self._git(self.root) is not None
+
+    def _ask_git(self, folder: Path) -> _Git | None:
+        if self._is_below(folder) and not os.path.exists(folder / ".git"):
+            return self._git(folder.parent)
+        if (names := tracked_paths(folder)) is None:
+            return None
+        tracked = {folder}
+        for name in names:
+            path = folder / name
+            while path not in tracked:
+                tracked.add(path)
+                path = path.parent
+        ignored = {folder / name for name in ignored_paths(folder)}
+        # Git also lists a folder that merely holds nothing but ignored files, along with those.
+        return _Git(tracked, ignored - {each for path in ignored for each in path.parents})
+
+    def _read_rules(self, folder: Path, *names: str) -> _Rules:
+        rules = [] if folder == self._top else list(self._rules(folder.parent, *names))
+        if not self._is_below(folder) and _verdict(rules, folder):
+            rules = []  # The user has chosen a folder that is ignored as a whole.
+        for file in (folder / name for name in names):
+            if os.path.isfile(file):
+                lines = decode_text(file.read_bytes(), str(file)).splitlines()
+                rules.append((folder, patterns(lines, str(file))))
+        return rules
+
+    def select(self, include: Sequence[str] = ()) -> Selection:
+        """Returns the tracked files, and the new ones that are neither ignored nor hidden.
+
+        `include` adds ignored files. It adds hidden ones only if the pattern has a hidden name."""
+        found, real_root = Selection(), self.root.resolve()
+        dotted = [pattern for pattern in include if is_hidden(pattern.removeprefix("./"))]
+        wanted, wanted_hidden = patterns(include, "include"), patterns(dotted, "include")
+        todo = [self.root]
+        while todo and len(found.sizes) < _MAX_SEEN:
+            for path in sorted(todo.pop().iterdir()):
+                if self._is_generated(path) or self.is_excluded(path):
+                    continue
+                name = path.relative_to(self.root).as_posix()
+                is_ignored = self.is_ignored(path) or self.is_private(path)
+                is_withheld = is_hidden(name) and (
+                    not self.is_tracked(path) or _CREDENTIALS.match_file(name)
+                )
+                if path.is_dir() and not path.is_symlink():
+                    asked = dotted if is_withheld else include
+                    if not (is_ignored or is_withheld) or _may_contain(asked, name):
+                        todo.append(path)
+                    elif self.is_tracked(path) and not is_ignored:
+                        found.withheld.append(name)
+                elif is_withheld and not wanted_hidden.match_file(name):
+                    if not is_ignored and not path.name.endswith("ignore"):
+                        found.withheld.append(name)
+                elif is_ignored and not wanted.match_file(name):
+                    continue
+                elif path.is_symlink() and not (
+                    path.is_file() and path.resolve().is_relative_to(real_root)
+                ):
+                    found.links.append(name)
+                elif path.is_file():
+                    found.sizes[name] = path.stat().st_size
+        found.is_complete = not todo
+        return found
+
+    def _is_generated(self, path: Path) -> bool:
+        if path.name in (".git", "__pycache__") or path.suffix in (".pyc", ".pyo"):
+            return True
+        if not path.is_dir():
+            return False
+        return is_environment(path) or (path.name in SKIPPED and not self.is_tracked(path))
+
+
+def patterns(lines: Sequence[str], source: str) -> GitIgnoreSpec:
+    """Reads patterns as in a `.gitignore`. Raises UsageError."""
+    try:
+        return GitIgnoreSpec.from_lines(line[1:] if line[:2] == "./" else line for line in lines)
+    except ValueError as error:
+        raise UsageError(f"{source}: {error}") from None
+
+
+def is_hidden(name: str) -> bool:
+    return "/." in f"/{name}"
+
+
+def listed(names: Sequence[str]) -> str:
+    more = f" and {len(names) - _MAX_NAMED} more" if len(names) > _MAX_NAMED else ""
+    return ", ".join(names[:_MAX_NAMED]) + more
+
+
+def _verdict(rules: _Rules, path: Path) -> bool | None:
+    """Returns True if the last matching pattern ignores `path`, and None if none matches."""
+    for base, spec in reversed(rules):
+        name = path.relative_to(base).as_posix()
+        found = spec.check_file(f"{name}/" if os.path.isdir(path) else name).include
+        if found is not None:
+            return found
+    return None
+
+
+def _may_contain(include: Sequence[str], folder: str) -> bool:
+    """Returns False if no pattern can match below a folder, so that it need not be searched."""
+    for pattern in include:
+        first, slash, _ = pattern.removeprefix("./").strip("/").partition("/")
+        if not slash or first == folder.partition("/")[0] or set(first) & set("*?["):
+            return True
+    return False

@@ -1,0 +1,121 @@
+"""Warns about what may be left out or replaced outside of format 2.
+
+There, source text decides what is sent: see `source_files`, and `files`, `factories` and
+`data_files` in this package. That analysis is frozen. Where it misses, add a warning here.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES
+from grampus.domain.workflow import Notebook, Python, Shell, Workflow
+from grampus.errors import Problem
+from grampus.sdk.loading.bundle import pack
+from grampus.sdk.loading.file_rule import FileRule, is_hidden, listed
+from grampus.sdk.loading.project.git import find_repository
+from grampus.sdk.loading.project.tree import Project
+from grampus.system.project_root import PROJECT_FILE
+from grampus.system.text_files import display_path
+
+_SWITCH = f"add the line `format: 2` to {PROJECT_FILE}"
+
+
+def pack_guessed(
+    folder: Path,
+    files: Iterable[Path],
+    source: Path,
+    packages: Iterable[tuple[Path, Path]],
+    project: Project | None,
+) -> tuple[bytes | None, list[Problem], list[Problem]]:
+    """Like `pack`, but without what a `.grampusignore` names. Also returns warnings."""
+    rules: dict[Path, FileRule] = {}
+    kept: dict[str, tuple[Path, Path]] = {}
+    private, ignored, notes = [], [], []
+    for base, file in (*((folder, file) for file in files), *packages):
+        if base not in rules:
+            rules[base] = project.rule if project else FileRule(base)
+        path, name = Path(os.path.abspath(file)), os.path.relpath(file, base)
+        if path != source and rules[base].is_private(path):
+            private.append(name)
+            continue
+        first = Path(os.path.abspath(kept.setdefault(name, (base, file))[1]))
+        if first != path:
+            replaced = f"{display_path(str(first))} replaces {display_path(str(path))}"
+            notes.append(f"on workers, {replaced}. To keep both, {_switch(project)}")
+        elif project:
+            project.packed.add(path)
+        elif path != source and rules[base].is_ignored(path):
+            ignored.append(name)
+    if private:
+        notes.append(f"not sending what .grampusignore names: {listed(private)}")
+    if ignored:
+        notes.append(
+            f"sending files that git ignores: {listed(ignored)}. To keep them here, list them in"
+            f" .grampusignore, or {_switch(project)}"
+        )
+    bundle, problems = pack(folder, (), source, kept.values(), project.root if project else None)
+    return bundle, problems, [Problem(text, display_path(str(source))) for text in notes]
+
+
+def _switch(project: Project | None) -> str:
+    return _SWITCH if project else "run `grampus init`, which creates a project with `format: 2`"
+
+
+def unused_lock(workflow: Workflow, folder: Path, project: Project | None) -> Iterator[Problem]:
+    """Yields a warning if tasks use the worker's packages, although there is a lock file."""
+    plain = [task for task in workflow.tasks if not (task.requires or task.python or task.image)]
+    if not any(isinstance(task.action, Python | Notebook | Shell) for task in plain):
+        return
+    top = project.root if project else find_repository(folder) or folder
+    for lock in dict.fromkeys((folder / LOCK, top / LOCK)):
+        if os.path.isfile(lock):
+            text = f"tasks use the worker's packages instead. To install these, {_switch(project)}"
+            yield Problem(text, display_path(str(lock)))
+
+
+def left_behind(project: Project) -> Iterator[Problem]:
+    """Yields warnings about a project whose workflows have all been packed."""
+    at = display_path(str(project.root / PROJECT_FILE))
+    if unread := [x for x in map(project.name_of, _using_grampus(project)) if not _is_aside(x)]:
+        yield Problem(
+            f"Grampus didn't import {listed(unread)}, so any workflows created there are left out."
+            f" To find workflows by importing, {_SWITCH}",
+            at,
+        )
+    try:
+        names = project.rule.select().sizes
+    except OSError:
+        return  # An unreadable folder that no workflow needs.
+    used = {*project.packed, *project.sources}
+    if left := sorted(x for x in names if project.root / x not in used and not _is_aside(x)):
+        yield Problem(f"workers don't get {listed(left)}. To send all files, {_SWITCH}", at)
+
+
+def _using_grampus(project: Project) -> list[Path]:
+    """Returns the unread files that import Grampus, directly or through modules of the project."""
+    imports = {}
+    for path in (*project.unread, *project.packed, *project.sources):
+        if path.suffix == ".py":
+            found = project.imports_of(path)
+            names = [*found.absolute, *(name for _, name in found.relative)]
+            imports[path] = {part for name in names for part in name.split(".")}
+    users: set[Path] = set()
+    modules = {"grampus"}
+    while new := {path for path, names in imports.items() if names & modules} - users:
+        users |= new
+        modules = {path.parent.name if path.stem == "__init__" else path.stem for path in new}
+    return [path for path in project.unread if path in users]
+
+
+def _is_aside(name: str) -> bool:
+    """Returns True for tests, documentation and the settings of tools."""
+    file = os.path.basename(name)
+    return (
+        is_hidden(name)
+        or name.startswith(("tests/", "test/", "docs/"))
+        or file.startswith(("test_", "README", "LICENSE", "requirements"))
+        or file in (PROJECT_FILE, "conftest.py", "__init__.py", *PROJECT_FILES)
+    )
