@@ -35,7 +35,7 @@ def init(
       cd analytics
       grampus deploy
     """
-    from grampus.cli.project.template import project_files
+    from grampus.cli.project.template import EDITOR_SETTINGS, SCHEMA_FILE, project_files
     from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
     from grampus.sdk.deploying.reading import open_project
     from grampus.system.project_root import find_root
@@ -66,6 +66,8 @@ def init(
         print(f"{'created' if path in created else 'kept   '} {escape(shown[path])}")
     if has_workflows and above is None:
         note(f"note: deploying imports every Python file in {escape(', '.join(listed))}")
+    if root / SCHEMA_FILE in created and root / EDITOR_SETTINGS not in created:
+        note(f"note: for completion in YAML, add {SCHEMA_FILE} to `yaml.schemas` in your editor")
     for path in created:
         if path.parent.name == ".gitlab":
             note(f"note: add `include: .gitlab/{path.name}` to your .gitlab-ci.yml")

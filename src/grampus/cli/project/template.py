@@ -18,8 +18,11 @@ from grampus.sdk.loading.project.git import (
     find_repository,
     remote_url,
 )
+from grampus.sdk.loading.yaml.schema import workflow_schema
 from grampus.system.project_root import PROJECT_FILE
 
+SCHEMA_FILE = ".vscode/grampus.schema.json"
+EDITOR_SETTINGS = ".vscode/settings.json"
 _PROJECT = """\
 # This folder is the root of a Grampus project. To publish it: grampus deploy
 project: %(name)s
@@ -225,6 +228,14 @@ def project_files(
         files[top / ".gitlab" / job if is_taken else pipeline] = _GITLAB_JOB % values
     else:
         files[top / ".github/workflows" / job] = _JOB % values
+    files[root / SCHEMA_FILE] = json.dumps(workflow_schema(), indent=2) + "\n"
+    globs = [
+        x if (root / x).is_file() else f"{x}/**/*.{end}"
+        for x in workflows
+        for end in ("yaml", "yml")
+    ]
+    settings = {"yaml.schemas": {f"./{SCHEMA_FILE}": sorted(set(globs))}}
+    files[root / EDITOR_SETTINGS] = json.dumps(settings, indent=2) + "\n"
     files[root / ".gitignore"] = "__pycache__/\n.pytest_cache/\n.venv/\n"
     return files
 

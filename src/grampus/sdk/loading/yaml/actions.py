@@ -36,6 +36,16 @@ KINDS = (
 )
 _PYTHON: dict[str, Convert] = {"call": text, "args": json_object, "interpreter": text}
 _WORKFLOW: dict[str, Convert] = {"name": text, "params": json_object}
+#: The fields of actions that can be written as objects, for the JSON Schema.
+ACTION_FIELDS = {
+    "python": _PYTHON,
+    "http": HTTP,
+    "sql": SQL,
+    "notebook": NOTEBOOK,
+    "wait": WAIT,
+    "score": SCORE,
+    "workflow": _WORKFLOW,
+}
 
 
 def read_action(

@@ -124,6 +124,8 @@ _DEFAULTS: dict[str, Convert] = {
     "interpreter": text,
     **{name: OPTIONS[name] for name in OPTIONS if TASK_OPTIONS[name].shared},
 }
+#: The fields of each part of a file, for the JSON Schema.
+SECTION_FIELDS = {"workflow": _TOP, "service": _SERVICE, "task": _TASK, "defaults": _DEFAULTS}
 
 
 class Declared(Struct, frozen=True):
