@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import subprocess
 import sys
 from functools import partial
@@ -86,11 +85,11 @@ def test_a_failure_has_the_reason_of_the_installer(
 
 @pytest.mark.parametrize("installer", ["pip", "uv"])
 def test_packages_come_from_the_index_of_the_list_or_of_pip_conf(
-    installer: str, tmp_path: Path
+    installer: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "bin").mkdir()
-    if installer == "uv":
-        (tmp_path / "bin/uv").symlink_to(shutil.which("uv") or pytest.skip("uv is not installed"))
+    if installer == "pip":
+        monkeypatch.setitem(sys.modules, "uv", None)
     for index in ("z", "a", "conf"):
         make_wheel(tmp_path / index / "tool", "tool", f"print({index!r})")
     server = ThreadingHTTPServer(

@@ -35,12 +35,13 @@ def test_ignored_hidden_and_linked_files_stay_here(tmp_path):
     assert sorted(sent.sizes) == ["lib/keep.log", "lib/m.py", "train.py"]
     remarks = list(sent.remarks(["python", "./train.py", "lib", "--config=out/cfg.json"]))
     assert remarks[0].endswith("not sent: data")
-    assert "names out/cfg.json, which" in remarks[1]
+    assert remarks[1].endswith("only with --include: .env")
+    assert "names out/cfg.json, which" in remarks[2]
     assert list(sent.remarks(["python", str(folder / "lib/m.py")]))[-1].endswith("write lib/m.py")
     sent = sent_files.select(folder, ["out/*.json"], ["./lib"])
     assert sorted(sent.sizes) == ["out/cfg.json", "train.py"]
     with pytest.raises(UsageError, match="matches no file"):
-        sent_files.select(folder, [".env"], [])
+        sent_files.select(folder, ["typo"], [])
 
 
 def test_a_folder_that_its_repository_ignores_is_sent(tmp_path):

@@ -196,7 +196,11 @@ def test_the_indexes_and_dynamic_dependencies_of_a_project() -> None:
     [
         ("pyproject.toml[dev]", PROJECT, "no extra 'dev': you can name pyproject.toml[ml], "),
         ("pyproject.toml:ml", PROJECT, "no dependency group 'ml'"),
-        ("pyproject.toml", PROJECT + "[tool.uv.sources]\nsix = {path = 'x'}", "tool.uv.sources"),
+        (
+            "pyproject.toml",
+            PROJECT + "[tool.uv.sources]\nsix = {path = 'x'}",
+            "no file or folder x",
+        ),
         ("pyproject.toml", "[tool.poetry.dependencies]\nsix = '^1'", "poetry export"),
         ("pyproject.toml", "[project]\ndynamic = ['dependencies']", "only its build can tell"),
         ("pyproject.toml", "[project]\ndependencies = 'six'", "has to be a list"),
@@ -211,7 +215,7 @@ def test_projects_that_are_refused(requires: str, text: str, error: str) -> None
 @pytest.mark.parametrize(
     ("name", "advice"),
     [
-        ("uv.lock", "uv export"),
+        ("uv.lock", "needs its pyproject.toml"),
         ("poetry.lock", "poetry export"),
         ("Pipfile", "pipenv requirements"),
         ("Pipfile.lock", "pipenv requirements"),
@@ -246,7 +250,9 @@ def test_which_names_are_files() -> None:
 )
 def test_all_places_for_the_settings_of_uv(settings: str, uv_toml: str, expected: list) -> None:
     files = {"pyproject.toml": PROJECT + settings, "uv.toml": uv_toml}
-    assert lines("pyproject.toml", files) == (*expected, "duckdb>=1", "six")
+    assert lines("pyproject.toml", files)[0].startswith("./pyproject.toml#sha256=")
+    # A model has no bundle, so it gets a list.
+    assert read_requirements(Path("pyproject.toml")) == (*expected, "duckdb>=1", "six")
 
 
 def test_settings_of_uv_that_workers_lack_are_named() -> None:
@@ -255,7 +261,9 @@ def test_settings_of_uv_that_workers_lack_are_named() -> None:
     read_requirements(Path("pyproject.toml"), notes=notes)
     assert "exclude-newer" in str(notes)
     flat = PROJECT + '[[tool.uv.index]]\nurl = "https://z/"\nformat = "flat"'
-    assert "flat index" in refusal("pyproject.toml", {"pyproject.toml": flat})
+    Path("pyproject.toml").write_text(flat)
+    with pytest.raises(InvalidInput, match="flat index"):
+        read_requirements(Path("pyproject.toml"))
 
 
 def test_extras_that_setuptools_reads_from_files() -> None:

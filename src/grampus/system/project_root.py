@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import lru_cache
 from pathlib import Path
 
@@ -12,6 +14,18 @@ PROJECT_FILE = "grampus.yaml"
 _HEAD_BYTES = 64 * 1024
 #: A file of that name can also declare a workflow or service.
 _DECLARATION = re.compile(rb"""^\W{0,5}(workflow|service)["']?\s*:""", re.MULTILINE)
+_is_job: ContextVar[bool] = ContextVar("is_job", default=False)
+
+
+@contextmanager
+def as_job() -> Iterator[None]:
+    """Within the block, format 2 doesn't apply: the paths of a job start at the submitted folder,
+    even inside a project."""
+    token = _is_job.set(True)
+    try:
+        yield
+    finally:
+        _is_job.reset(token)
 
 
 def is_project(folder: Path) -> bool:
@@ -34,7 +48,7 @@ def find_root(folder: Path) -> Path | None:
 
 def format_2_root(folder: Path) -> Path | None:
     """Returns the root of the project around `folder`, if that project has `format: 2`."""
-    if (root := find_root(folder.absolute())) is None:
+    if _is_job.get() or (root := find_root(Path(os.path.abspath(folder)))) is None:
         return None
     try:
         return root if _is_format_2((root / PROJECT_FILE).read_bytes()) else None

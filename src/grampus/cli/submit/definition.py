@@ -30,6 +30,7 @@ from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.note_workflow import allowed_name
 from grampus.sdk.loading.required_files import with_digests
 from grampus.sdk.loading.yaml.file import read_yaml
+from grampus.system.project_root import as_job
 
 #: Name of the only task.
 TASK = "job"
@@ -235,7 +236,8 @@ def load_job(
     if "map" in task:
         document["on_failure"] = "continue"
     source = (sent.folder or Path.cwd()) / "submit"
-    declared, problems = read_yaml(json.dumps(document, ensure_ascii=False), str(source))
+    with as_job():
+        declared, problems = read_yaml(json.dumps(document, ensure_ascii=False), str(source))
     if problems:
         raise InvalidInput([_for_flag(problem) for problem in problems])
     workflow, bundle = declared[0].workflow, sent.pack()

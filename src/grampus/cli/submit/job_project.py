@@ -69,7 +69,7 @@ def _check_sent(requires: Sequence[str], sent: SentFiles) -> None:
         if sent.folder is None:
             raise UsageError(f"--requires {project.file} needs its files: remove --no-folder")
         read = reader_of(sent.folder / project.folder)
-        for name in (*filter(read, PROJECT_FILES), *local_paths(read)):
+        for name in (project.file, *filter(read, PROJECT_FILES), *local_paths(read)):
             path = os.path.normpath(project.folder + name)
             if not any(f"{file}/".startswith(f"{path}/") for file in sent.sizes):
                 raise UsageError(

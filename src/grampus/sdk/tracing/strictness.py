@@ -8,6 +8,8 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Literal
 
+from grampus.system.project_root import format_2_root
+
 #: "warn" builds the graph that earlier releases built, and warns about each difference. "strict"
 #: turns those warnings into errors. "exact", for format 2, also preserves the types of arguments.
 Strictness = Literal["warn", "strict", "exact"]
@@ -27,4 +29,4 @@ def tracing_with(strictness: Strictness) -> Iterator[None]:
 
 def strictness_for(folder: Path | None) -> Strictness:
     """Returns the strictness of a workflow whose file is in `folder`."""
-    return _chosen.get()
+    return "exact" if folder and format_2_root(folder) else _chosen.get()

@@ -37,10 +37,11 @@ _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 @lru_cache(maxsize=1024)
-def libraries_of(bundle: str, call: str) -> WarmLibraries | None:
-    """Returns what to import for the function `module:name`; None if that isn't worth a process."""
+def libraries_of(bundle: str, call: str, folders: str = ".") -> WarmLibraries | None:
+    """Returns what to import for the function `module:name`; None if that isn't worth a process.
+    `folders` is the task's import path."""
     module, _, name = call.partition(":")
-    reader, is_complete = _read_module(bundle, module)
+    reader, is_complete = _read_module(bundle, module, folders)
     imports = list(reader.imports)
     if is_complete:
         leading = reader.leading_imports.get((module, name), ())
@@ -52,19 +53,19 @@ def libraries_of(bundle: str, call: str) -> WarmLibraries | None:
 
 
 @lru_cache(maxsize=64)
-def _read_module(bundle: str, module: str) -> tuple[_Reader, bool]:
-    reader = _Reader(Path(bundle))
+def _read_module(bundle: str, module: str, folders: str) -> tuple[_Reader, bool]:
+    reader = _Reader([Path(bundle, name) for name in folders.split(":")])
     try:
         return reader, reader.follow(module)
     except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
-        return _Reader(Path(bundle)), False  # The attempt reports it.
+        return _Reader([]), False  # The attempt reports it.
 
 
 class _Reader:
     """Follows the import of a module. Its methods return False where they have to stop."""
 
-    def __init__(self, bundle: Path) -> None:
-        self._bundle = bundle
+    def __init__(self, folders: list[Path]) -> None:
+        self._folders = folders
         self._seen = set[str]()
         self._room = _MAX_SOURCE_BYTES
         #: Each is `module`, or `module:name` for `from module import name`.
@@ -84,10 +85,15 @@ class _Reader:
         return top in _INDEPENDENT
 
     def _is_own(self, top: str) -> bool:
-        return (self._bundle / top).exists() or (self._bundle / f"{top}.py").exists()
+        return bool(self._homes(top))
+
+    def _homes(self, top: str) -> list[Path]:
+        return [x for x in self._folders if (x / top).exists() or (x / f"{top}.py").exists()]
 
     def _read(self, parts: list[str]) -> bool:
-        module, base = ".".join(parts), self._bundle.joinpath(*parts)
+        if len(homes := self._homes(parts[0])) != 1:
+            return False
+        module, base = ".".join(parts), homes[0].joinpath(*parts)
         path, package = base / "__init__.py", parts
         if not path.exists():
             path, package = base.with_suffix(".py"), parts[:-1]

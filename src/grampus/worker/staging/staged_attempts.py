@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
+from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Endpoint, Python, Shell
 from grampus.protocol import Invocation, MakeEnvironment, ReadLog
@@ -186,7 +187,9 @@ class StagedAttempts:
             if staged.never_writes:
                 warm = WarmModule(*process.warm)
             if task.cwd is None:  # Libraries read settings from there, such as `matplotlibrc`.
-                libraries = libraries_of(process.warm[1], task.action.call)
+                libraries = libraries_of(
+                    process.warm[1], task.action.call, task.env.get(IMPORT_PATH, ".")
+                )
         has_own_python = process.argv[0] != sys.executable
         secrets = None
         if staged.has_secrets:
