@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import io
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -60,3 +62,18 @@ def test_git_decides_and_credentials_need_include(tmp_path: Path) -> None:
     assert set(sent.withheld) == {*credentials, ".mine"}
     more = select(root, [".env", ".mine", "src"], []).sizes.keys() - sent.sizes.keys()
     assert more == {".env", ".mine", "src/data/big"}
+
+
+def test_a_version_from_git_tags_travels_with_the_files(tmp_path: Path) -> None:
+    write_files(tmp_path, {"pyproject.toml": 'build-system.requires = ["hatch-vcs"]'})
+    commit_all(tmp_path)
+    git(tmp_path, "tag", "v1.2")
+    with zipfile.ZipFile(io.BytesIO(select(tmp_path, [], []).pack())) as bundle:
+        assert b"describe-name: v1.2\n" in bundle.read(".git_archival.txt")
+
+
+def test_apply_warns_about_files_that_the_code_names(tmp_path: Path) -> None:
+    flow = "workflow: w\ntasks: {a: {python: 'jobs:run'}}"
+    code = "def run(): open('conf/params.yml')"
+    write_files(tmp_path, {"w.yaml": flow, "jobs.py": code, "conf/params.yml": ""})
+    assert "mentions conf/params.yml" in str(load(tmp_path / "w.yaml")[0].notes)

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.domain.definition.project_lines import (
+    BUILT_MODULES,
     ITSELF,
     LOCK,
     PROJECT_FILES,
@@ -59,6 +60,8 @@ def with_checkout(task: Task, sent: SentFiles) -> Task:
         exports += f"export GRAMPUS_COMMIT={checkout.commit}{'-dirty' if checkout.dirty else ''}; "
     if any(map(is_itself, task.requires)) and task.cwd is None and "PYTHONPATH" not in task.env:
         # Paths built from `__file__` then lead to the job's own folder, and not to a shared copy.
+        # But only that copy has the modules that the build creates.
+        exports += f'[ -e "$VIRTUAL_ENV/{BUILT_MODULES}" ] || '
         is_src_layout = (sent.folder / "src").is_dir() and "src/__init__.py" not in sent.sizes
         exports += f'export PYTHONPATH="$PWD{"/src" if is_src_layout else ""}"; '
     return replace(task, action=replace(task.action, command=exports + task.action.command))

@@ -14,7 +14,7 @@ from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, FILES_LIMIT, pack
 from grampus.sdk.loading.file_rule import FileRule, is_hidden, listed, patterns
 from grampus.sdk.loading.project.file import read_project_file
-from grampus.sdk.loading.project.git import absent_paths, find_repository
+from grampus.sdk.loading.project.git import absent_paths, find_repository, version_files
 from grampus.system.project_root import find_root
 
 
@@ -74,7 +74,9 @@ class SentFiles:
         if self.folder is None:
             return None
         paths = [self.folder / name for name in self.sizes]
-        bundle, problems = pack(self.folder, paths, self.folder)
+        bundle, problems = pack(
+            self.folder, paths, self.folder, generated=version_files(self.folder)
+        )
         if problems:
             raise InvalidInput(problems)
         return bundle

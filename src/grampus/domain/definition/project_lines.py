@@ -14,6 +14,8 @@ LOCK, PYPROJECT = "uv.lock", "pyproject.toml"
 #: The files that uv reads in the folder of a project.
 PROJECT_FILES = (PYPROJECT, LOCK, "uv.toml")
 ITSELF = "./."
+#: An environment has this file if building its project has generated or compiled modules.
+BUILT_MODULES = "has-built-modules"
 _LINE = re.compile(
     r"\./((?:.*/)?)(uv\.lock|pyproject\.toml)\s*(?:\[([^\]]*)\]|:([\w.-]+))?(?:#sha256=\w*)?"
 )

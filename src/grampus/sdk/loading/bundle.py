@@ -10,7 +10,7 @@ import io
 import os
 import stat
 import zipfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 
@@ -57,6 +57,7 @@ def pack(
     source: Path,
     packages: Iterable[tuple[Path, Path]] = (),
     project: Path | None = None,
+    generated: Mapping[str, bytes] | None = None,
 ) -> tuple[bytes | None, list[Problem]]:
     """Returns the bundle and the problems. The bundle is None if there are no files, or if there
     are problems.
@@ -64,7 +65,7 @@ def pack(
     `files`: are named relative to `folder`. `source`: the file that declares the workflow, for the
     problems. `packages`: further files, each with the folder to which its name is relative. A file
     of `folder` with the same name takes precedence, as in `sys.path`. `project`: the root of
-    the project, within which links may lead anywhere.
+    the project, within which links may lead anywhere. `generated`: more files, by name.
     """
     chosen: dict[str, Path] = {}
     problems: list[Problem] = []
@@ -100,7 +101,7 @@ def pack(
     if problems:
         return None, problems
     try:
-        data = _zip(chosen)
+        data = _zip(chosen, generated or {})
     except OSError as error:
         text = f"{error.filename} cannot be read: {error.strerror}"
         return None, [Problem(text, at)]
@@ -136,13 +137,13 @@ def _check_size(chosen: dict[str, Path], at: str) -> list[Problem]:
     return [Problem(text, at, None, "include", found, f"{BUNDLE_LIMIT // 1024**2} MiB")]
 
 
-def _zip(chosen: dict[str, Path]) -> bytes:
+def _zip(chosen: dict[str, Path], generated: Mapping[str, bytes]) -> bytes:
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_STORED) as archive:
-        for name in sorted(chosen):
+        for name in sorted({*chosen, *generated}):
             entry = zipfile.ZipInfo(Path(name).as_posix(), _TIME)
             entry.create_system = 3
-            executable = chosen[name].stat().st_mode & stat.S_IXUSR
+            executable = name in chosen and chosen[name].stat().st_mode & stat.S_IXUSR
             entry.external_attr = (stat.S_IFREG | (0o755 if executable else 0o644)) << 16
-            archive.writestr(entry, chosen[name].read_bytes())
+            archive.writestr(entry, generated.get(name) or chosen[name].read_bytes())
     return buffer.getvalue()

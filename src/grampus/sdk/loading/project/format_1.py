@@ -6,6 +6,7 @@ There, source text decides what is sent: see `source_files`, and `files`, `facto
 
 from __future__ import annotations
 
+import ast
 import os
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -15,6 +16,7 @@ from grampus.domain.workflow import Notebook, Python, Shell, Workflow
 from grampus.errors import Problem
 from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.file_rule import FileRule, is_hidden, listed
+from grampus.sdk.loading.packages import syntax_tree
 from grampus.sdk.loading.project.git import find_repository
 from grampus.sdk.loading.project.tree import Project
 from grampus.system.project_root import PROJECT_FILE
@@ -49,6 +51,13 @@ def pack_guessed(
             project.packed.add(path)
         elif path != source and rules[base].is_ignored(path):
             ignored.append(name)
+    if project is None and source != folder:
+        packed = {Path(os.path.abspath(file)) for _, file in kept.values()}
+        if named := sorted(_named_in_code(folder, packed) - {*private}):
+            notes.append(
+                f"the code mentions {listed(named)}, which workers don't get: use `include`, or"
+                f" {_switch(project)}"
+            )
     if private:
         notes.append(f"not sending what .grampusignore names: {listed(private)}")
     if ignored:
@@ -58,6 +67,24 @@ def pack_guessed(
         )
     bundle, problems = pack(folder, (), source, kept.values(), project.root if project else None)
     return bundle, problems, [Problem(text, display_path(str(source))) for text in notes]
+
+
+def _named_in_code(folder: Path, packed: set[Path]) -> set[str]:
+    """Returns the paths that a string in a packed module names, and that aren't packed."""
+    present = {each for path in packed for each in (path, *path.parents)}
+    found = set()
+    for module in (path for path in packed if path.suffix == ".py"):
+        nodes = (node for node in ast.walk(syntax_tree(module)) if isinstance(node, ast.Constant))
+        texts = {node.value for node in nodes if isinstance(node.value, str)}
+        for path in {
+            os.path.normpath(f"{base}/{text}")
+            for base in (folder, module.parent)
+            for text in texts
+            if not text.startswith("/")
+        }:
+            if os.path.exists(path) and Path(path) not in present:
+                found.add(os.path.relpath(path, folder))
+    return found
 
 
 def _switch(project: Project | None) -> str:

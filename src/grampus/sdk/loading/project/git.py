@@ -165,6 +165,23 @@ def tracked_paths(folder: Path) -> list[str] | None:
     return listed.split("\0")[:-1]
 
 
+def version_files(folder: Path) -> dict[str, bytes]:
+    """Returns the file from which setuptools-scm and hatch-vcs read a version where there is no
+    `.git`, if the project in `folder` uses one of them."""
+    project = folder / "pyproject.toml"
+    if not (project.is_file() and re.search(rb"setuptools.scm|hatch.vcs", project.read_bytes())):
+        return {}
+    if not (
+        text := _git(
+            folder, "log", "-1", "--no-show-signature", "--format=node: %H%nnode-date: %cI"
+        )
+    ):
+        return {}
+    if tag := _git(folder, "describe", "--tags", "--match=*[0-9]*"):
+        text += f"describe-name: {tag}"
+    return {".git_archival.txt": os.fsencode(text)}
+
+
 def remote_url(folder: Path) -> str:
     return (_git(folder, "remote", "get-url", "origin") or "").strip()
 

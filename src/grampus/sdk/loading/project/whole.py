@@ -17,7 +17,7 @@ from grampus.errors import Problem
 from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.file_rule import FileRule, Selection, is_hidden, listed, patterns
 from grampus.sdk.loading.packages import ModuleLocation
-from grampus.sdk.loading.project.git import absent_paths
+from grampus.sdk.loading.project.git import absent_paths, version_files
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.system.project_root import PROJECT_FILE, find_root
 from grampus.system.text_files import display_path
@@ -61,7 +61,13 @@ class WholeProject:
         return [self.root / name for name in names if not self.rule.is_private(self.root / name)]
 
     def _pack(self, files: frozenset[Path]) -> tuple[bytes | None, list[Problem]]:
-        bundle, problems = pack(self.root, files, self.root / PROJECT_FILE, project=self.root)
+        bundle, problems = pack(
+            self.root,
+            files,
+            self.root / PROJECT_FILE,
+            project=self.root,
+            generated=version_files(self.root),
+        )
         for name in self._selection.links:
             text = f"{name} is a link to a folder, or to a file outside of the project"
             problems.append(Problem(f"{text}: copy it here, or add it to `exclude`", self._at))

@@ -18,6 +18,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from grampus.domain.definition.project_lines import (
+    BUILT_MODULES,
     has_project,
 )
 from grampus.domain.definition.requirements import CONSTRAINT, local_path
@@ -56,6 +57,15 @@ async def build(
     for step in steps:
         await _run(step, folder, env)
     await asyncio.to_thread(shutil.rmtree, folder / "sources", True)
+    if source is not None and has_project(requires):
+        await asyncio.to_thread(_mark_built_modules, folder, source)
+
+
+def _mark_built_modules(folder: Path, source: Path) -> None:
+    copy = folder / _PROJECT
+    modules = (path for path in copy.rglob("*") if path.suffix in (".py", ".so"))
+    if any(not (source / path.relative_to(copy)).exists() for path in modules):
+        (folder / BUILT_MODULES).touch()
 
 
 def interpreter(folder: Path) -> str:
