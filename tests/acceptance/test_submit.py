@@ -33,7 +33,7 @@ def test_jobs_print_their_output_and_pass_on_their_exit_code(tmp_path):
         done = ground.cli(*submit, "--files", "typo.txt", *sweep)
         assert (done.returncode, done.stdout) == (1, "job.0 | out bad\njob.1 | out ok\n")
         assert "job.0 failed: x=bad" in done.stderr
-        assert "job.1 did not keep typo.txt" in done.stderr
+        assert "job.1: did not keep typo.txt" in done.stderr
 
         done = ground.cli(*submit, "--detach", "--label", "disk=sdd", "true")
         assert (done.returncode, "sdd" in done.stderr) == (0, True), done.stderr

@@ -52,7 +52,7 @@ def changes(text):
 
 def test_from_init_to_a_second_deployment_and_a_rollback(grampus):
     Path("workflows/old.yaml").write_text(PLAIN.format("old"))
-    Path("workflows/web.yaml").write_text("service: web\nshell: serve\n")
+    Path("workflows/web.yaml").write_text("service: web\nshell: serve\ninclude: [web.yaml]")
     first = commit("Start")
     assert f"Deployed shop at {first[:8]}: 3 new" in grampus("deploy")
     edit("shared/money.py", "${", "€{")
@@ -92,19 +92,21 @@ def test_an_error_publishes_nothing_and_names_its_line(grampus):
         file.write("pools: {db: 2}\nalerts:\n  - {on: failed, to: nobody}\n")
     assert "alerts[0]: there is no connection nobody" in grampus("deploy", 2)
     edit("grampus.yaml", "to: nobody", "run: page, tags: [core]")
-    Path("page.yaml").write_text("workflow: page\ntasks:\n  a: {shell: x, pool: bd}\n")
+    Path("workflows/page.yaml").write_text("workflow: page\ntasks:\n  a: {shell: x, pool: bd}\n")
     assert "page.yaml:3: tasks.a.pool: there is no pool bd" in grampus("deploy", 4)
     with Client() as client:
         assert (list(client.workflows()), list(client.pools.list())) == ([], [])
-    edit("page.yaml", "bd", "db")
+    edit("workflows/page.yaml", "bd", "db")
     assert "Deployed shop: 4 new" in grampus("deploy")
     assert "Deployed shop: 4 unchanged" in grampus("deploy")
 
 
 def test_a_plan_explains_a_change_that_it_hides(grampus):
-    Path("a.yaml").write_text("workflow: a\ntasks: {a: {shell: x, env: {DB_PASSWORD: hunter2}}}")
+    Path("workflows/a.yaml").write_text(
+        "workflow: a\ntasks: {a: {shell: x, env: {DB_PASSWORD: hunter2}}}"
+    )
     grampus("deploy")
-    edit("a.yaml", "hunter2", "hunter3")
+    edit("workflows/a.yaml", "hunter2", "hunter3")
     plan = grampus("deploy --dry-run")
     assert "only in hidden values" in plan
     assert "hunter" not in plan
@@ -112,7 +114,7 @@ def test_a_plan_explains_a_change_that_it_hides(grampus):
 
 def test_a_deployment_can_wait_for_its_services(grampus):
     grampus("deploy --wait")
-    Path("web.yaml").write_text("service: web\nshell: serve\n")
+    Path("workflows/web.yaml").write_text("service: web\nshell: serve\n")
     grampus("deploy --wait --dry-run")
     assert "service explain web" in grampus("deploy --wait --timeout 10ms", 130)
     grampus("service stop web")

@@ -63,7 +63,11 @@ def test_workflows_are_found_by_importing_or_named_in_a_warning(tmp_path: Path, 
         ("grampus.yaml", "project: p\nformat: 3", "not a known format"),
         ("flows/helper.py", "import no_such_module", "cannot be imported"),
         ("model.bin", "version https://git-lfs.github.com/spec/v1", "LFS pointer"),
-        ("flows/s.yaml", "workflow: s\ntasks: {a: {notebook: n.ipynb}}", "start at its root"),
+        (
+            "flows/s.yaml",
+            "workflow: s\ntasks: {a: {notebook: {file: n.ipynb}}}",
+            "start at its root",
+        ),
         (
             "flows/w.py",
             "from grampus import shell, workflow\n@workflow\ndef w():\n"
@@ -76,6 +80,12 @@ def test_refusals(tmp_path: Path, name: str, text: str, error: str) -> None:
     write_files(tmp_path, FILES | {name: text})
     with pytest.raises(InvalidInput, match=error):
         load_project(open_project(tmp_path))
+
+
+def test_a_workflow_outside_of_the_listed_folders_gets_a_warning(tmp_path: Path) -> None:
+    write_files(tmp_path, FILES | {"stray.yaml": "workflow: s\ntasks: {a: {shell: date}}"})
+    load_project(project := open_project(tmp_path))
+    assert [Path(note.file).name for note in project.notes] == ["stray.yaml"]
 
 
 def test_a_service_gets_the_files_that_it_lists(tmp_path: Path) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import difflib
+import re
 from itertools import accumulate
 from typing import Literal
 from zipfile import ZipInfo
@@ -138,9 +139,18 @@ class CodeComparison:
             a, b = old.text(path) if before else "", new.text(path) if after else ""
             if a is None or b is None:
                 note = "binary"
+            elif _declares_workflow(path, a) or _declares_workflow(path, b):
+                note = "a workflow file"  # Its definition is shown instead, without passwords.
             elif not (diff := text_diff(a, b)):
                 note = "only line endings or encoding" if before and after else "empty"
         return FileDiff(path=path, change=change, diff=diff, note=note)
+
+
+def _declares_workflow(path: str, text: str) -> bool:
+    is_yaml = path.lower().endswith((".yaml", ".yml"))
+    return is_yaml and bool(
+        re.search(r"^[{'\"]{0,2}(workflow|service)\W?: +[^\s#]", text, re.MULTILINE)
+    )
 
 
 def _entry(info: ZipInfo | None) -> _Entry:

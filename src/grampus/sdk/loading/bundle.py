@@ -27,7 +27,7 @@ SKIPPED = frozenset({"__pycache__", "venv", "node_modules"})
 _TIME = (1980, 1, 1, 0, 0, 0)
 #: The first line of a file that Git LFS has not downloaded.
 _LFS_POINTER = b"version https://git-lfs.github.com/spec/v1"
-_ADVICE = "leave out what workers can fetch themselves, for example in a .grampusignore"
+_ADVICE = "leave out what workers can fetch themselves: narrow `include`, or add a .grampusignore"
 
 
 def is_environment(folder: Path) -> bool:

@@ -177,6 +177,11 @@ class Project:
             else:
                 found[top] = None
         if self.whole:
+            for path in self.whole.files_below(self.root):
+                is_test = not _NOT_SEARCHED.isdisjoint(Path(self.name_of(path)).parts)
+                if path not in found and not is_test and _declares(path):
+                    text = "is outside of `workflows`: to deploy what it declares, list it there"
+                    self.notes.append(Problem(text, display_path(str(path))))
             return found
         self._follow_factories(found, searched)
         self.unread = [path for path in searched if path.suffix == ".py" and path not in found]
