@@ -6,11 +6,13 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from importlib.util import find_spec
 from pathlib import Path
 
 from grampus.tasks.installer.installer_output import find_reason, read_log
@@ -65,7 +67,11 @@ class Installer:
         self._run([*command, *names], self._environment.place, self._env)
 
     def _uv(self) -> str | None:
-        return shutil.which("uv", path=self._env["PATH"].partition(os.pathsep)[2])
+        folders = self._env["PATH"].split(os.pathsep)[1:]
+        if find_spec("pip"):
+            # Unlike uv, pip reuses the worker's packages. So skip the uv that comes with Grampus.
+            folders = [each for each in folders if each != os.path.dirname(sys.executable)]
+        return shutil.which("uv", path=os.pathsep.join(folders))
 
     def _run(self, argv: list[str], folder: Path, env: Mapping[str, str]) -> None:
         with tempfile.NamedTemporaryFile(dir=self._environment.place, suffix=".log") as log:
