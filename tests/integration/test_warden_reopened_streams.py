@@ -82,3 +82,22 @@ def test_output_that_cannot_be_written_is_reported(has_splice, tmp_path):
     if not has_splice:
         prelude += "; vars(os).pop('splice', None)"
     play(story, tmp_path, "subreaper", 1, python=interpreter(tmp_path, prelude))
+
+
+@pytest.mark.parametrize("kind", ALL_KINDS)
+def test_a_filter_that_outlives_its_script_loses_no_line(kind, tmp_path):
+    async def story(ground):
+        ground.sh(1, "bash -c 'exec > >(sleep 0.02; exec tee /dev/stderr); echo 1; printf 2'")
+        assert (await ground.ended(1)).exit == 0
+        assert ground.file(1, "out").read_text() == ground.file(1, "err").read_text() == "1\n2"
+
+    play(story, tmp_path, kind)
+
+
+def test_a_task_that_changes_its_user_may_reopen_its_streams(tmp_path):
+    async def story(ground):
+        ground.sh(1, "stat -L -c %a /dev/stdout /dev/stderr")
+        await ground.ended(1)
+        assert ground.file(1, "out").read_text() == "622\n622\n"
+
+    play(story, tmp_path, "subreaper")

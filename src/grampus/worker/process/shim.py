@@ -56,6 +56,9 @@ STUCK_INTERVAL_MS = 10_000
 #: that writes little. Of those there may be 200, most of them idle.
 _CHECK_INTERVAL_MS, _FAST_CHECK_INTERVAL_MS, _ENDPOINT_CHECK_INTERVAL_MS = 250, 50, 1_000
 _MIN_KILL_INTERVAL_MS, _MAX_KILL_INTERVAL_MS = 5, 500
+#: How long other processes may outlive the main one. After `exec > >(tee log)`, a script ends
+#: before `tee` has passed on its last lines.
+_LINGER_MS = 500
 _RESET = {
     *(signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT),
     *(signal.SIGCHLD, signal.SIGUSR1, signal.SIGUSR2, signal.SIGTSTP, signal.SIGTTIN),
@@ -115,7 +118,7 @@ class RunningAttempt:
         self.meter: Meter | None = None
         #: When it gets TERM: at its timeout, or at the end of its notice.
         self.timeout_at = None if launch.timeout is None else now + launch.timeout
-        #: When the grace ends. Set when TERM is sent.
+        #: When the grace ends. Set when TERM is sent, or when the main process has ended.
         self.kill_at: int | None = None
         #: When KILL is sent again. Set when it is sent for the first time.
         self.next_kill_at: int | None = None
@@ -449,12 +452,12 @@ class Shim:
         self._pipes.check(now)
         if attempt.next_kill_at is None:
             # While the attempt is being ended, all of its processes have the grace. If its main
-            # process ended by itself, the others are killed immediately.
+            # process ended by itself, the others only get a moment to finish their output.
             if attempt.kill_at is not None:
                 if now >= attempt.kill_at:
                     self._start_killing(attempt, now)
             elif attempt.exit is not None:
-                self._start_killing(attempt, now)
+                attempt.kill_at = now + min(_LINGER_MS, attempt.launch.grace)
             elif attempt.timeout_at is not None and now >= attempt.timeout_at:
                 self._terminate(attempt, "timeout", attempt.launch.grace)
         elif now >= attempt.next_kill_at:
@@ -513,6 +516,8 @@ class Shim:
             attempt.timeout_at = min(term_at, attempt.timeout_at or term_at)
         elif attempt.exit is None:
             self._terminate(attempt, "end", grace)
+        else:
+            attempt.kill_at = _monotonic_ms()
 
     def _give_notice(self, attempt: RunningAttempt, cause: _Cause) -> None:
         """Records the first cause of the end, and creates the file GRAMPUS_STOP."""

@@ -39,6 +39,9 @@ class OutputPipes:
         self.readers = out[0], err[0]
         #: They stay open here too, so that the pipes are readable only if they have output.
         self.writers = out[1], err[1]
+        for fd in self.writers:
+            with suppress(OSError):
+                os.fchmod(fd, 0o622)  # So that `> /dev/stdout` also works after `su` or `gosu`.
         #: None while the pipes are polled.
         self.paused_until: int | None = 0
 
