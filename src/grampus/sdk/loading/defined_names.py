@@ -26,23 +26,23 @@ def names_defined_in(path: Path) -> set[str] | None:
     return None if "*" in names or "__getattr__" in names else names
 
 
-def takes_kwargs(call: str, folder: Path) -> bool:
-    """Returns True if `module:function` is defined with `**kwargs` in a file below `folder`."""
+def may_take_kwargs(call: str, folder: Path) -> bool:
+    """Returns False if a file below `folder` defines `module:function` without `**kwargs`."""
     module, _, function = call.partition(":")
     stem = folder.joinpath(*module.split("."))
     for path in (Path(f"{stem}.py"), stem / "__init__.py"):
         try:
             if fits_bundle(path):
-                return function in _functions_with_kwargs(path.read_bytes())
+                return function not in _functions_without_kwargs(path.read_bytes())
         except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
             break
-    return False
+    return True
 
 
 @lru_cache(maxsize=16)
-def _functions_with_kwargs(source: bytes) -> frozenset[str]:
+def _functions_without_kwargs(source: bytes) -> frozenset[str]:
     return frozenset(
         node.name
         for node in ast.parse(source).body
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.args.kwarg
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and not node.args.kwarg
     )

@@ -18,7 +18,7 @@ from grampus.domain.workflow import (
 )
 from grampus.sdk.calls import HTTP, NOTEBOOK, SCORE, SQL, WAIT, make_http, make_score, make_sql
 from grampus.sdk.loading.approve_fields import read_approve
-from grampus.sdk.loading.defined_names import takes_kwargs
+from grampus.sdk.loading.defined_names import may_take_kwargs
 from grampus.sdk.tracing.field_reader import Convert, FieldReader, duration, json_object, text
 
 #: The fields of a task that define its action.
@@ -72,7 +72,7 @@ def read_action(
             )
             _require(reader, made, raw, field, "call")
             call, args = made.get("call", "m:f"), made.get("args", {})
-            if list(args) != sorted(args) and not takes_kwargs(call, folder):
+            if list(args) != sorted(args) and not may_take_kwargs(call, folder):
                 args = dict(sorted(args.items()))
             return Python(call, args), made.get("interpreter")
         case "http":
