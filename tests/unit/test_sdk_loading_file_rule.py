@@ -32,7 +32,7 @@ def test_one_rule(tmp_path: Path, command: str, has_git: bool) -> None:
     write_files(tmp_path, files)
     if has_git:
         commit_all(tmp_path)
-    expected = {"kept", "sub/b.tsv"}
+    expected = {"kept"} if command == "format 1" else {"kept", "sub/b.tsv"}
     if command == "submit":
         sent = list(select(tmp_path, [], []).sizes)
     elif is_project:

@@ -10,6 +10,7 @@ import ast
 import os
 import re
 from collections.abc import Iterator
+from fnmatch import fnmatchcase
 from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
@@ -120,7 +121,21 @@ class Project:
     def is_excluded(self, path: Path) -> bool:
         """Returns True if `exclude` matches `path`, or a folder around it. As in `.gitignore`, a
         pattern without a slash matches a name in any folder."""
-        return self.rule.is_excluded(Path(os.path.normpath(path)))
+        if self.rule.is_excluded(Path(os.path.normpath(path))):
+            return True
+        return self.whole is None and self._is_excluded_in_format_1(path)
+
+    def _is_excluded_in_format_1(self, path: Path) -> bool:
+        """There, `*` also matches slashes. Files that such a pattern keeps back must not start to
+        leave the machine."""
+        for pattern in self.file.exclude:
+            is_anchored = "/" in pattern.rstrip("/") and not pattern.startswith("**/")
+            plain = pattern.removeprefix("**/").removeprefix("./").removesuffix("/**").strip("/")
+            forms = [plain] if is_anchored else [plain, f"*/{plain}"]
+            for name in _with_parents(self.name_of(path)):
+                if any(fnmatchcase(name, form) for form in forms):
+                    return True
+        return False
 
     def files_below(self, folder: Path, *, with_ignored: bool | None = None) -> list[Path]:
         """Returns the files of a folder that can be sent to workers. What git ignores is left out,
