@@ -159,6 +159,8 @@ def paths():
         ("out", "reuse=True", "read(value)", "fails"),
         ("{'a': [SimpleNamespace(path=out.resolve() / 'a')]}", "", "read(value)", "fails"),
         ("str(out.resolve())", "files=['out']", "read(value)", "fails"),
+        ("(str(out.resolve()), 1j)", "", "read(value)", "fails"),
+        ("[str(out.resolve()), 'x' * 20_000]", "", "read(value)", "fails"),
         ("out", "", "", "warns"),
         ("out", "files=['out']", "read(value, files(value))", "passes"),
         ("Path('/usr')", "files=['out']", "read(value)", "passes"),

@@ -5,10 +5,12 @@ That folder is deleted with the attempt. The worker never unpickles, so it can't
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import os
 import pickle
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from pathlib import PurePath
 from typing import Any
 
@@ -22,18 +24,49 @@ def record_returned_paths(result: object, folders: Iterable[str | None]) -> None
     inside = tuple(os.path.realpath(folder) + "/" for folder in folders if folder)
     found: dict[str, str] = {}
 
+    def add(given: str) -> None:
+        if len(found) < _MAX_PATHS and os.path.exists(given):
+            path = os.path.realpath(given)
+            if (path + "/").startswith(inside) and path.isprintable():
+                found[given] = path
+
     class Finder(pickle.Pickler):
         """Visits exactly what the next task receives, inside any container or object."""
 
         def reducer_override(self, value: Any) -> Any:
-            if isinstance(value, PurePath) and len(found) < _MAX_PATHS and os.path.exists(value):
-                path = os.path.realpath(value)
-                if (path + "/").startswith(inside) and path.isprintable():
-                    found[str(value)] = path
+            if isinstance(value, PurePath):
+                add(str(value))
             return NotImplemented
 
-    with open(os.devnull, "wb") as nowhere:
+    for text in _texts_in(result):
+        if text.startswith(inside):
+            add(text)
+    # A view of a dict can be a result, although it can't be pickled.
+    with open(os.devnull, "wb") as nowhere, suppress(TypeError):
         Finder(nowhere, protocol=5).dump(result)
     if found and (stream := os.environ.get("GRAMPUS_METRICS")):
         with open(stream, "a") as file:
             file.write(json.dumps({RETURNED_FIELD: found}) + "\n")
+
+
+def _texts_in(result: object) -> Iterator[str]:
+    """Yields the strings in containers and dataclasses. Other objects, such as a trained model,
+    often remember a folder that they don't need."""
+    todo, seen = [result], set[int]()
+    while todo:
+        value = todo.pop()
+        if isinstance(value, str):
+            yield value
+        elif id(value) not in seen and (parts := _parts_of(value)):
+            seen.add(id(value))
+            todo.extend(parts)
+
+
+def _parts_of(value: object) -> Iterable[object]:
+    if isinstance(value, dict):
+        return value.values()
+    if isinstance(value, list | tuple | set | frozenset):
+        return value
+    if dataclasses.is_dataclass(value):
+        return [getattr(value, field.name, None) for field in dataclasses.fields(value)]
+    return ()

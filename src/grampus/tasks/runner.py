@@ -67,7 +67,7 @@ def main(
         folder = os.getcwd()
         result = _run(spec, arguments, hooks)
         encoding, data = encode(result, spec.outlined)
-        if encoding == "pickle" and b"PosixPath" in data:
+        if b"PosixPath" in data or (spec.bundle or folder).encode(errors="replace") in data:
             from grampus.tasks.returned_paths import record_returned_paths
 
             record_returned_paths(result, (folder, spec.bundle))
