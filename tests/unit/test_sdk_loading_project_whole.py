@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from pathlib import Path
 
 import jsonschema
@@ -114,3 +116,12 @@ def test_the_schema_accepts_the_examples_and_flags_unknown_fields() -> None:
             validator.validate(document)
     for task in ({"shel": "date"}, {"http": {"ulr": "x"}}, "date"):
         assert not validator.is_valid({"workflow": "w", "tasks": {"a": task}})
+
+
+def test_a_local_run_starts_at_the_root(tmp_path: Path) -> None:
+    text = (
+        "import os\nfrom grampus import task, workflow\n@task\ndef a(): os.stat('conf/db.ini')\n"
+        "@workflow\ndef w(): a()\nw.local()"
+    )
+    write_files(tmp_path, FILES | {"flows/w.py": text})
+    subprocess.run([sys.executable, "w.py"], cwd=tmp_path / "flows", check=True, timeout=60)

@@ -15,7 +15,7 @@ import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager, nullcontext
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from datetime import date
@@ -68,7 +68,7 @@ from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secre
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
-from grampus.system.project_root import base_of
+from grampus.system.project_root import base_of, format_2_root
 from grampus.tasks.arguments import as_declared, as_json
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, class_names
@@ -160,13 +160,15 @@ def run_local(
         resolve_params(workflow.params, given, window.scope()), {} if outputs is None else outputs
     )
     folder = Path(os.path.abspath(flow.source)).parent
+    root = format_2_root(folder)
     with (
+        chdir(root) if root else nullcontext(),
         local_secrets(workflow, secrets or {}, connections or {}) as values,
         LocalTracking(run.metrics) as tracking,
     ):
         decisions = LocalDecisions(workflow, RUN, run.params, window, run.states, run.outputs)
         worker = _Worker(
-            run, workflow, traced.functions, window, folder, delays, values, decisions,
+            run, workflow, traced.functions, window, root or folder, delays, values, decisions,
             (secrets or {}, connections or {}), answers or {}, tracking,
         )  # fmt: skip
         LocalFlow(workflow, worker.run, decisions.ask, run.on_end).run(raises)
