@@ -17,7 +17,7 @@ class SlowDisk:
     def __init__(self) -> None:
         self.is_over = threading.Event()
 
-    def size(self, hash: str) -> int:
+    def intact_size(self, hash: str) -> int:
         self.is_over.wait()
         return -1
 

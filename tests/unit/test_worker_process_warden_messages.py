@@ -60,6 +60,8 @@ LAUNCH = Launch(
                 [{"secrets.s": "v"}, {}, "", None],
                 None,
                 None,
+                False,
+                None,
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
@@ -82,7 +84,7 @@ LAUNCH = Launch(
         ),
         (Stuck(1, [10]), ["stuck", 1, [10]]),
         (Trouble("why"), ["trouble", "why"]),
-        (Halt(3, 4), ["halt", 3, 4]),
+        (Halt(3, 4), ["halt", 3, 4, False]),
         (WatchStall(1), ["watch-stall", 1]),
         (PrepareNext(), ["stand-by"]),
         (StillAlive(1), ["struggling", 1]),

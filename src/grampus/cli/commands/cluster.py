@@ -357,7 +357,7 @@ def restore(
     ] = False,
     yes: Yes = False,
 ) -> None:
-    """Restore a node or a cluster from a snapshot into an empty folder.
+    """Restore a snapshot into an empty folder.
 
     You get a single node for `grampus up`. To restore the first server of a cluster, add --name and
     --listen. The command prints how to start it.
