@@ -9,11 +9,12 @@ from pathlib import Path
 
 #: `pull` fails for a name with "missing" and while the file `offline` exists, and hangs for one
 #: with "slow". The file `id` is the image that the registry has, and `local` the pulled one. A
-#: command fails with the text of the file `COMMAND.error`.
+#: command fails with the text of the file `COMMAND.error`, or prints that of `COMMAND.out`.
 PODMAN = """#!/bin/sh
 cd "$(dirname "$0")"
 echo "$*" >> calls
 [ -e "$1.error" ] && { cat "$1.error" >&2; exit 125; }
+[ -e "$1.out" ] && exec cat "$1.out"
 case "$*" in
   pull*slow*) exec sleep 600 ;;
   pull*missing-short*) echo 'Error: short-name did not resolve to an alias' >&2; exit 125 ;;

@@ -258,6 +258,45 @@ def test_a_refused_pull_never_runs_the_old_image(podman, answer):
         pulled(podman)
 
 
+UNKNOWN = "pull access denied for app, repository does not exist or may require 'docker login'"
+
+
+def fetch_refused(podman, image, repositories, answer):
+    found = {"Id": "1" * 64, "RepoDigests": [f"{each}@sha256:2" for each in repositories]}
+    (podman / "image.out").write_text(json.dumps([found]))
+    (podman / "pull.error").write_text(answer)
+    return asyncio.run(engine.Engine(str(podman / "podman"), os.environ).fetch(image))
+
+
+@pytest.mark.parametrize(
+    ("image", "repositories", "answer", "warns"),
+    [
+        ("app", [], UNKNOWN, False),
+        ("app:2", ["app"], UNKNOWN, False),  # Docker with containerd's image store.
+        ("acme/app:2", ["localhost/acme/app"], "short-name did not resolve", False),
+        ("acme/app", [], UNKNOWN, True),
+        ("registry.example:5000/app", [], "manifest unknown", True),
+    ],
+)
+def test_an_image_that_was_built_on_the_worker_runs(podman, image, repositories, answer, warns):
+    found, failure = fetch_refused(podman, image, repositories, answer)
+    assert (found.id, bool(failure)) == ("1" * 64, warns)
+
+
+@pytest.mark.parametrize(
+    ("image", "repositories", "answer"),
+    [
+        ("acme/app", ["acme/app"], UNKNOWN),
+        ("python:3", ["python"], "toomanyrequests"),
+        ("app", ["registry.example/app"], "unauthorized"),
+        ("registry.example/app", ["localhost/app", "registry.example/app"], "unauthorized"),
+    ],
+)
+def test_a_registrys_image_is_not_taken_for_a_built_one(podman, image, repositories, answer):
+    with pytest.raises(EnvironmentFailed, match="cannot be pulled"):
+        fetch_refused(podman, image, repositories, answer)
+
+
 def test_reports_have_digest_and_fallback_after_a_restart(podman, tmp_path, monkeypatch):
     async def story():
         async with scene(tmp_path / "w", 2) as made:

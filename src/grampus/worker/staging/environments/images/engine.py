@@ -93,6 +93,17 @@ def has_programs(path: str | None) -> bool:
     return bool(shutil.which("bwrap", path=path) and find_engine(path))
 
 
+def _is_local_name(image: str, found: Inspected, pull_log: str) -> bool:
+    """Returns True if a name that can't be pulled stands for an image of this machine.
+
+    A digest doesn't prove a pull, because podman and containerd also give one to built images."""
+    name = re.sub(r":[^:/]*$", "", image)
+    if any(each.startswith(f"localhost/{name}@") for each in found.repo_digests or ()):
+        return True
+    # Docker looks for such a name among its official images, which need no login.
+    return "/" not in name and "repository does not exist" in pull_log
+
+
 class Engine:
     """podman or docker. All methods raise EnvironmentFailed and OSError."""
 
@@ -125,8 +136,8 @@ class Engine:
         return False
 
     async def fetch(self, image: str) -> tuple[Inspected, str]:
-        """Pulls an image if it can have changed. If its registry can't be reached, returns the
-        copy on this machine and the error."""
+        """Pulls an image if it can have changed. If its registry can't be reached, or the copy on
+        this machine came from no registry, returns that copy and why it may be outdated."""
         if image.startswith("localhost/"):  # podman's name for images without a registry.
             return await self._inspect(image, "is not on this worker"), ""
         if "@" in image:
@@ -136,9 +147,13 @@ class Engine:
             pull = [self._program, "pull", "--", image]
             await self._run(pull, f"image {image} cannot be pulled", TRANSFER_TIMEOUT_S)
         except EnvironmentFailed as error:
-            if _UNREACHABLE.search(str(error)) and not _REFUSED.search(error.log):
-                with suppress(EnvironmentFailed):
-                    return await self._inspect(image), str(error)
+            is_unreachable = _UNREACHABLE.search(str(error)) and not _REFUSED.search(error.log)
+            with suppress(EnvironmentFailed):
+                found = await self._inspect(image)
+                if _is_local_name(image, found, error.log):
+                    return found, ""
+                if is_unreachable or not found.repo_digests:
+                    return found, str(error)
             raise EnvironmentFailed(
                 f"{error}{await self._advice(image, error)}", error.log
             ) from None
