@@ -28,6 +28,10 @@ awk -F , '$1 == "VALUE"' rows
 sed -i 's/a/VALUE/' rows
 echo "SELECT VALUE" | psql shop
 bash <<< "echo VALUE"
+bash --rcfile rc -c "echo VALUE"
+echo "echo VALUE" | bash -s first
+docker run --name mysql image mysql -e "SELECT VALUE"
+docker run --entrypoint sh image -c "echo VALUE"
 QUERY="SELECT VALUE"; psql -c "$QUERY"
 """
 DATA = r"""
@@ -42,6 +46,11 @@ echo VALUE | python -c 'print(input())'
 psql -v name=VALUE -f report.sql
 awk -v name=VALUE '{print name}' VALUE
 sed -e s/a/b/ VALUE
+docker run --name mysql -e PASSWORD=VALUE mysql
+docker run -u node -e NAME=VALUE -p VALUE image
+grep -e node -e VALUE log
+echo VALUE | python -mjson.tool
+echo VALUE | psql --file=load.sql
 ssh -i VALUE host uptime; echo VALUE
 bash -c 'echo {{ params.v | raw }}'
 """
@@ -71,6 +80,12 @@ def test_arguments_take_any_value(command):
     [
         ("bash -c 'echo \"VALUE\"'", "O'Hara; sons", 0),
         ("psql -c \"SELECT 'VALUE'\"", "New York", 0),
+        ("bash -c 'echo VALUE'", "नमस्ते€", 0),
+        ("bash -c 'git show VALUE'", "HEAD^", 0),
+        ("bash -c 'echo VALUE'", "ticket#12!", 0),
+        ("psql -c \"SELECT 'VALUE'\"", "R&D (EU)", 0),
+        ("psql -c \"SELECT 'VALUE'\"", "a\\", 1),
+        ("psql -c \"COPY t TO PROGRAM 'VALUE'\"", "a & b", 1),
         ("bash -c 'find VALUE'", ". -delete", 1),
         ("bash -c VALUE", "a; b", 1),
         ("ssh host 'cd /; VALUE'", "reboot", 1),

@@ -25,7 +25,7 @@ class _Program(NamedTuple):
 _PROGRAMS = (
     _Program(
         "(?:ba|da|a|z|k|mk|fi|t?c)?sh|SHELL", "-[a-zA-Z]*c[a-z]*", is_shell=True,
-        valued="[-+][a-z]*[oO]", takes_script=True,
+        valued="[-+][a-z]*[oO]|--rcfile|--init-file", takes_script=True,
     ),
     _Program("su|runuser|flock|script", "-[a-z]*c|--command", is_shell=True),
     _Program("sbatch|gcloud", "--wrap|--command", is_shell=True),
@@ -58,6 +58,9 @@ _WRAPPERS = re.compile(
     "sudo|doas|env|exec|command|builtin|time|timeout|nice|ionice|nohup|setsid|stdbuf|flock|xargs"
     "|find|sshpass|docker|podman|kubectl|busybox|chroot|srun|uv|poetry|conda|pixi"
 )
+#: Options whose value is never a program, as in `docker run --name mysql -e …`.
+_NAMING_OPTIONS = ("--name", "--user", "--hostname", "--network", "--link", "-u")
+_CONTAINER_ENGINES = ("docker", "podman")
 
 
 class Code(NamedTuple):
@@ -68,21 +71,28 @@ class Code(NamedTuple):
 
 def find_code(command: Command) -> Iterator[Code]:
     """Yields the texts that a command runs."""
-    first = ""
+    first, in_engine = "", False
     for at, word in enumerate(command.words):
         if PREFIX.fullmatch(word):
             continue
         name = word.rpartition("/")[2].strip(EXPANDED + "{}")
         is_started = not first or bool(_WRAPPERS.fullmatch(first))
         first = first or name
-        if first in ("echo", "printf"):
+        if first in ("echo", "printf", "grep"):
             return
+        option = command.words[at - 1] if in_engine else ""
+        in_engine = in_engine or name in _CONTAINER_ENGINES
+        if option in _NAMING_OPTIONS:
+            continue
         for program in _PROGRAMS if PROGRAM_NAME.fullmatch(name) else ():
             # Anything may start `bash -c`, but a word such as `eval` is often just an argument.
             if re.fullmatch(program.names, name) and (is_started or program.operands is None):
                 if name == "eval" and first not in ("eval", "command", "builtin"):
                     continue
-                for text in _code_of(program, name, command.words[at + 1 :], command.input):
+                arguments = command.words[at + 1 :]
+                if option == "--entrypoint":  # Its arguments follow the name of the image.
+                    program = program._replace(takes_script=False)
+                for text in _code_of(program, name, arguments, command.input):
                     yield Code(name, text, program.is_shell)
 
 
@@ -99,6 +109,8 @@ def _code_of(program: _Program, name: str, arguments: list[str], input: list[str
             next(rest, "")
         elif not word.startswith("-"):
             operands.append(word)
+            if program.is_shell and program.takes_script and "-s" in arguments[:1]:
+                break  # The script is its input.
             if program.takes_script:
                 return found
             if program.is_shell and program.operands and operands[program.operands]:
@@ -106,5 +118,9 @@ def _code_of(program: _Program, name: str, arguments: list[str], input: list[str
     is_filter = name.endswith(("awk", "sed"))
     if program.operands and not (is_filter and (found or "-f" in arguments)):
         found += operands[program.operands]
-    reads_code = not (found or is_filter or name in ("gcloud", "flock") or "-f" in arguments)
+    has_script = any(
+        re.match(r"-f$|--file\b", word) or (name.startswith("python") and word.startswith("-m"))
+        for word in arguments
+    )
+    reads_code = not (found or is_filter or name in ("gcloud", "flock") or has_script)
     return [" ".join(input)] if reads_code and input else found

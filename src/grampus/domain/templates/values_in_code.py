@@ -26,8 +26,12 @@ from grampus.domain.templates.shell_commands import (
 from grampus.domain.templates.template import render_placeholders
 
 ADVICE = "pass it in `env:` or as an argument, and let that code read it from there"
-_WORD = re.compile(r"[\w@%+=:,./-]*")
-_WORDS = re.compile(r"[\w@%+=:,./ *?~\[\]-]*")
+#: Characters that mean nothing to a shell that runs a script. `#` begins a comment only as a word.
+_PLAIN = r"[A-Za-z0-9_@%+=:,./^-]|[^\x00-\x9f]|(?<=\w)[#!]"
+_WORD = re.compile(rf"(?:{_PLAIN})*")
+_WORDS = re.compile(rf"(?:{_PLAIN}|[ *?~\[\]])*")
+_SQL_CLIENTS = ("psql", "mysql", "mariadb", "sqlite3", "duckdb", "trino")
+_SQL_STATEMENT = re.compile(r"\s*(?:select|insert|update|delete|with)\b[^;]*;?\s*", re.IGNORECASE)
 _NUMBERS = re.compile(r"-?[\d.]+(?:e[-+]?\d+)?(?:(?:, ?|-)\d+)*|true|false")
 _COMPARISON = re.compile(r"[=<>]\s*\Z")
 _STRINGS = re.compile(r"""'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*["]""", re.DOTALL)
@@ -119,6 +123,7 @@ def _in_shell(code: Code, depth: int) -> Iterator[Use]:
 
 
 def _in_other_language(code: Code) -> Iterator[Use]:
+    is_sql = code.program in _SQL_CLIENTS and _SQL_STATEMENT.fullmatch(code.text)
     quotes = {
         found.start(): string[0][0]
         for string in _STRINGS.finditer(code.text)
@@ -134,6 +139,8 @@ def _in_other_language(code: Code) -> Iterator[Use]:
                 "/,:@%"
             )
             verdict = "data" if is_plain else _doubt_if(not set(value) & set(";\n"))
+        elif at in quotes and is_sql and not set(value) & {quotes[at], "\\"}:
+            verdict = "data"
         elif at in quotes:
             # Some languages run what is in a string, such as "#{…}" or the argument of `system`.
             verdict = "data" if _WORDS.fullmatch(value) else _doubt_if(quotes[at] not in value)
