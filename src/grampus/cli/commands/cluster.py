@@ -368,7 +368,11 @@ def restore(
     check_snapshot(file)
     if (name is None) != (listen is None):
         raise UsageError("pass both --name and --listen for a cluster, or neither for `grampus up`")
-    confirm(f"Restore {file}? The old servers and workers cannot connect to the copy.", yes)
+    confirm(
+        f"Restore {file}? The old servers and workers cannot connect to the copy."
+        " Stop them before you start it, or unfinished tasks and schedules will run twice.",
+        yes,
+    )
     restore_folder(file, data, name, listen, key, quiet=quiet)
 
 

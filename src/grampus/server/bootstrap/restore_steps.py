@@ -25,7 +25,10 @@ def steps_after_restore(ledger_file: Path, folder: Path, me: Member) -> list[str
     if not is_local_host(me.host):
         clients += f", and the new certificate authority, {folder / 'tls' / 'ca.pem'}"
     steps = [
-        ["Stop the servers and workers of the old cluster, unless this is a copy for a test."],
+        [
+            "Stop the servers and workers of the old cluster before a worker joins this one, or"
+            " unfinished tasks and schedules will run twice. That also applies to a test copy."
+        ],
         [f"{clients}."],
         [
             "Join more servers, each with an empty folder and a token of its own:",
