@@ -38,6 +38,19 @@ def test_numbers_that_become_text_warn_on_the_run(tmp_path, monkeypatch):
     assert "column a has '-'" in (tmp_path / "metrics").read_text()
 
 
+def test_a_number_among_free_texts_is_no_reason_to_warn(tmp_path, monkeypatch):
+    import pandas as pd
+
+    stream = tmp_path / "metrics"
+    stream.touch()
+    monkeypatch.setenv("GRAMPUS_METRICS", str(stream))
+    (tmp_path / "length.py").write_text("def predict(text):\n    return [*map(len, text)]\n")
+    entry = Entry("length:predict", pd.DataFrame({"text": ["good", "10", "bad", "很好"]}), dict)
+    with in_process(add(entry, tmp_path)) as served:
+        assert [*WAYS["score_csv"](served, entry, entry.table)["predict"]] == ["4", "2", "3", "2"]
+    assert "instead of numbers" not in stream.read_text()
+
+
 @pytest.mark.filterwarnings("ignore")  # MLflow warns when it is imported.
 @pytest.mark.parametrize("is_mlflow", [False, True])
 def test_words_for_missing_values_are_words_in_free_text(tmp_path, is_mlflow):

@@ -33,7 +33,7 @@ from grampus.tasks.scoring.faults import RowFault
 from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.prediction import try_rows
 from grampus.tasks.scoring.rows import Rows
-from grampus.tasks.scoring.values import as_input, find_text
+from grampus.tasks.scoring.values import as_input, find_text, is_free_text
 from grampus.tasks.wrong_input import WrongInput
 
 #: Number of rows that show whether the model takes a type at all.
@@ -118,7 +118,8 @@ class InputReader:
     def _warn_of_numbers_as_text(self, batch: Any, wanted: InputColumns, rows: Rows) -> None:
         """One cell such as `-` turns all numbers in a column of unknown type into text."""
         if wanted.name not in self._mixed:
-            if text := find_text(batch, [wanted], rows.columns, rows.separator):
+            text = find_text(batch, [wanted], rows.columns, rows.separator)
+            if text and not is_free_text(batch.column(wanted.columns[0])):
                 self._mixed.add(wanted.name)
                 notice(text, "warning: ")
 

@@ -39,6 +39,15 @@ def as_input(
     return array.reshape(-1, 1) if wanted.shape[1:] == (1,) and array.ndim == 1 else array
 
 
+def is_free_text(column: Any) -> bool:
+    """Returns True if most distinct values have words, and are too many to be placeholders."""
+    if not pa.types.is_string(column.type):
+        return False
+    distinct = pc.unique(column)
+    words: int = pc.sum(pc.match_substring_regex(distinct, r"\pL\pL")).as_py() or 0
+    return words > max(2, len(distinct) / 2)
+
+
 def find_text(
     batch: Any, inputs: Sequence[InputColumns], names: tuple[str, ...], separator: str
 ) -> str:
