@@ -63,6 +63,45 @@ def test_bytes_are_found_and_base64_text_is_reported(ask, kind, warnings):
     assert "binary column hashed.v" in warnings()
 
 
+ONLY_POSTGRESQL = pytest.mark.parametrize(
+    "kind", [pytest.param("postgresql", marks=pytest.mark.database("postgresql"))]
+)
+
+
+@ONLY_POSTGRESQL
+def test_json_keeps_its_digits_and_strings(ask, warnings):
+    numbers = "[123456789012345678901234567890, 0.12345678901234567890123, 1.10, 0.5]"
+    for text in (numbers, f'{{"a": {numbers}, "b": "123456789012345678901234567890"}}', '"12"'):
+        rows = passed_on(ask("SELECT :text::jsonb AS v", text=text))
+        script = (
+            "CREATE TEMPORARY TABLE kept (v jsonb); INSERT INTO kept (v) VALUES :rows;"
+            "INSERT INTO kept VALUES (:v::jsonb); SELECT DISTINCT v::text FROM kept"
+        )
+        assert ask(script, rows=rows, v=rows[0]["v"]) == [{"v": text}]
+    assert warnings() == ""
+
+
+@ONLY_POSTGRESQL
+def test_a_json_null_that_becomes_null_is_reported(ask, warnings):
+    table = "CREATE TEMPORARY TABLE nulls AS SELECT 'null'::jsonb AS a, NULL::jsonb AS b;"
+    ask(f"{table} SELECT a::text, NULLIF(a::jsonb, 'null'), b FROM nulls")
+    assert warnings() == ""
+    assert ask(f"{table} SELECT a FROM nulls") == [{"a": None}]
+    assert "null in the column a" in warnings()
+
+
+@ONLY_POSTGRESQL
+def test_only_decoded_params_are_sent_as_base64(ask, warnings):
+    rows = passed_on(ask(r"SELECT '\x00ff'::bytea AS v"))
+    for other in ("decode(:v, 'base64')", "decode('AP8=', 'base64')", "decode('00ff', 'hex')"):
+        statement = f"SELECT {other} = :v AS same, encode(:v, 'base64') AS text"
+        assert ask(statement, v=rows[0]["v"]) == [{"same": True, "text": "AP8="}]
+    assert warnings() == ""
+    indirect = "SELECT decode(v, 'base64') AS v FROM (SELECT :v AS v) AS given"
+    assert ask(indirect, v=rows[0]["v"]) == rows
+    assert "bytes in :v were sent as base64" in warnings()
+
+
 def test_the_log_has_counts_notices_and_warnings(ask, kind, warnings, capsys):
     ask(
         "DROP TABLE IF EXISTS absent; CREATE TEMPORARY TABLE logged (v varchar(2));\n"

@@ -37,8 +37,15 @@ class JsonArray(list[Any]):
     """The value of a JSON column, if that is an array."""
 
 
+class JsonDecimal(float):
+    """A number in a JSON column, with the digits that a float would lose."""
+
+    def __init__(self, digits: str) -> None:
+        self.digits = digits
+
+
 #: Stored outputs refer to these by position, so add new ones at the end.
-TYPES: tuple[type, ...] = (BytesText, NumberText, JsonString, JsonArray)
+TYPES: tuple[type, ...] = (BytesText, NumberText, JsonString, JsonArray, JsonDecimal)
 #: JSON with marks is at most this many times as large as without them.
 MAX_GROWTH = 8
 _JSON_TYPES = frozenset({str, int, float, bool, type(None), list, dict})
@@ -47,6 +54,7 @@ _MARK = "\t \t\t  \t"
 _OPENINGS = {kind: f"{_MARK}{' ' * number}\t" for number, kind in enumerate(TYPES, 1)}
 _CLOSING = f"{_MARK}\t"
 _TAGS = {f"\0{kind.__name__}": kind for kind in TYPES}
+_DIGITS = re.compile(f"({_OPENINGS[JsonDecimal]})([-+.0-9eE]+)".encode())
 #: Parsers trim the space around a whole value, such as an element of `map`. If that is bytes, its
 #: mark is a needless escape of the first character.
 _LONE_BYTES = re.compile(rb'"\\u00(?:2[bf]|3[0-9]|[4-7][0-9a-f])[A-Za-z0-9+/=]+"')
@@ -68,6 +76,8 @@ def _marked(value: Any) -> str:
         text = f"[{','.join(map(_marked, value))}]"
     elif isinstance(value, str):
         text = _encode(value)
+    elif isinstance(value, JsonDecimal):
+        text = value.digits
     else:
         text = msgspec.json.encode(value).decode()
     opening = _OPENINGS.get(type(value))
@@ -89,6 +99,7 @@ def decode_marked(data: bytes) -> Any:
 
 def marks_to_tags(data: bytes) -> bytes:
     """Wraps each marked value in an object that names its type, and so survives any parser."""
+    data = _DIGITS.sub(rb'\1"\2"', data)
     for tag, kind in _TAGS.items():
         data = data.replace(_OPENINGS[kind].encode(), f"{{{_encode(tag)}:".encode())
     return data.replace(_CLOSING.encode(), b"}")

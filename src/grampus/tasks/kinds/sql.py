@@ -29,8 +29,9 @@ from grampus.tasks.sql.cancel import cancelled_by_term
 from grampus.tasks.sql.engine import count_further_results, engine_for
 from grampus.tasks.sql.file_location import refuse_lost_writes
 from grampus.tasks.sql.file_templates import find_template
+from grampus.tasks.sql.json_columns import mark_json_columns, read_json, warn_of_json_nulls
 from grampus.tasks.sql.reader import MYSQL
-from grampus.tasks.sql.rows import as_objects, distinct_names, mark_json_columns
+from grampus.tasks.sql.rows import as_objects, distinct_names
 from grampus.tasks.sql.script import Script, cause_of, names_of
 from grampus.tasks.sql.script_log import ScriptLog
 from grampus.tasks.sql.statements import Statement, split_statements
@@ -44,7 +45,7 @@ def run(
     `bundle`: folder with the file of the task. `own_process`: this process runs only this task, so
     that signals may be handled here. Raises TaskFailure when a driver or parameter is missing, and
     for all errors of the database."""
-    engine = engine_for(render(action.url, scope, quote=False))
+    engine = engine_for(render(action.url, scope, quote=False), read_json)
     dialect = engine.dialect.name
     statements = split_statements(_text(action, scope, bundle, dialect), dialect)
     if action.file and (template := find_template(statements, action.file, ITEM in scope)):
@@ -131,6 +132,7 @@ def _rows(
     objects = as_objects(columns, rows[:max_rows], dialect)
     if dialect == "postgresql":
         mark_json_columns(objects, result.cursor.description or ())
+        warn_of_json_nulls(objects, result.cursor)
     return objects
 
 

@@ -11,7 +11,7 @@ import base64
 import datetime
 import re
 import uuid
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Literal
 
@@ -25,8 +25,10 @@ from grampus.domain.scalars.database_values import (
     NumberText,
     plain_rows,
 )
-from grampus.domain.templates.value_text import UnwritableError, is_missing, json_of, to_plain
+from grampus.domain.templates.value_text import UnwritableError, is_missing, to_plain
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
+from grampus.tasks.sql.json_columns import write_json
 from grampus.tasks.sql.reader import MYSQL, POSTGRESQL
 from grampus.tasks.sql.statements import Piece, Statement
 
@@ -35,8 +37,10 @@ _AS_JSON = re.compile(r"\s*(?:::|AS\s)\s*jsonb?\b(?!\s*\[)", re.IGNORECASE)
 _IN_OPEN = re.compile(r"\b(NOT\s+)?IN(\s*\(?\s*)\Z", re.IGNORECASE)
 #: Matches VALUES, with the columns before it.
 _VALUES = re.compile(r"(?:\(([^()]*)\)\s*)?\bVALUES\s*\Z", re.IGNORECASE)
-#: Matches a statement that decodes base64 itself, and so expects bytes as text.
-_DECODES = re.compile(r"\bfrom_base64\b|\bbase64_decode|\bdecode\s*\(.*'base64'", re.I | re.S)
+#: Matches the start of a call that may decode base64.
+_DECODER = re.compile(r"\b(?:from_base64|base64_decode\w*|(decode))\s*\(", re.IGNORECASE)
+#: Matches a first argument that is just a param or a literal, perhaps with a cast.
+_DIRECT = re.compile(r"\s*(?:\?|'[^']*')\s*(?:::\s*\w+\s*)?(?:,|\Z)")
 
 #: The place at which a list is used, in this order: `:tags::jsonb`, `VALUES :rows`, `IN :ids`,
 #: `IN (:ids)`, `IN (:ids, 5)`, or anywhere else.
@@ -71,8 +75,7 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
     if missing := sorted(named - params.keys()):
         names = ", ".join(f":{name}" for name in missing)
         raise TaskFailure(f"uses {names}, which `params` does not contain")
-    if _DECODES.search(_code(statement.pieces)):
-        params = {name: plain_rows(params[name]) for name in named}
+    as_text = _base64_params(statement.pieces, params)
     inserted = None
     parts: list[str] = []
     values: dict[str, Any] = {}
@@ -80,17 +83,19 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
         if kind != "param":
             parts.append(text.replace(":", "\\:"))
             continue
-        value = _as_list(params[text])
+        given = plain_rows(params[text]) if index in as_text else params[text]
+        value = _as_list(given)
         place = _place(statement.pieces, index) if isinstance(value, list) else "value"
+        if isinstance(value, JsonString) and _place(statement.pieces, index) == "json":
+            place = "json"
         if place == "value":
-            values[text] = _to_driver(value, dialect)
-            parts.append(
-                _parenthesized(text, values[text]) if dialect in POSTGRESQL else f":{text}"
-            )
+            own = f"{_prefix(text, named)}text" if index in as_text else text
+            values[own] = _to_driver(value, dialect)
+            parts.append(_parenthesized(own, values[own]) if dialect in POSTGRESQL else f":{own}")
         elif place == "json":
             own = f"{_prefix(text, named)}json"
             parts.append(f":{own}")
-            values[own] = json_of(value)
+            values[own] = write_json(value)
         elif place == "rows":
             if not value:
                 return None
@@ -107,6 +112,46 @@ def bind(statement: Statement, params: Mapping[str, Any], dialect: str) -> Bound
         else:
             parts.append(_empty_list(parts, place == "behind", dialect))
     return Bound(sqlalchemy.text("".join(parts).strip()), values, inserted)
+
+
+def _base64_params(pieces: Sequence[Piece], params: Mapping[str, Any]) -> set[int]:
+    """Returns the indexes of the params whose bytes the statement decodes from base64 itself."""
+    code = _code(pieces)
+    calls = list(_decoded_spans(code))
+    if not calls:
+        return set()
+    starts = {
+        index: len(_code(pieces[:index]))
+        for index, (kind, text) in enumerate(pieces)
+        if kind == "param" and _has_bytes(params[text]) and _place(pieces, index) != "json"
+    }
+    inside = {index for index, at in starts.items() if any(at in call for call in calls)}
+    if all(_DIRECT.match(code, call.start, call.stop) for call in calls):
+        return inside
+    # It decodes a column or an expression, whose value may come from any param.
+    for name in sorted({pieces[index].text for index in starts.keys() - inside}):
+        warn(
+            f"the bytes in :{name} were sent as base64 text, because the statement decodes base64."
+            " To send bytes, remove the decoding or move it to another statement"
+        )
+    return set(starts)
+
+
+def _decoded_spans(code: str) -> Iterator[range]:
+    """Yields the positions of the arguments of each call that decodes base64."""
+    for call in _DECODER.finditer(code):
+        end, depth = call.end(), 1
+        while end < len(code) and depth:
+            depth += (code[end] == "(") - (code[end] == ")")
+            end += 1
+        if not call[1] or "'base64'" in code[call.end() : end].lower():
+            yield range(call.end(), end - 1)
+
+
+def _has_bytes(value: Any) -> bool:
+    if isinstance(value, dict | list):
+        return any(map(_has_bytes, value.values() if isinstance(value, dict) else value))
+    return isinstance(value, BytesText)
 
 
 def _parenthesized(name: str, value: Any) -> str:
@@ -172,7 +217,7 @@ def _rows(name: str, items: list[Any], before: str) -> list[list[Any]]:
 
 
 def _as_cell(value: Any) -> Any:
-    return json_of(value) if isinstance(value, JsonArray | JsonString) else value
+    return write_json(value) if isinstance(value, JsonArray | JsonString) else value
 
 
 def _items(prefix: str, items: list[Any], values: dict[str, Any], dialect: str) -> str:
@@ -225,11 +270,11 @@ def _to_driver(value: Any, dialect: str) -> Any:
     if is_missing(value):
         return None
     if isinstance(value, dict):
-        return json_of(value)
+        return write_json(value)
     if isinstance(value, list):
         nested = any(isinstance(item, dict) for item in value)
         if dialect not in POSTGRESQL or nested:
-            return json_of(value)
+            return write_json(value)
         types = {type(item) for item in value if item is not None}
         if NumberText in types and types <= {NumberText, int, float}:
             return [item if item is None else Decimal(str(item)) for item in value]

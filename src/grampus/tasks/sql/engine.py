@@ -7,6 +7,7 @@ settings, they behave like the command-line program of the database.
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
@@ -28,14 +29,16 @@ _DRIVERS = {
 _MULTIPLE_RESULTS = frozenset({*MYSQL, "mssql"})
 
 
-def engine_for(url: str) -> sqlalchemy.Engine:
+def engine_for(url: str, read_json: Callable[[str], Any] | None = None) -> sqlalchemy.Engine:
     """Returns an engine for `url`. Raises TaskFailure if the URL is invalid, or the dialect or
-    driver is missing."""
+    driver is missing. `read_json` parses the JSON columns of PostgreSQL."""
     try:
         parsed = _with_driver(sqlalchemy.make_url(url))
         options = _options(parsed)
+        parses_json = read_json and parsed.get_driver_name() in _DRIVERS["postgresql"]
+        parser = {"json_deserializer": read_json} if parses_json else {}
         engine = sqlalchemy.create_engine(
-            parsed, poolclass=sqlalchemy.NullPool, connect_args=options
+            parsed, poolclass=sqlalchemy.NullPool, connect_args=options, **parser
         )
     except ModuleNotFoundError as error:
         raise TaskFailure(

@@ -8,12 +8,9 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any
 
-from grampus.domain.scalars.database_values import BytesText, JsonArray, JsonString, NumberText
+from grampus.domain.scalars.database_values import BytesText, JsonDecimal, NumberText
 from grampus.tasks.sql.reader import MYSQL
 from grampus.tasks.value import is_json
-
-#: The OIDs of `json` and `jsonb`.
-_JSON_TYPES = (114, 3802)
 
 
 def distinct_names(names: Iterable[str]) -> list[str]:
@@ -53,21 +50,10 @@ def to_json(value: Any) -> Any:
         return value.isoformat()
     if isinstance(value, bytes | bytearray | memoryview):
         return BytesText(base64.b64encode(bytes(value)).decode("ascii"))
-    if is_json(value):
+    if is_json(value) or isinstance(value, JsonDecimal):
         return value
     if isinstance(value, list | tuple):
         return [to_json(item) for item in value]
     if isinstance(value, dict):
         return {str(key): to_json(item) for key, item in value.items()}
     return NumberText(value) if isinstance(value, Decimal | float | int) else str(value)
-
-
-def mark_json_columns(rows: list[dict[str, Any]], description: Sequence[Sequence[Any]]) -> None:
-    """Marks the strings and arrays in JSON columns of PostgreSQL, whose drivers parse them."""
-    names = rows[0] if rows else ()
-    for name, column in zip(names, description, strict=False):
-        for row in rows if column[1] in _JSON_TYPES else ():
-            if type(row[name]) is str:
-                row[name] = JsonString(row[name])
-            elif type(row[name]) is list:
-                row[name] = JsonArray(row[name])
