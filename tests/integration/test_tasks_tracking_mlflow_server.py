@@ -6,11 +6,14 @@ import os
 import subprocess
 import sys
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from grampus.tasks.tracking import mlflow_launch
+from grampus.tasks.tracking.metric_writer import MetricWriter
+from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_server import MlflowServer
 
 
@@ -48,6 +51,23 @@ def test_nested_runs_get_different_folders_below_the_artifacts(post, tmp_path):
     nested = {"run_name": "../fold", "tags": [{"key": "mlflow.parentRunId", "value": "r"}]}
     found = [post("runs/create", nested)[1]["run"]["info"]["artifact_uri"] for _ in range(2)]
     assert found == [(tmp_path / "artifacts" / name).as_uri() for name in ("_fold", "_fold-2")]
+
+
+def test_a_resumed_search_does_not_overwrite_its_earlier_trials(tmp_path, monkeypatch):
+    stream = tmp_path / "metrics"
+    stream.touch()
+    monkeypatch.setenv("GRAMPUS_CHECKPOINTS", str(tmp_path))
+    nested, folders = {"tags": [{"key": "mlflow.parentRunId", "value": "r"}]}, set()
+    for attempt in "123":
+        monkeypatch.setenv("GRAMPUS_ATTEMPT", attempt)
+        routes = MlflowRoutes(MetricWriter(str(stream)), str(tmp_path / "artifacts"))
+        create = partial(routes.answer, "POST", "/api/2.0/mlflow/runs/create")
+        create({})
+        folders |= {create(nested)["run"]["info"]["artifact_uri"] for _ in range(2)}
+    assert (len(folders), "may replace" in stream.read_text()) == (6, False)
+    for _ in range(2):
+        create(nested | {"run_name": "trial"})
+    assert "may replace" in stream.read_text()
 
 
 def test_consecutive_runs_do_not_overwrite_each_other(post, tmp_path):

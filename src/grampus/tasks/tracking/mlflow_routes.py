@@ -53,6 +53,7 @@ class MlflowRoutes:
         #: Name and tags, by ID.
         self._experiments: dict[str, tuple[str, dict[str, str]]] = {"0": ("Default", {})}
         self._points = 0
+        self._is_resumed = may_resume()
         self._lock = threading.Lock()
         self._routes: dict[str, Callable[[Fields], Fields]] = {
             "GET experiments/get": self._get_experiment,
@@ -143,12 +144,24 @@ class MlflowRoutes:
         if _PARENT in tags or self._runs:
             parent = self._find_run(tags[_PARENT]) if _PARENT in tags else None
             above = "" if parent is None else parent.prefix
-            taken = {run.prefix for run in self._runs.values()}
-            prefix = f"{above}{unused_name(name or 'run', lambda new: f'{above}{new}/' in taken)}/"
+            prefix = self._new_prefix(above, name, is_nested=_PARENT in tags)
         id = RunOrigin(own_task(), str(fields.get("experiment_id", "0")), prefix).new_id()
         run = self._add_run(id, fields, name, prefix)
         self._log({"run_id": id, "tags": fields.get("tags", ())})
         return run.answer()
+
+    def _new_prefix(self, above: str, name: str, is_nested: bool) -> str:
+        """Numbers start again in each attempt, so a resumed task adds its attempt to them."""
+        taken = {run.prefix for run in self._runs.values()}
+        default = f"attempt-{os.environ['GRAMPUS_ATTEMPT']}-run" if self._is_resumed else "run"
+        own = unused_name(name or default, lambda new: f"{above}{new}/" in taken)
+        is_repeated = bool(name) and own != unused_name(name, lambda _: False)
+        if self._is_resumed and (is_repeated or not is_nested):
+            self._writer.warn(
+                "MLflow runs of this attempt may replace the metrics and artifacts of earlier"
+                " attempts: nest them in one run, and don't repeat a run_name"
+            )
+        return f"{above}{own}/"
 
     def _add_run(self, id: str, fields: Fields, name: str = "", prefix: str = "") -> Run:
         name = name or os.environ.get("GRAMPUS_TASK", "run")
