@@ -75,3 +75,13 @@ def test_a_blob_that_goes_meanwhile_breaks_it_off(tmp_path: Path) -> None:
     source.write_bytes(b"l")
     with source.open("rb") as data, pytest.raises(NotFound, match="try again"):
         list(pack(data, 1, blobs, held))
+
+
+@pytest.mark.parametrize("part", [b"the ledger", b"ledger.sha256", b"blobs/", b"missing"])
+@pytest.mark.parametrize("is_cut", [False, True])
+def test_damage_outside_of_blobs_is_refused(tmp_path: Path, part: bytes, is_cut: bool) -> None:
+    file = packed(tmp_path, [b"a blob"])
+    data = file.read_bytes()
+    file.write_bytes(data.partition(part)[0] if is_cut else data.replace(part, part.capitalize()))
+    with pytest.raises(Refused, match="damaged"):
+        unpack(file, tmp_path / "ledger", LocalBlobStore(tmp_path / "there"))

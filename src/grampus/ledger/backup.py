@@ -3,10 +3,12 @@ blobs that it references.
 
 Both directions stream, so that no file is held in memory as a whole. A blob is named by its hash,
 which is checked when it is unpacked. The last member, `missing`, lists blobs that no server had.
+The hash of the ledger follows the ledger; snapshots of older releases lack it.
 """
 
 from __future__ import annotations
 
+import hashlib
 import shutil
 import tarfile
 from collections.abc import Iterator
@@ -20,6 +22,7 @@ from grampus.storage.blob_store import LocalBlobStore
 
 #: Names of the members in the archive.
 LEDGER, BLOB, MISSING = "ledger.db", "blobs/", "missing"
+_LEDGER_HASH, _HASH_LENGTH = "ledger.sha256", 64
 _BLOCK, _PIECE = 512, 1024 * 1024
 _END = bytes(2 * _BLOCK)
 
@@ -38,7 +41,7 @@ class Contents(Struct, frozen=True):
 
 def packed_size(ledger: int, contents: Contents) -> int:
     """Returns the size of the archive, given the size of the ledger file. Both are in bytes."""
-    sizes = [ledger, *contents.blobs.values()]
+    sizes = [ledger, _HASH_LENGTH, *contents.blobs.values()]
     if contents.missing:
         sizes.append(len(_encode_missing(contents.missing)))
     return sum(_BLOCK + _padded_size(size) for size in sizes) + len(_END)
@@ -49,9 +52,12 @@ def pack(
 ) -> Iterator[bytes]:
     """Yields the archive in pieces. Raises NotFound when a blob was deleted meanwhile."""
     yield _header(LEDGER, size)
+    digest = hashlib.sha256()
     while piece := ledger.read(_PIECE):
+        digest.update(piece)
         yield piece
     yield _padding(size)
+    yield _header(_LEDGER_HASH, _HASH_LENGTH) + digest.hexdigest().encode() + _padding(_HASH_LENGTH)
     for hash, length in contents.blobs.items():
         if blobs.size(hash) != length:
             raise NotFound(f"blob {hash} was deleted while the snapshot was created: try again")
@@ -86,8 +92,9 @@ def _read(file: Path, ledger: Path | None, blobs: LocalBlobStore | None) -> Cont
     None."""
     blob_sizes: dict[str, int] = {}
     missing: tuple[str, ...] = ()
+    ledger_hash = ""
     try:
-        with tarfile.open(file, "r:") as archive:
+        with file.open("rb") as raw, tarfile.open(fileobj=raw, mode="r:") as archive:
             for member in archive:
                 data = archive.extractfile(member)
                 if data is None:
@@ -102,11 +109,24 @@ def _read(file: Path, ledger: Path | None, blobs: LocalBlobStore | None) -> Cont
                         blobs.put_pieces(hash, _pieces(data))
                 elif member.name == MISSING:
                     missing = tuple(data.read().decode("ascii").split())
+                elif member.name == _LEDGER_HASH:
+                    ledger_hash = data.read(_HASH_LENGTH).decode("ascii")
+            # To tarfile, a damaged or missing header looks like the end of the archive.
+            raw.seek(archive.offset)
+            if raw.read(len(_END)) != _END:
+                raise tarfile.ReadError(f"it can't be read beyond byte {archive.offset:,}")
+        if ledger_hash and ledger is not None and _hash_of(ledger) != ledger_hash:
+            raise Refused(f"{file} is damaged: its ledger doesn't match its hash. Use another copy")
     except (tarfile.TarError, EOFError, UnicodeDecodeError) as error:
         raise Refused(f"{file} is not a snapshot of a cluster, or is damaged: {error}") from error
     except OSError as error:
         raise Refused(f"{file} cannot be read: {error.strerror or error}") from error
     return Contents(blob_sizes, missing)
+
+
+def _hash_of(path: Path) -> str:
+    with path.open("rb") as data:
+        return hashlib.file_digest(data, "sha256").hexdigest()
 
 
 def _pieces(data: IO[bytes]) -> Iterator[bytes]:

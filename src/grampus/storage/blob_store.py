@@ -232,7 +232,7 @@ class LocalBlobStore:
                 file.seek(offset)
                 return file.read(limit)
         except FileNotFoundError:
-            raise NotFound(f"there is no blob {hash}") from None
+            raise NotFound(f"there is no blob {hash}: it is missing, or was damaged") from None
 
     def pieces(self, hash: str) -> Iterator[bytes]:
         """Yields the content in order. Raises NotFound."""
