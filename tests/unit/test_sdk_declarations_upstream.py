@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from grampus import either, ended, failed, shell, sleep, state, task, workflow
+from grampus import either, ended, failed, http, shell, sleep, state, task, workflow
 from grampus.domain.workflow import Python, Task, Workflow
 from grampus.errors import UsageError
 from grampus.sdk.loading.yaml.dump import dump, equal_but_bundle
@@ -130,8 +130,11 @@ MISUSES: list[tuple[Any, str]] = [
     (lambda rows: rows and sleep(1), "`tasks.count.output` cannot decide an `if`"),
     (lambda rows: sleep(1, when=rows > 1 & rows), "join conditions, each in parentheses"),
     (lambda rows: sleep(1, when=(rows > 1) == True), "a condition cannot be compared"),  # noqa: E712
-    (lambda rows: rows > {1, object}, "cannot be compared with {"),
-    (lambda rows: train(rows > 1), "a condition is not a value: it is for the option `when`"),
+    (lambda rows: rows > {1, object()}, "type object can't be stored"),
+    (
+        lambda rows: http("http://x", json=rows > 1),
+        "a condition is not a value: it is for the option `when`",
+    ),
     (lambda rows: train(failed(rows)), "failed() is not a value: it is for the option `after`"),
     (lambda rows: sleep(1, when=True), "cannot be used"),
     (lambda rows: sleep(1, when="rows > 1"), 'is not a condition: write "{{ rows > 1 }}"'),
@@ -141,7 +144,7 @@ MISUSES: list[tuple[Any, str]] = [
     (lambda rows: train(either()), "either() needs tasks"),
     (lambda rows: sleep(1, after=failed()), "failed() needs tasks"),
     (lambda rows: train.options(cleanup=rows), "train.options(...) adds no task: call what it"),
-    (lambda rows: f"{state(rows)}", "the state of a task cannot become text"),
+    (lambda rows: [*state(rows)], "the state of a task cannot be iterated"),
     (lambda rows: sleep(1, after=[rows, failed(rows)]), "names `count` in two ways"),
 ]
 

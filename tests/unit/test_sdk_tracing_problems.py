@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from pathlib import Path
+import operator
+from string import Template
 from typing import Any
 
 import pytest
@@ -12,18 +13,12 @@ from grampus.errors import UsageError
 from tests.unit.traced_tasks import line_of, load, problems, traced
 
 USES: list[tuple[str, Any]] = [
-    ("become text", lambda ref: f"{ref}"),
-    ("become text", lambda ref: str(ref)),
-    ("become text", lambda ref: f"{ref.rows:>3}"),
-    ("iterated", lambda ref: list(ref)),
-    ("iterated", lambda ref: len(ref)),
-    ("iterated", lambda ref: 3 in ref),
-    ("computed", lambda ref: ref + 1),
-    ("computed", lambda ref: 2 * ref.rows),
-    ("computed", lambda ref: int(ref)),
-    ("computed", lambda ref: -ref),
+    ("become text", lambda ref: Template("$a").substitute(a=ref)),
+    ("iterated", lambda ref: [*ref]),
+    ("iterated", lambda ref: [row for row in ref.rows]),
+    ("computed", lambda ref: hex(ref)),
     ("computed", lambda ref: ref()),
-    ("sliced", lambda ref: ref[1:2]),
+    ("changed", lambda ref: operator.setitem(ref, 0, 1)),
 ]
 
 
@@ -60,9 +55,9 @@ def test_all_mistakes_of_a_trace_come_at_once_with_their_lines() -> None:
     def flow(day: str) -> None:
         load()  # type: ignore[call-arg]
         load("a", "b", "c")  # type: ignore[call-arg]
-        load({1, 2})  # type: ignore[arg-type]
-        load(Path("x"))  # type: ignore[arg-type]
-        load({1: 2})  # type: ignore[arg-type]
+        load(object())  # type: ignore[arg-type]
+        load([len])  # type: ignore[arg-type]
+        load({1j: 2})  # type: ignore[arg-type]
         load.options(name="x")("a")
         load.options(name="x")("b")
         load.options(timeout="soon", after=[3])("a")
@@ -78,10 +73,10 @@ def test_all_mistakes_of_a_trace_come_at_once_with_their_lines() -> None:
         (
             3,
             "tasks.load_3.python.args.source",
-            "type set is not a JSON value: pass a JSON-serializable",
+            "type object can't be stored in a workflow",
         ),
-        (4, "tasks.load_4.python.args.source", "PosixPath is not a JSON value"),
-        (5, "tasks.load_5.python.args.source", "the key 1 is not text"),
+        (4, "tasks.load_4.python.args.source", "Create it in a task"),
+        (5, "tasks.load_5.python.args.source", "type complex can't be stored"),
         (7, "tasks.x", "another task has this name already"),
         (8, "tasks.load_6.timeout", "cannot be used"),
         (8, "tasks.load_6.after", "cannot be waited for"),
@@ -109,18 +104,18 @@ def lines(flow: Any) -> list[tuple[int, str]]:
 
 def test_a_wrong_use_of_a_value_hides_no_other_mistake() -> None:
     def flow(day: str, n: int) -> None:
-        shell(f"echo {day}")
+        shell(Template("echo $day").substitute(day=day))
         for row in load("a"):  # type: ignore[attr-defined]
-            load(row, n + 1, "c")  # type: ignore[call-arg]
+            load(row, hex(n), "c")  # type: ignore[call-arg]
         if n > 3:
-            load("a", timeout=f"{n}m")
+            load("a", timeout=Template("${n}m").substitute(n=n))
         else:
             shell("true", name="other")
         shell("{{ tasks.other.output }} {{ tasks.othr.output }}", name="last")
         load.options(timeout="soon")("a")
 
     assert lines(flow) == [
-        (1, "a param cannot become text, as in an f-string"),
+        (1, "a param cannot become text here"),
         (
             2,
             "the output of a task cannot be iterated, counted or searched"
@@ -129,7 +124,7 @@ def test_a_wrong_use_of_a_value_hides_no_other_mistake() -> None:
         (3, "a param cannot be computed with"),
         (3, "load()"),
         (4, "`params.n > 3` cannot decide an `if`, `while`, `and` or `not`"),
-        (5, "a param cannot become text, as in an f-string"),
+        (5, "a param cannot become text here"),
         (9, "cannot be used"),
         (8, "unknown task `othr`"),
     ]
@@ -137,7 +132,7 @@ def test_a_wrong_use_of_a_value_hides_no_other_mistake() -> None:
 
 def test_what_follows_from_an_unknown_value_is_not_told() -> None:
     def flow(n: int) -> None:
-        total = n * 2 + 1
+        total = n() * 2 + 1
         shell(f"{total}", name=f"t_{total}", timeout=total, env={"A": total}, after=total)
         http(total[3].x, headers={"a": total}, expect=total)
         a, b = total
@@ -155,12 +150,12 @@ def test_a_loop_that_waits_for_a_value_ends() -> None:
                 break
 
     def forever(n: int) -> None:
-        while str(n) != "done":
+        while Template("$n").substitute(n=n) != "done":
             pass
 
     decide = "cannot decide an `if`, `while`, `and` or `not`"
     assert lines(turns) == [(1, f"`params.n` {decide}"), (4, f"`params.n == 3` {decide}")]
-    assert lines(forever) == [(1, "a param cannot become text, as in an f-string")]
+    assert lines(forever) == [(1, "a param cannot become text here")]
 
 
 def test_a_reference_that_outlives_its_workflow_is_refused() -> None:

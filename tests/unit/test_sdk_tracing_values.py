@@ -12,7 +12,6 @@ import pytest
 from grampus import shell, task, workflow
 from grampus.domain.workflow import Python
 from grampus.sdk.tracing.field_reader import texts
-from tests.unit.traced_tasks import problems
 
 
 class Mode(str, enum.Enum):  # noqa: UP042 - as many write it
@@ -42,11 +41,12 @@ def test_dates_and_enums_may_be_handed_over_where_the_task_is_annotated_so() -> 
     }
     assert flow.local().outputs["dated"] == repr((first, [first, first], Mode.FULL, "full"))
 
-    def wrong() -> None:
-        dated(first, [], Mode.FULL, first)
+    def unannotated() -> None:
+        dated.options(timeout=first - first.replace(year=first.year - 1))(
+            first, [], Mode.FULL, first
+        )
 
-    (found,) = problems(wrong)
-    assert "free: a value of type date is not a JSON value" in found
+    assert workflow(unannotated).local().outputs["dated"] == repr((first, [], Mode.FULL, first))
 
 
 def test_values_of_numpy_are_those_of_python_wherever_a_workflow_has_them() -> None:

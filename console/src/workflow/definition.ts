@@ -1,7 +1,17 @@
 /** A workflow as the API returns it. Fields with their default value are absent. */
 
 export type ParamType =
-  "str" | "int" | "float" | "bool" | "date" | "datetime" | "decimal" | "list" | "dict" | "json"
+  | "str"
+  | "int"
+  | "float"
+  | "bool"
+  | "date"
+  | "datetime"
+  | "decimal"
+  | "list"
+  | "dict"
+  | "json"
+  | "duration"
 
 /** Which values a param, or an element of it, may have. */
 export interface ValueSchema {
@@ -10,6 +20,8 @@ export interface ValueSchema {
   nullable?: boolean
   choices?: unknown[]
   any_of?: ValueSchema[]
+  /** The fields of a dataclass or a pydantic model. */
+  fields?: Param[]
 }
 
 export interface Param extends ValueSchema {

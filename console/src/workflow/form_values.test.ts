@@ -6,7 +6,9 @@ import {
   describeType,
   hintOf,
   initialText,
+  joinModel,
   readTexts,
+  splitModel,
   type Text,
   type Texts,
   toText,
@@ -100,4 +102,16 @@ test("problems stand at their fields", () => {
       { ...rest, ...other },
     ]),
   ).toMatchObject({ fields: { shop: "is missing (allowed: text)" }, others: [other] })
+})
+
+test("a model has a text for each field, and invalid JSON in one is never sent", () => {
+  const fields: Param[] = [
+    { name: "limit", type: "int", default: 10 },
+    { name: "tags", type: "list" },
+  ]
+  const send = (limit: string, tags: string) =>
+    readTexts([{ name: "c", type: "dict", fields }], { c: joinModel(fields, { limit, tags }) })
+  expect(splitModel(fields, '{"tags": ["a"]}')).toEqual({ limit: "10", tags: '["a"]' })
+  expect(send("5", "").params).toEqual({ c: { limit: 5 } })
+  expect(Object.keys(send("5", "[a").errors)).toEqual(["c"])
 })

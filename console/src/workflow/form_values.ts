@@ -72,7 +72,11 @@ export function readTexts(params: Param[], texts: Texts): Filled {
   const filled: Filled = { params: emptyRecord(), errors: emptyRecord() }
   for (const param of params) {
     const text = own(texts, param.name) ?? null
-    if (text === initialText(param)) continue
+    if (text === initialText(param)) {
+      // The form shows the defaults of a required model's fields, so they count as given.
+      if (param.required && param.fields?.length) filled.params[param.name] = {}
+      continue
+    }
     // A field that was cleared has its default again, but a text can be empty.
     if (text === "" && (controlOf(param) !== "text" || typeOf(param) !== "str")) continue
     try {
@@ -82,6 +86,25 @@ export function readTexts(params: Param[], texts: Texts): Filled {
     }
   }
   return filled
+}
+
+/** Splits the JSON text of a model into the texts of its fields. */
+export function splitModel(fields: Param[], text: Text): Texts {
+  const value = readAny(text ?? "")
+  const given = (typeof value === "object" && value ? value : {}) as Record<string, unknown>
+  return Object.fromEntries(
+    fields.map((field) => [
+      field.name,
+      Object.hasOwn(given, field.name) ? toText(field, given[field.name]) : initialText(field),
+    ]),
+  )
+}
+
+/** The reverse of `splitModel`. If a field is invalid JSON, so is the result, and can't be sent. */
+export function joinModel(fields: Param[], texts: Texts): string {
+  const { params, errors } = readTexts(fields, texts)
+  const [invalid] = Object.keys(errors)
+  return invalid === undefined ? writeJson(params) : (own(texts, invalid) ?? "")
 }
 
 /** Throws an Error with the reason if `text` cannot be sent. */

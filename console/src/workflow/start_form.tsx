@@ -18,7 +18,9 @@ import {
   describeType,
   hintOf,
   initialText,
+  joinModel,
   readTexts,
+  splitModel,
   type Text,
   type Texts,
   toText,
@@ -113,7 +115,53 @@ interface FieldProps {
   onChange: (text: Text) => void
 }
 
-export function Field({ param, text, error, onChange }: FieldProps) {
+export function Field(props: FieldProps) {
+  return props.param.fields?.length ? <ModelFields {...props} /> : <SingleField {...props} />
+}
+
+/** One input for each field of a dataclass or a pydantic model. */
+function ModelFields({ param, text, error, onChange }: FieldProps) {
+  const fields = param.fields ?? []
+  const [texts, setTexts] = useState(() => splitModel(fields, text))
+  const { errors } = readTexts(fields, texts)
+  function change(name: string, changed: Text) {
+    const next = { ...texts, [name]: changed }
+    setTexts(next)
+    onChange(joinModel(fields, next))
+  }
+  return (
+    <fieldset className="start-form start-form-model">
+      <legend>{param.name}</legend>
+      {param.nullable && (
+        <label className="start-form-null">
+          <input
+            type="checkbox"
+            checked={text === null}
+            onChange={(event) => onChange(event.target.checked ? null : joinModel(fields, texts))}
+          />
+          null
+        </label>
+      )}
+      {text !== null &&
+        fields.map((field) => (
+          <Field
+            key={field.name}
+            param={field}
+            text={own(texts, field.name) ?? null}
+            error={error && own(errors, field.name)}
+            onChange={(changed) => change(field.name, changed)}
+          />
+        ))}
+      {error && (
+        <span role="alert" className="start-form-error">
+          {error}
+        </span>
+      )}
+    </fieldset>
+  )
+}
+
+function SingleField({ param, text, error, onChange }: FieldProps) {
   const id = useId()
   // The picker for a date has no place for a hint.
   const isEmptyDate = controlOf(param) === "date" && text === "" && !param.required

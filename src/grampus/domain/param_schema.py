@@ -13,7 +13,9 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.scalars.duration import format_duration, parse_duration
 from grampus.domain.scalars.json_value import json_fault
+from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.workflow import Param, ParamType, Schema
 
 Declared = Param | Schema
@@ -29,6 +31,7 @@ TYPE_DESCRIPTIONS: dict[ParamType, str] = {
     "datetime": "a date and time such as 2026-11-21T06:00 or 2026-11-21T06:00+01:00",
     "decimal": "a decimal number such as 12.50",
     "dict": "an object",
+    "duration": "a duration such as 90s, 1h30m or 2d",
 }
 _DATE = re.compile(r"\d{4}-\d\d-\d\d\Z", re.ASCII)
 _DATETIME = re.compile(r"\d{4}-\d\d-\d\d(?:[T ]\d\d.*)?\Z", re.ASCII)
@@ -53,6 +56,8 @@ def _normalize(declared: Declared, value: Any, where: str) -> Any:
         raise ValueError(f"{where}not of type {declared.type}")
     if declared.items is not None:
         found = _normalize_elements(declared, found, where)
+    if declared.fields and isinstance(found, dict):
+        found = _normalize_fields(declared.fields, found, where)
     if declared.choices and not _is_choice(declared, found):
         raise ValueError(f"{where}not {describe_allowed(declared)}")
     return found
@@ -81,6 +86,11 @@ def _convert_type(kind: ParamType, value: Any) -> Any:
         case "decimal":
             text = repr(value) if is_number else value
             return text if isinstance(text, str) and _DECIMAL.match(text) else None
+        case "duration":
+            try:
+                return format_duration(parse_duration(value))
+            except ValueError:
+                return None
         case "json":
             return list(value) if isinstance(value, tuple) else value
 
@@ -120,6 +130,17 @@ def _normalize_elements(declared: Declared, value: Any, where: str) -> Any:
     )
 
 
+def _normalize_fields(fields: tuple[Param, ...], value: dict[str, Any], where: str) -> Any:
+    known = {field.name: field for field in fields}
+    for key in value:
+        if key not in known:
+            raise ValueError(f"{where}unknown field `{key[:80]}`{did_you_mean(key, known)}")
+    for field in fields:
+        if field.required and field.name not in value:
+            raise ValueError(f"{where}the field `{field.name}` is missing")
+    return {key: _normalize(known[key], item, f"{where}{key}: ") for key, item in value.items()}
+
+
 def _match_alternatives(declared: Declared, value: Any, where: str) -> Any:
     fitting = []
     for option in declared.any_of:
@@ -146,6 +167,8 @@ def describe_allowed(declared: Declared) -> str:
     """Returns a description of the allowed values for people, such as `one of full, delta`."""
     if declared.any_of:
         text = ", or ".join(map(describe_allowed, declared.any_of))
+    elif declared.fields:
+        text = f"an object with the fields {', '.join(field.name for field in declared.fields)}"
     elif declared.choices:
         text = f"one of {', '.join(format_choice(choice) for choice in declared.choices)}"
     else:

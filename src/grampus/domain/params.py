@@ -38,10 +38,11 @@ def parse_text(param: Declared, text: str) -> Any:
     """
     try:
         return normalize_value(param, _parse(param, text))
-    except (ValueError, RecursionError):
+    except (ValueError, RecursionError) as error:
         is_any = param.type == "json" and not param.any_of and not param.choices
         what = "JSON, with strings in double quotes" if is_any else describe_allowed(param)
-        raise ValueError(f"{text[:80]!r} is not {what}") from None
+        cause = f": {error}" if param.fields else ""
+        raise ValueError(f"{text[:80]!r} is not {what}{cause}") from None
 
 
 def _parse(declared: Declared, text: str) -> Any:

@@ -12,7 +12,7 @@ templates), needs one here, with the apply version that is not released yet.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
@@ -23,6 +23,7 @@ from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
 from grampus.domain.flow.rules import has_rules
 from grampus.domain.graph import references_of, templated_fields
+from grampus.domain.param_schema import Declared
 from grampus.domain.resources.booking import BOOKING_VERSION, has_new_resources
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.schedule_names import schedules_of
@@ -99,6 +100,31 @@ def _wait(field: str, what: str, used: Callable[[Wait], bool]) -> Feature:
         return any(isinstance(task.action, Wait) and used(task.action) for task in workflow.tasks)
 
     return Feature(8, f"Wait.{field}", what, has_one)
+
+
+def _has_computed(workflow: Workflow) -> bool:
+    return any(isinstance(task.action, Python) and task.action.computed for task in workflow.tasks)
+
+
+def _declared_types(workflow: Workflow) -> Iterator[Declared]:
+    """Yields the params, the fields of approvals, and all types within them."""
+    todo: list[Declared] = [*workflow.params]
+    for task in workflow.tasks:
+        if isinstance(task.action, Approve):
+            todo += task.action.fields
+    while todo:
+        each = todo.pop()
+        yield each
+        items = each.items or ()
+        todo += [*each.fields, *each.any_of, *(items if isinstance(items, tuple) else [items])]
+
+
+def _has_durations(workflow: Workflow) -> bool:
+    return any(each.type == "duration" for each in _declared_types(workflow))
+
+
+def _has_fields(workflow: Workflow) -> bool:
+    return any(each.fields for each in _declared_types(workflow))
 
 
 def _has_report(workflow: Workflow) -> bool:
@@ -307,6 +333,10 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _wait("strict", "strict waits", lambda wait: wait.strict),
     _wait("allow_missing", "waits with `allow_missing`", lambda wait: wait.allow_missing),
     _schedule("Schedule.inherits_tz", "inherited time zones", lambda each: each.inherits_tz, 8),
+    Feature(9, "Python.computed", "computed arguments", _has_computed),
+    Feature(9, "Param.type=duration", "params of type duration", _has_durations),
+    Feature(9, "Param.fields", "params with fields", _has_fields),
+    Feature(9, "Schema.fields", "params with fields", _has_fields),
     # `apply` encodes the definition of a service again, and all servers must get the same bytes.
     Feature(
         9,

@@ -32,7 +32,7 @@ def _trace_of(feature: Feature) -> str | None:
     struct, _, name = feature.field.partition(".")
     if struct == "Template":
         return name.partition("=")[2]
-    if struct == "Task":
+    if struct in ("Task", "Python"):
         return f'"{name.partition("=")[0]}":'
     tag = getattr(workflow, struct).__struct_config__.tag
     return None if tag is None else f'"type":"{tag}"'

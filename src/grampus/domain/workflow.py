@@ -23,8 +23,9 @@ from msgspec.structs import replace
 from grampus.domain.scalars.duration import UNITS
 
 ParamType = Literal[
-    "str", "int", "float", "bool", "date", "list", "json", "datetime", "decimal", "dict"
-]
+    "str", "int", "float", "bool", "date", "list", "json", "datetime", "decimal", "dict",
+    "duration",
+]  # fmt: skip
 OnFailure = Literal["stop", "continue"]
 Overlap = Literal["allow", "skip", "queue", "cancel_old"]
 Missed = Literal["latest", "none", "all"]
@@ -49,6 +50,9 @@ class Schema(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     choices: tuple[Any, ...] = ()
     #: The value must match one of these; `type` is `json` then.
     any_of: tuple[Schema, ...] = ()
+    #: The keys that a dict may have; () allows any. Their defaults are only shown in forms: the
+    #: class that they describe applies them.
+    fields: tuple[Param, ...] = ()
 
 
 class Param(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -65,6 +69,7 @@ class Param(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     nullable: bool = False
     choices: tuple[Any, ...] = ()
     any_of: tuple[Schema, ...] = ()
+    fields: tuple[Param, ...] = ()
 
 
 class Retry(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -97,6 +102,8 @@ class Python(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True
     call: str
     #: Loaders sort these by name, unless the function takes `**kwargs` and so sees their order.
     args: dict[str, Any] = field(default_factory=dict)
+    #: The names of those `args` that are recorded expressions (`tasks.expressions`).
+    computed: tuple[str, ...] = ()
 
 
 class Http(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="http"):

@@ -17,6 +17,7 @@ from grampus.sdk.http.naming import segment
 from grampus.sdk.http.transport import Transport
 from grampus.sdk.http.versions import needing
 from grampus.sdk.http.waiting import RepeatedRead
+from grampus.sdk.tracing.param_values import param_json
 
 Only = Literal["missing", "failed", "all"]
 #: Time between two requests of `wait`, in seconds.
@@ -157,7 +158,7 @@ def _body(
         "workflow": workflow,
         "first": _text(first),
         "last": None if last is None else _text(last),
-        "params": dict(params or {}),
+        "params": param_json(dict(params or {})),
         "only": only,
         "version": version,
         "reverse": reverse or None,  # Older servers refuse the field.

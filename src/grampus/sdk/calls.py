@@ -15,7 +15,7 @@ from grampus.domain.workflow import Http, Notebook, Score, Shell, Sleep, Sql, Wa
 from grampus.errors import UsageError
 from grampus.ids import is_name
 from grampus.sdk.tracing import field_reader
-from grampus.sdk.tracing.refs import Output
+from grampus.sdk.tracing.refs import UNKNOWN, Computed, Output, expression_of
 from grampus.sdk.tracing.trace import Trace, current_trace
 
 HTTP: dict[str, field_reader.Convert] = {
@@ -132,6 +132,14 @@ def shell(command: str, *, name: str | None = None, **options: Any) -> Output:
     """
     trace = active_trace("shell")
     node = trace.claim_name(name or "shell", explicit=name is not None)
+    given: object = command
+    if isinstance(given, Computed):
+        trace.on_misuse(
+            "a value of the run can't be formatted into a shell command, because it could inject"
+            f" code. Write {{{{ {expression_of(given)} }}}} in a plain string, which quotes it, or"
+            """ pass it as a variable: shell('load "$FILE"', env={"FILE": f"..."})"""
+        )
+        command = UNKNOWN
     made = trace.reader.read_fields(
         {"shell": command}, f"tasks.{node}", {"shell": field_reader.text}
     )

@@ -10,6 +10,7 @@ import functools
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields
+from datetime import timedelta
 from typing import Any, Generic, ParamSpec, TypeVar, cast, overload
 
 from grampus.domain.templates.references import ITEM
@@ -22,8 +23,8 @@ from grampus.tasks.arguments import as_sent
 P = ParamSpec("P")
 R = TypeVar("R")
 
-#: Seconds, or text such as "500ms", "90s", "10m" or "1h30m".
-Duration = str | int | float
+#: Seconds, a timedelta, or text such as "500ms", "90s", "10m" or "1h30m".
+Duration = str | int | float | timedelta
 
 
 @dataclass(frozen=True)
@@ -85,7 +86,7 @@ class TaskFunction(Generic[P, R]):
     def __reduce__(self) -> str:
         return self.__wrapped__.__qualname__
 
-    def map(self, items: Any, /, *args: Any, **kwargs: Any) -> Any:
+    def map(self, items: Any = ..., /, *args: Any, **kwargs: Any) -> Any:
         """Runs the task once for each element of a list, and returns the list of results.
 
             loaded = load.options(max_parallel=8).map(found.files, day)
@@ -94,16 +95,33 @@ class TaskFunction(Generic[P, R]):
         element fails, so does the task, unless `max_failed` allows it.
 
         `items`: another task's output, a param, a list, or a `zip(...)` of these with equal
-            lengths.
+            lengths. You can also pass it by the name of the task's first parameter, as in
+            `load.map(path=paths, day=day)`.
         """
+        function = self.__wrapped__
+        first = next(iter(inspect.signature(function).parameters), "")
+        is_named = items is ...
+        if is_named:
+            if first not in kwargs:
+                raise TypeError(
+                    f"{function.__name__}.map() needs a list for the first parameter, `{first}`"
+                )
+            items = kwargs.pop(first)
+
+        def call_with(item: object) -> tuple[tuple[Any, ...], dict[str, Any]]:
+            return ((), {first: item, **kwargs}) if is_named else ((item, *args), kwargs)
+
         trace = current_trace()
         if trace is None:
-            return [self.__wrapped__(item, *args, **kwargs) for item in strictly(items)]
+            return [function(*given, **named) for given, named in map(call_with, strictly(items))]
+        from grampus.sdk.tracing.recorder import needs_expression
+
         trace.on_called(self)
         elements = trace.as_list(items)
-        first = next(iter(inspect.signature(self.__wrapped__).parameters), "")
-        options = {**self._options, "map": as_sent(self.__wrapped__, {first: elements})[first]}
-        return _add(trace, self.__wrapped__, options, (Item(trace, ITEM), *args), kwargs)
+        if needs_expression(trace, function, first, elements, is_list=True):
+            elements = trace.record("list", elements)
+        options = {**self._options, "map": as_sent(function, {first: elements})[first]}
+        return _add(trace, function, options, *call_with(Item(trace, ITEM)))
 
     def options(
         self,
@@ -328,21 +346,22 @@ def _add(
     kwargs: Mapping[str, object],
 ) -> object:
     """Adds a call of `function` to the graph, and returns the reference to its output."""
+    from grampus.sdk.tracing.recorder import encode_arguments
+
     given = dict(options)
     base, name = given.pop("base", None), given.pop("name", None)
     if "description" not in given and function.__doc__:
         given["description"] = first_line(function)
     node = trace.claim_name(str(name or base or function.__name__), explicit=name is not None)
-    arguments = as_sent(function, bind_arguments(trace, node, function, args, kwargs))
-    field = f"tasks.{node}.python.args"
-    values = {key: trace.encode(value, f"{field}.{key}") for key, value in arguments.items()}
+    arguments = bind_arguments(trace, node, function, args, kwargs)
+    values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))
     if "<" in function.__qualname__:
         text = "a task has to be at the top level of its module, where a worker can find it"
         trace.add_problem(f"tasks.{node}", text, function.__qualname__)
     call = f"{function.__module__}:{function.__qualname__}"
-    return trace.add_task(node, Python(call, values), given, function)
+    return trace.add_task(node, Python(call, values, computed), given, function)
 
 
 def _takes_kwargs(function: Callable[..., Any]) -> bool:

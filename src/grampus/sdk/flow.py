@@ -28,11 +28,11 @@ from grampus.sdk.declarations.timing import cron as cron  # Programs import thes
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
 from grampus.sdk.loop_variables import LoopVariables
-from grampus.sdk.tracing.clock_reads import clock_notes
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
-from grampus.sdk.tracing.param_types import param_of, schema_of
-from grampus.sdk.tracing.refs import Item, ParamRef, TraceError
+from grampus.sdk.tracing.param_types import has_model, param_of, schema_of
+from grampus.sdk.tracing.param_values import param_json
+from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
@@ -213,7 +213,12 @@ class WorkflowFunction:
 
         If the workflow is invalid, the problems are in the result rather than raised.
         """
-        trace = Trace(self.source.parent)
+        from grampus.sdk.tracing.clock_reads import with_clock_notes
+        from grampus.sdk.tracing.observing import hooks
+        from grampus.sdk.tracing.param_refs import param_refs
+
+        code = self.__wrapped__.__code__
+        trace = Trace(self.source.parent, hooks)
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
         params = _params(trace.reader, self.__wrapped__)
@@ -227,9 +232,12 @@ class WorkflowFunction:
             trace.reader.add_problem("", problem)
             return Traced(Workflow(self.name, ()), {}, tuple(problems), ())
         returns: str | None = None
-        with trace, self._loop.restored():
+        with trace, self._loop.restored(), trace.observer:
+            if not trace.observer.observe(self.__wrapped__) and trace.strictness != "warn":
+                text = "this function can't be checked: its source is missing or has changed"
+                trace.reader.add_problem("", f"{text}. Save it in a file, and import it again")
             try:
-                refs = {param.name: ParamRef(trace, f"params.{param.name}") for param in params}
+                refs = param_refs(trace, self.__wrapped__, params)
                 returns = returned_task(trace, self.__wrapped__(**refs))
                 trace.report_uncalled()
             except TraceError as error:
@@ -238,6 +246,9 @@ class WorkflowFunction:
             except Exception as error:
                 if not trace.unsure:
                     problems.append(exception_problem(error, self.source.parent))
+                    if trace.failed_call is not None:
+                        trace.reader.add(trace.failed_call)
+        trace.added.finish()
         self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
         head["description"] = head["description"] or first_line(self.__wrapped__)
@@ -277,12 +288,11 @@ class WorkflowFunction:
             problems += [p for p in found if not (_is_known(p, problems) or is_consequence(p))]
         source = _source(self.__wrapped__)
         problems = trace.drop_consequences(problems, source)
-        if timing.schedule or timing.schedules:
-            trace.reader.notes.extend(clock_notes(source, *place))
+        notes = with_clock_notes(trace.reader.notes, code, place[0])
         include = tuple(self._options.get("include") or ())
         return Traced(
             workflow, self._functions(trace), tuple(problems), include, trace.reader.places,
-            notes=tuple(trace.reader.notes),
+            notes=tuple(notes),
         )  # fmt: skip
 
 
@@ -338,7 +348,7 @@ def workflow(
     on_failure: str | None = None,
     max_active_runs: int | None = None,
     overlap: str | None = None,
-    timeout: float | str | None = None,
+    timeout: Duration | None = None,
     description: str | None = None,
     include: Sequence[str] | None = None,
     requires: Sequence[str] | str | None = None,
@@ -411,7 +421,11 @@ def _params(reader: FieldReader, function: Callable[..., Any]) -> list[Param]:
             reader.add_problem(field, "a workflow has named params only: `/` cannot be used")
             continue
         required = parameter.default is parameter.empty
-        default = None if required else as_json(parameter.default)
+        try:
+            default = None if required else param_json(parameter.default)
+        except UsageError as error:
+            reader.add_problem(field, str(error))
+            default, required = None, True
         if name in hints:
             schema = schema_of(resolved(hints[name], function.__globals__))
         else:
@@ -429,8 +443,8 @@ def _inferred(default: object) -> Schema:
     """Returns the schema of a param without an annotation, by the value of its default."""
     found = schema_of(type(default))
     # JSON has these values as strings, so the type has to come from the Python value.
-    is_text_in_json = found.type in ("date", "datetime", "decimal")
-    return found if is_text_in_json else Schema(infer(as_json(default)))
+    is_text_in_json = found.type in ("date", "datetime", "decimal", "duration")
+    return found if is_text_in_json or has_model(type(default)) else Schema(infer(as_json(default)))
 
 
 def exception_problem(error: BaseException, folder: Path) -> Problem:

@@ -66,12 +66,14 @@ from grampus.sdk.local_run.flow import LocalFlow
 from grampus.sdk.local_run.installed import check_installed
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
+from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
 from grampus.system.project_root import base_of, format_2_root
-from grampus.tasks.arguments import as_declared, as_json
+from grampus.tasks.arguments import as_declared
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, class_names
+from grampus.tasks.kinds.python import arguments_of
 from grampus.tasks.kinds.shell import render_command
 from grampus.tasks.secret_values import SecretValues
 
@@ -155,7 +157,7 @@ def run_local(
     if isinstance(at, str | date):
         at = read_tick(workflow, at)
     window = at if isinstance(at, Window) else own_window(workflow, at)
-    given = {name: as_json(value) for name, value in params.items()}
+    given = {name: param_json(value) for name, value in params.items()}
     run = LocalRun(
         resolve_params(workflow.params, given, window.scope()), {} if outputs is None else outputs
     )
@@ -283,10 +285,12 @@ class _Worker:
 
     def _run_action(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
         match task.action:
-            case Python(args=args):
+            case Python() as action:
                 function = self.functions[task.name]
                 with DEFAULT_LOGGING:
-                    given = {key: plain_rows(each) for key, each in evaluate(args, scope).items()}
+                    given = {
+                        key: plain_rows(each) for key, each in arguments_of(action, scope).items()
+                    }
                     result = function(**as_declared(function, given))
                     return asyncio.run(result) if inspect.iscoroutine(result) else result
             case Shell(command=command):

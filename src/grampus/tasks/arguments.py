@@ -14,6 +14,7 @@ import types
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from grampus.domain.scalars.duration import parse_duration
 from grampus.domain.templates.value_text import without_numpy
 from grampus.tasks.annotations import (
     DICTS,
@@ -39,6 +40,10 @@ _TEXTS = frozenset({"decimal.Decimal", "uuid.UUID"})
 #: The converters that `cache_converters` has found, with their function. The key is the id of the
 #: function, because not every function is hashable.
 _CACHE: dict[int, tuple[Any, dict[str, Convert]]] = {}
+
+
+class InvalidModelError(ValueError):
+    """A dataclass or a pydantic model has refused its fields."""
 
 
 def cache_converters(module: types.ModuleType) -> None:
@@ -109,8 +114,12 @@ def _convert_if(sources: tuple[type, ...], make: Convert) -> Convert:
 
     def convert(value: Any) -> Any:
         if type(value) in sources:
-            with contextlib.suppress(ValueError, TypeError, ArithmeticError):
+            try:
                 return make(value)
+            except InvalidModelError:
+                raise
+            except (ValueError, TypeError, ArithmeticError):
+                return value
         return value
 
     return convert
@@ -127,8 +136,16 @@ def _union_converter(members: tuple[Any, ...]) -> Convert | None:
     def convert(value: Any) -> Any:
         if type(value) in plain:
             return value
-        made = (each(value) for each in converters)
-        return next((item for item in made if item is not value), value)
+        refusal = None
+        for each in converters:
+            try:
+                if (made := each(value)) is not value:
+                    return made
+            except InvalidModelError as error:
+                refusal = error
+        if refusal is not None:
+            raise refusal
+        return value
 
     return convert if converters else None
 
@@ -157,6 +174,18 @@ def _class_converter(kind: Any) -> Convert | None:
         return _convert_if((str, int, float), lambda value: kind(str(value)))
     if _name(kind) == "uuid.UUID" or _is_path(kind):
         return _convert_if((str,), kind)
+    if kind is datetime.timedelta:
+        return _convert_if((str,), lambda value: kind(milliseconds=parse_duration(value)))
+    if hasattr(kind, "__dataclass_fields__") or hasattr(kind, "__pydantic_root_model__"):
+        from grampus.tasks.model_classes import build_model
+
+        def build(value: Any) -> Any:
+            try:
+                return build_model(kind, converter, value)
+            except (TypeError, ValueError) as error:
+                raise InvalidModelError(" ".join(str(error).split())) from error
+
+        return build
     return None
 
 

@@ -113,6 +113,8 @@ def plain_arguments(spec: Spec) -> Mapping[str, Any] | None:
         return None
     if any(item.encoding != "json" or item.data is None for item in spec.inputs.values()):
         return None
+    if action.computed:
+        return None
     if not action.args:
         return {}
     try:

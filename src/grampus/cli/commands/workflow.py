@@ -53,6 +53,7 @@ def apply(
     take_over: project.TakeOver = False,
     yes: project.Confirmed = False,
     output: Output = Format.text,
+    strict: project.Strict = False,
 ) -> None:
     """Publish the workflows of files as their newest version.
 
@@ -63,18 +64,23 @@ def apply(
     A folder with a grampus.yaml, or with --source, is a project: it is read with its subfolders,
     as by `grampus deploy`."""
     from grampus.cli.publishing import publish
+    from grampus.sdk.tracing.strictness import tracing_with
 
     if source is not None or any(file and is_project(Path(file)) for file in files):
         if len(files) > 1:
             raise UsageError("a project is deployed alone: name only its folder")
-        project.deploy(connect, files[0], source, dry_run, prune, take_over, yes, output)
+        project.deploy(
+            connect, files[0], source, dry_run, prune, take_over, yes, output, strict=strict
+        )
         return
     if prune or take_over or yes:
         raise UsageError("--prune, --take-over and --yes need a project: add --source NAME")
     if dry_run:
-        history.diff_files(connect, files, output)
+        with tracing_with("strict" if strict else "warn"):
+            history.diff_files(connect, files, output)
         return
-    loaded = load_all(files)
+    with tracing_with("strict" if strict else "warn"):
+        loaded = load_all(files)
     with connect() as client:
         answers = publish(client, loaded)
     if output is Format.json:
@@ -85,11 +91,14 @@ def apply(
 
 
 @app.command()
-def validate(files: Files, output: Output = Format.text) -> None:
+def validate(files: Files, output: Output = Format.text, strict: project.Strict = False) -> None:
     """Check the workflows of files, without a server.
 
     A folder with a grampus.yaml is read with its subfolders."""
-    loaded = load_all(files, projects=True)
+    from grampus.sdk.tracing.strictness import tracing_with
+
+    with tracing_with("strict" if strict else "warn"):
+        loaded = load_all(files, projects=True)
     _note_outside_modules(loaded)
     if output is Format.json:
         rows = [

@@ -27,6 +27,12 @@ Source = Annotated[
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Print the plan with the differences; change nothing.")
 ]
+Strict = Annotated[
+    bool,
+    typer.Option(
+        "--strict", help="Fail where a workflow may behave differently from plain Python."
+    ),
+]
 Prune = Annotated[
     bool, typer.Option("--prune", help="Delete what the project deployed and no longer has.")
 ]
@@ -63,6 +69,7 @@ def deploy(
         bool, typer.Option("--wait", help="Wait until the services are ready; fail if one crashes.")
     ] = False,
     timeout: Timeout = DEFAULT_TIMEOUT,
+    strict: Strict = False,
 ) -> None:
     """Deploy a project: its workflows, services and settings.
 
@@ -76,6 +83,7 @@ def deploy(
     """
     from grampus.cli.project.printing import print_deployment
     from grampus.errors import UsageError
+    from grampus.sdk.tracing.strictness import tracing_with
     from grampus.system.project_root import find_root
 
     if folder == "":
@@ -83,7 +91,7 @@ def deploy(
     limit = parse_timeout(timeout) / 1000
     root = folder or find_root(Path(os.getcwd())) or "."
     # The user's modules may print while they are imported. That is not output of the command.
-    with connect() as client, stdout_to_stderr():
+    with connect() as client, stdout_to_stderr(), tracing_with("strict" if strict else "warn"):
         result = client.deploy(
             root, source=source, dry_run=dry_run, prune=prune, take_over=take_over, yes=yes
         )

@@ -13,6 +13,7 @@ from __future__ import annotations
 import datetime
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
@@ -32,6 +33,9 @@ from grampus.domain.templates.shell_commands import placeholder
 from grampus.domain.templates.shell_quoting import Context, ShellText, UnquotableError, quote
 from grampus.domain.templates.value_text import field_names
 
+#: Key of a scope in which references reach into any result, as in `tasks.read.output.shape`. That
+#: runs the object's code, so only the arguments of Python tasks have it.
+OBJECTS = "python objects"
 _ESCAPED = re.compile(r"\{\{|\{%|\{#|\{?\r|\{(?=\s*(?:params|tasks|tick|run)\b)")
 
 
@@ -255,9 +259,27 @@ def _resolve(path: Path, scope: Mapping[str, Any]) -> Any:
             value = getattr(value, step)
         elif isinstance(value, EndedTask) and step == "output":
             raise TemplateError(value.describe_missing())
+        elif OBJECTS in scope and path[0] == "tasks" and (found := _members(value, step)):
+            if len(found) > 1:
+                text = f"`{step}` is both a key and an attribute of `{_spell(path[:index])}`"
+                raise TemplateError(f"{text}. Pass the whole result, and read it in the task")
+            value = found[0]
         else:
             raise TemplateError(f"`{_spell(path[:index]) or 'the scope'}` has no `{step}`")
     return value
+
+
+def _members(value: Any, step: str | int) -> list[Any]:
+    """Returns what `step` can mean for an object: an item, a public attribute, both or neither."""
+    found = []
+    with suppress(LookupError, TypeError, ValueError):
+        found.append(value[step])
+    if isinstance(step, str) and not step.startswith("_"):
+        if hasattr(type(value) if found else value, step):
+            attribute = getattr(value, step)
+            if not callable(attribute):
+                found.append(attribute)
+    return found
 
 
 def _spell(path: Path) -> str:

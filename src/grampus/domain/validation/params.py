@@ -35,8 +35,13 @@ def check_schema(declared: Declared, field: str, depth: int = 0) -> Iterator[Pro
         found, most = str(len(declared.any_of)), f"at most {MAX_ALTERNATIVES}"
         yield Problem("too many types", field=f"{field}.any_of", found=found, allowed=most)
         return
+    if declared.fields and (declared.type != "dict" or items is not None):
+        yield Problem("only a dict without `items` can have `fields`", field=f"{field}.fields")
+        return
     inner = items if isinstance(items, tuple) else (items,) if items else ()
     problems = [p for each in inner for p in check_schema(each, f"{field}.items", depth + 1)]
+    for each in declared.fields:
+        problems += check_schema(each, f"{field}.fields.{each.name}", depth + 1)
     for option in declared.any_of:
         problems += check_schema(option, f"{field}.any_of", depth + _ALTERNATIVE_DEPTH)
     yield from problems or _check_choices(declared, f"{field}.choices")

@@ -202,6 +202,9 @@ def _check_action(task: Task) -> Iterator[Fault]:
                     repr(python.call),
                     "module:function",
                 )
+            for name in python.computed:
+                if not isinstance(python.args.get(name), list):
+                    yield "python.computed", "does not name a recorded expression", repr(name), None
             for name, value in python.args.items():
                 if not IDENTIFIER.match(name):
                     yield f"python.args.{name}", "not a valid argument name", repr(name), None

@@ -10,9 +10,9 @@ from typing import Any
 from grampus.domain.workflow import StartWorkflow
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration, bind_arguments, first_line
-from grampus.sdk.tracing.refs import Output, owner_of, task_of
+from grampus.sdk.tracing.param_values import param_json
+from grampus.sdk.tracing.refs import Computed, Output, owner_of, task_of
 from grampus.sdk.tracing.trace import Trace, current_trace
-from grampus.tasks.arguments import as_json
 
 
 class Start:
@@ -81,7 +81,7 @@ def add_start(
     node = trace.claim_name(name or workflow, explicit=name is not None)
     field = f"tasks.{node}.workflow.params"
     values = {
-        key: trace.encode(as_json(value), f"{field}.{key}", templates)
+        key: trace.encode(param_json(value), f"{field}.{key}", templates)
         for key, value in params.items()
     }
     return trace.add_task(node, StartWorkflow(workflow, values), given, function)
@@ -110,6 +110,10 @@ def returned_task(trace: Trace, value: object) -> str | None:
     not kept, and causes a warning instead of an error, because earlier releases have ignored it."""
     if isinstance(value, Output) and owner_of(value) is trace and not value._path:
         return task_of(value)
+    if isinstance(value, Computed):
+        from grampus.sdk.tracing.recorder import located
+
+        return trace.added.add_result(located(trace, value, "returns"))
     if value is not None:
         trace.add_note(
             "what this function returns is not kept: a workflow returns the output of one task, as"

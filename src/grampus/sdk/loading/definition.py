@@ -45,9 +45,9 @@ def check_params(
     from grampus.domain.params import resolve_params
     from grampus.domain.schedules.planned_ticks import read_tick, scope_of_defaults
     from grampus.domain.schedules.schedule_names import schedule_of
-    from grampus.tasks.arguments import as_json
+    from grampus.sdk.tracing.param_values import param_json
 
     at = SystemClock().now() if tick is None else read_tick(workflow, tick)
     if workflow.params or given:
         scope = scope_of_defaults(workflow.params, schedule_of(workflow), at)
-        resolve_params(workflow.params, as_json(dict(given)), scope)
+        resolve_params(workflow.params, param_json(dict(given)), scope)

@@ -42,6 +42,7 @@ from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.service_declarations.model_service import ModelService
 from grampus.sdk.service_declarations.service import ServiceFunction
+from grampus.sdk.tracing.constants import with_main_as
 from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
 from grampus.system.project_root import format_2_root
@@ -492,6 +493,10 @@ def _rename_main(workflow: Workflow) -> Workflow:
         if isinstance(action, Python) and action.call.startswith("__main__:"):
             call = f"{name}:{action.call.partition(':')[2]}"
             action = msgspec.structs.replace(action, call=call)
+            task = msgspec.structs.replace(task, action=action)
+        if isinstance(action, Python) and action.computed:
+            trees = {key: with_main_as(action.args[key], name) for key in action.computed}
+            action = msgspec.structs.replace(action, args=action.args | trees)
             task = msgspec.structs.replace(task, action=action)
         tasks.append(task)
     return msgspec.structs.replace(workflow, tasks=tuple(tasks))

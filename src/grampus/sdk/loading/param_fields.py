@@ -49,6 +49,7 @@ _SCHEMA: dict[str, Convert] = {
     "nullable": _boolean,
     "choices": _sequence,
     "any_of": _sequence,
+    "fields": _KEEP,
 }
 FIELDS: dict[str, Convert] = {**_SCHEMA, "default": _KEEP, "description": text}
 
@@ -83,6 +84,7 @@ def read_param(reader: FieldReader, name: str, value: object, within: str = "par
         schema.nullable,
         schema.choices,
         schema.any_of,
+        schema.fields,
     )
 
 
@@ -112,6 +114,8 @@ def _schema(reader: FieldReader, found: Mapping[str, Any], field: str, kind: Par
     )
     if "type" in found:
         kind = found["type"]
+    elif "fields" in found:
+        kind = "dict"
     elif any_of or items:
         kind = "json" if any_of else "list"
     elif choices:
@@ -131,7 +135,10 @@ def _schema(reader: FieldReader, found: Mapping[str, Any], field: str, kind: Par
         )
     else:
         inner = None if items is None else _read(reader, items, f"{field}.items")
-    return Schema(kind, inner, found.get("nullable", False), tuple(choices), any_of)
+    within = f"{field}.fields"
+    named = reader.read_mapping(found.get("fields", {}), within, "params by name")
+    fields = tuple(read_param(reader, name, each, within) for name, each in named.items())
+    return Schema(kind, inner, found.get("nullable", False), tuple(choices), any_of, fields)
 
 
 def with_original_texts(reader: FieldReader, schema: Declared, value: Any, field: str) -> Any:
@@ -195,6 +202,8 @@ def _inner(declared: Declared) -> dict[str, Any]:
         shown["choices"] = list(declared.choices)
     if declared.any_of:
         shown["any_of"] = _shorts(declared.any_of)
+    if declared.fields:
+        shown["fields"] = {each.name: param_fields(each) for each in declared.fields}
     return shown
 
 

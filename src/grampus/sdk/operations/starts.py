@@ -23,6 +23,7 @@ from grampus.sdk.loading.definition import check_params, load_one
 from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.runs import RunOperations
 from grampus.sdk.operations.workflows import WorkflowOperations
+from grampus.sdk.tracing.param_values import param_json
 
 if TYPE_CHECKING:
     from grampus.sdk.loading.load import Loaded
@@ -101,7 +102,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         parameters as `start`, but makes one request instead of two."""
         body = {
             "workflow": workflow,
-            "params": dict(params or {}),
+            "params": param_json(dict(params or {})),
             "priority": priority,
             "version": version,
             "tick": _text(tick),
@@ -170,7 +171,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         source = self.run(run)
         body = {
             "workflow": source.workflow,
-            "params": dict(params or {}),
+            "params": param_json(dict(params or {})),
             "priority": priority,
             "version": version,
             "tick": _text(tick),
@@ -208,7 +209,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         definition = with_written_params(self._transport, loaded).workflow.content()
         body = {
             "definition": msgspec.Raw(definition),
-            "params": dict(params or {}),
+            "params": param_json(dict(params or {})),
             "priority": priority,
             "tick": _text(tick),
         }

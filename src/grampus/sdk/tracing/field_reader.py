@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping
+from datetime import timedelta
 from typing import Any, get_args
 
 from grampus.domain.cluster.lease import KEEP
@@ -188,7 +189,7 @@ def number(value: Any) -> float:
 def duration(value: Any) -> int:
     """Returns milliseconds."""
     try:
-        return parse_duration(value)
+        return parse_duration(value.total_seconds() if isinstance(value, timedelta) else value)
     except ValueError:
         raise ValueError(DURATION) from None
 
@@ -198,7 +199,7 @@ def lease(value: Any) -> int:
     if value == "keep":
         return KEEP
     try:
-        return parse_duration(value)
+        return parse_duration(value.total_seconds() if isinstance(value, timedelta) else value)
     except ValueError:
         raise ValueError(f"`keep`, or {DURATION}") from None
 

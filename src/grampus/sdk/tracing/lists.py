@@ -9,7 +9,16 @@ from typing import Any
 from grampus.domain.flow.elements import MAX_ELEMENTS
 from grampus.domain.templates.value_text import in_order
 from grampus.domain.templates.zip_lists import zip_lists
-from grampus.sdk.tracing.refs import Derived, Elements, Reference, Unknown, operand_of, owner_of
+from grampus.sdk.tracing.refs import (
+    Derived,
+    Elements,
+    Reference,
+    Unknown,
+    apply,
+    operand_of,
+    owner_of,
+    trace_of,
+)
 
 
 def as_list(items: Any) -> Any:
@@ -48,6 +57,7 @@ def _zipped(lists: list[Any]) -> Any:
     if unknown := [each for each in references if isinstance(each, Unknown)]:
         return unknown[0]
     operands = [operand_of(each) for each in lists]
-    if None in operands:
-        raise ValueError("a list in zip() has values that JSON cannot hold: let a task return it")
+    is_exact = trace_of(references[0]).strictness == "exact"  # A template would yield lists.
+    if None in operands or is_exact:
+        return apply(references[0], "zip", *lists)
     return Derived(owner_of(references[0]), f"zip({', '.join(map(str, operands))})")

@@ -7,6 +7,7 @@ cannot distinguish become `json`.
 
 from __future__ import annotations
 
+import dataclasses
 import datetime
 import decimal
 import enum
@@ -20,9 +21,13 @@ import msgspec
 
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.workflow import Param, ParamType, Schema
+from grampus.errors import UsageError
+from grampus.sdk.tracing.param_values import param_json
 from grampus.tasks.annotations import DICTS, LISTS, MADE_OF_LISTS, UNIONS, parts
 from grampus.tasks.arguments import as_json
+from grampus.tasks.model_classes import fields_of, is_model, is_pydantic
 
+_MODEL_DEPTH = 4
 _JSON = Schema("json")
 _TEXT = Schema("str")
 _CLASSES: dict[Any, ParamType] = {
@@ -33,6 +38,7 @@ _CLASSES: dict[Any, ParamType] = {
     datetime.date: "date",
     datetime.datetime: "datetime",
     decimal.Decimal: "decimal",
+    datetime.timedelta: "duration",
     datetime.time: "str",
     uuid.UUID: "str",
 }
@@ -52,23 +58,64 @@ def param_of(name: str, found: Schema, default: Any, required: bool) -> Param:
         nullable=nullable,
         choices=found.choices,
         any_of=found.any_of,
+        fields=found.fields,
     )
 
 
-def schema_of(hint: Any) -> Schema:
-    """Returns the schema of the values that an annotation allows."""
+def has_model(hint: Any) -> bool:
+    """Returns True if an annotation mentions a dataclass or a pydantic model."""
+    kind, inner = parts(hint)
+    return is_model(kind) or any(map(has_model, inner))
+
+
+def _model(kind: Any, within: tuple[type, ...]) -> Schema:
+    """Returns the schema of a model. What a schema can't describe is left to the class itself."""
+    if kind in within or len(within) >= _MODEL_DEPTH or _has_other_keys(kind):
+        return _JSON
+    fields = []
+    for field in fields_of(kind):
+        schema = schema_of(field.hint, (*within, kind))
+        try:
+            default = param_json(field.default)
+        except UsageError:
+            default = dataclasses.MISSING
+        param = param_of(field.key, schema, default, field.required)
+        shown = None if json_fault(default) else default
+        fields.append(msgspec.structs.replace(param, default=shown, description=field.description))
+    return Schema("dict", fields=tuple(fields))
+
+
+def _has_other_keys(kind: Any) -> bool:
+    if not is_pydantic(kind):
+        return len(kind.__dataclass_fields__) != len(dataclasses.fields(kind))  # InitVar
+    config = kind.model_config
+    aliases = [info.validation_alias for info in kind.model_fields.values()]
+    return bool(
+        kind.__pydantic_root_model__
+        or config.get("extra") == "allow"
+        or (any(aliases) and (config.get("populate_by_name") or config.get("validate_by_name")))
+        or not all(isinstance(alias, str | None) for alias in aliases)
+    )
+
+
+def schema_of(hint: Any, within: tuple[type, ...] = ()) -> Schema:
+    """Returns the schema of the values that an annotation allows.
+
+    `within`: the models that contain it."""
     kind, inner = parts(hint)
     if kind in UNIONS:
-        return _union(inner)
+        return _union(inner, within)
+    if is_model(kind):
+        return _model(kind, within)
     if kind is typing.Literal:
         return _choices(inner)
     if kind in LISTS or kind in MADE_OF_LISTS:
         if kind is tuple and inner and inner[-1] is not ...:
-            return Schema("list", tuple(map(schema_of, inner)))
-        item = schema_of(inner[0]) if inner else _JSON
+            return Schema("list", tuple(schema_of(each, within) for each in inner))
+        item = schema_of(inner[0], within) if inner else _JSON
         return Schema("list", None if item in (_JSON, _TEXT) else item)
     if kind in DICTS and inner and parts(inner[0])[0] is str:
-        item = schema_of(inner[1])
+        item = schema_of(inner[1], within)
         return _JSON if item == _JSON else Schema("dict", item)
     if isinstance(kind, type) and issubclass(kind, enum.Enum):
         return Schema("int") if issubclass(kind, enum.Flag) else _choices(tuple(kind))
@@ -88,10 +135,10 @@ def _choices(values: tuple[Any, ...]) -> Schema:
     return Schema(kind, nullable=None in found, choices=choices)
 
 
-def _union(members: tuple[Any, ...]) -> Schema:
+def _union(members: tuple[Any, ...], within: tuple[type, ...]) -> Schema:
     found: list[Schema] = []
     for member in members:
-        schema = schema_of(member)
+        schema = schema_of(member, within)
         if member is not types.NoneType and schema not in found:
             found.append(schema)
     if _JSON in found:

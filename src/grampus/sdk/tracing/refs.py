@@ -1,22 +1,30 @@
 """References to values that do not exist before a run: outputs of tasks, and params.
 
 A reference and its fields can be passed to tasks, and a comparison of one is a `Condition` for the
-option `when`. Any operation that needs the value now adds a problem that says what to do instead,
+option `when`. What a template can't express is recorded, and gives a `Computed`.
+Any operation that needs the value now adds a problem that says what to do instead,
 and returns an `Unknown`. So the trace can continue and find other problems; operations with an
 `Unknown` are no further problems.
 """
 
 from __future__ import annotations
 
+import contextlib
+import datetime
 import json
 import re
-from collections.abc import Iterator
-from typing import Any, Literal
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from grampus.domain.scalars.json_value import json_fault
-from grampus.domain.templates.template import references
+from grampus.domain.templates.template import escape, references
 from grampus.errors import Problem, UsageError
-from grampus.tasks.arguments import as_json
+from grampus.tasks.annotations import DICTS, LISTS, UNIONS, parts
+from grampus.tasks.arguments import as_json, converter
+
+if TYPE_CHECKING:
+    from grampus.sdk.tracing.recording import Place, Recording
+    from grampus.tasks.expressions import Tree
 
 _FIELD = re.compile(r"[A-Za-z][A-Za-z0-9_]*\Z", re.ASCII)
 
@@ -28,6 +36,8 @@ _WHEN = (
     " `either(new, old)`. Conditions are joined with `&`, `|` and `~`, each in parentheses"
 )
 _JOIN = "`&`, `|` and `~` join conditions, each in parentheses, as in `(rows > 0) & (rows < 100)`"
+
+_COMPARISONS = {"<": "lt", "<=": "le", ">": "gt", ">=": "ge", "==": "eq", "!=": "ne"}
 
 #: The text of an unknown value. It marks the problems that it causes, because no user writes it.
 UNKNOWN = "⟨unknown⟩"
@@ -41,10 +51,18 @@ class TraceError(UsageError):
         super().__init__(str(problem))
 
 
+def _operator(name: str) -> Callable[..., Any]:
+    return lambda self, *others: apply(self, name, self, *others)
+
+
+def _reflected(name: str) -> Callable[..., Any]:
+    return lambda self, other: apply(self, name, other, self)
+
+
 class Reference:
     """A value of a future run, or a part of it. Every operation of Python on it is defined here."""
 
-    __slots__ = ("_owner", "_path", "_root")
+    __slots__ = ("_hint", "_owner", "_path", "_root", "_tree")
 
     def __init__(self, owner: object, root: str, path: tuple[str | int, ...] = ()) -> None:
         """`owner`: the trace. `root`: `params.NAME` or `tasks.NAME.output`. `path`: names and
@@ -52,19 +70,46 @@ class Reference:
         self._owner = owner
         self._root = root
         self._path = path
+        #: The annotation of a param.
+        self._hint: Any = Any
+        #: The same value as an expression, if that isn't just the template; [] if it has none.
+        self._tree: Tree | None = None
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(name)
-        return type(self)(self._owner, self._root, (*self._path, name))
+        if any(converter(kind) for kind in _kinds(self._hint)):
+            return apply(self, "attribute", self, name)
+        return self._part("attribute", name)
 
     def __getitem__(self, key: object) -> Any:
         if isinstance(key, bool) or not isinstance(key, str | int):
-            return self._refuse("cannot be sliced, only indexed by a name or a whole number")
-        return type(self)(self._owner, self._root, (*self._path, key))
+            return apply(self, "getitem", self, key)
+        return self._part("getitem", key)
+
+    def _part(self, operation: str, step: str | int) -> Any:
+        part = type(self)(self._owner, self._root, (*self._path, step))
+        key = escape(step) if isinstance(step, str) else step
+        part._tree = [] if self._tree == [] else [operation, tree_of(self), ["value", key]]
+        kind, inner = parts(self._hint)
+        if inner and (kind in LISTS or kind in DICTS):
+            part._hint = inner[-1]
+        elif kind is tuple and inner and isinstance(step, int):
+            part._hint = inner[0] if inner[-1] is ... else inner[step]
+        return part
+
+    def __setitem__(self, *_: object) -> None:
+        self._refuse("cannot be changed")
+
+    __delitem__ = __setitem__
 
     def __repr__(self) -> str:
-        return f"<{expression_of(self)}>"
+        text = f"<{expression_of(self)}>"
+        trace_of(self).reprs.add(text)
+        return text
+
+    def _report(self, message: str) -> Unknown:
+        return _report_misuse(self, message)
 
     def _refuse(self, what: str) -> Unknown:
         """Reports a misuse to the trace. `what` completes the sentence "the output of a task
@@ -97,7 +142,7 @@ class Reference:
         return float(int(self))
 
     def __str__(self) -> str:
-        self._refuse("cannot become text, as in an f-string")
+        self._refuse("cannot become text here")
         return UNKNOWN
 
     def __format__(self, _: str) -> str:
@@ -110,23 +155,38 @@ class Reference:
         return self._refuse("cannot be computed with")
 
     def __call__(self, *args: object, **kwargs: object) -> Any:
-        if args or kwargs or not self._path or self._path[-1] not in ("items", "keys", "values"):
-            return self._compute()
-        return Derived(self._owner, f"{expression_of(self)}()")
+        from grampus.tasks.expressions import METHOD_NAMES
+
+        match self._tree:
+            case ["attribute", tree, ["value", name]] if name in METHOD_NAMES:
+                owner = Computed(self._owner, self._root, tree, (None, None))
+            case ["attribute", _, ["value", name]]:
+                return self._report(
+                    f"a workflow function can't call .{name}() on a value of the run. Pass the"
+                    " value to a task, and call it there"
+                )
+            case _:
+                return self._compute()
+        if args or kwargs or not self._path or name not in ("items", "keys", "values"):
+            return apply(self, "method", owner, name, list(args), kwargs)
+        view = Derived(self._owner, f"{expression_of(self)}()")
+        return _with_tree(view, "method", owner, name, [], {})
 
     def _compare(self, operator: str, other: object) -> Any:
         """Returns the comparison with another value, for `when`."""
         if isinstance(other, Unknown):
             return other
         if isinstance(other, Condition):
+            if operator in ("==", "!="):
+                return apply(self, _COMPARISONS[operator], self, other)
             return _report_misuse(self, f"a condition cannot be compared: {_JOIN}")
         operand = operand_of(other)
-        if operand is None:
-            text = f"`{expression_of(self)}` cannot be compared with {repr(other)[:60]}"
-            return _report_misuse(self, f"{text}: only with another output or param, and a value")
+        if operand is None or operand_of(self) is None:
+            return apply(self, _COMPARISONS[operator], self, other)
         # A reference of another workflow is found where the condition is used.
         owner = other._owner if isinstance(other, Reference) else self._owner
-        return Condition(owner, f"{expression_of(self)} {operator} {operand}")
+        condition = Condition(owner, f"{expression_of(self)} {operator} {operand}")
+        return _with_tree(condition, _COMPARISONS[operator], self, other)
 
     def __lt__(self, other: object) -> Any:
         return self._compare("<", other)
@@ -150,10 +210,17 @@ class Reference:
         for part in (first, second):
             if isinstance(part, Unknown):
                 return part
+            if isinstance(part, dict | set | frozenset | bool):
+                return apply(self, f"{word}_", first, second)
             if not isinstance(part, Reference):
                 return _report_misuse(self, _JOIN)
-        parts = (_within(part, word) for part in (first, second))  # type: ignore[arg-type]
-        return Condition(self._owner, f" {word} ".join(parts), word)
+        if isinstance(first, Computed) or isinstance(second, Computed):
+            # Conditions short-circuit, as they do in a template.
+            are_tests = all(_is_test(part) for part in (first, second))
+            return apply(self, word if are_tests else f"{word}_", first, second)
+        texts = (_within(part, word) for part in (first, second))  # type: ignore[arg-type]
+        joined = Condition(self._owner, f" {word} ".join(texts), word)
+        return _with_tree(joined, f"{word}_", first, second)
 
     def __and__(self, other: object) -> Any:
         return self._join("and", self, other)
@@ -168,12 +235,27 @@ class Reference:
         return self._join("or", other, self)
 
     def __invert__(self) -> Any:
-        return Condition(self._owner, f"not {_within(self, 'not')}", "not")
+        name = "not_" if _is_test(self) else "invert"
+        if isinstance(self, Computed):
+            return apply(self, name, self)
+        return _with_tree(Condition(self._owner, f"not {_within(self, 'not')}", "not"), name, self)
 
     __hash__ = None  # type: ignore[assignment]
-    __add__ = __radd__ = __sub__ = __rsub__ = __mul__ = __rmul__ = _compute
-    __truediv__ = __rtruediv__ = __floordiv__ = __rfloordiv__ = _compute
-    __mod__ = __rmod__ = __pow__ = __rpow__ = __neg__ = __abs__ = _compute
+    __add__, __radd__ = _operator("add"), _reflected("add")
+    __sub__, __rsub__ = _operator("sub"), _reflected("sub")
+    __mul__, __rmul__ = _operator("mul"), _reflected("mul")
+    __truediv__, __rtruediv__ = _operator("truediv"), _reflected("truediv")
+    __floordiv__, __rfloordiv__ = _operator("floordiv"), _reflected("floordiv")
+    __mod__, __rmod__ = _operator("mod"), _reflected("mod")
+    __pow__, __rpow__ = _operator("pow"), _reflected("pow")
+    __matmul__, __rmatmul__ = _operator("matmul"), _reflected("matmul")
+    __xor__, __rxor__ = _operator("xor"), _reflected("xor")
+    __neg__, __pos__, __abs__ = _operator("neg"), _operator("pos"), _operator("abs")
+
+    def __iadd__(self, other: object) -> Any:  # type: ignore[misc]
+        if isinstance(other, list | tuple) or list in _kinds(self._hint):
+            return self._report("`+=` can't change a list of the run. Write `rows = rows + more`")
+        return self + other
 
     def __rshift__(self, _: object) -> Any:
         return _report_misuse(
@@ -181,7 +263,76 @@ class Reference:
         )
 
     __lshift__ = __rrshift__ = __rlshift__ = __rshift__
-    __matmul__ = __rmatmul__ = _compute
+
+
+class Computed(Reference):
+    """A reference to the result of a recorded expression. It has no template."""
+
+    __slots__ = ("_place",)
+
+    def __init__(self, owner: object, source: str, tree: Tree, place: Place) -> None:
+        """`source`: a param or an output that it uses, for messages."""
+        super().__init__(owner, source)
+        self._tree = tree
+        self._place = place
+
+    def _part(self, operation: str, step: str | int) -> Any:
+        return apply(self, operation, self, step)
+
+    def _decide(self) -> Any:
+        return self._report(f"a value that depends on `{self._root}` {_DECIDE}: {_WHEN}")
+
+    def _refuse(self, what: str) -> Unknown:
+        return self._report(
+            f"a value that depends on `{self._root}` {what}: only a run knows it. Pass it as an"
+            " argument to a task, or run a task for each element with `load.map(...)`"
+        )
+
+
+class TypeTest(Computed):
+    """`is` or `isinstance` on the output of a task, with the answer for the placeholder itself."""
+
+    __slots__ = ("_answer",)
+
+    def __init__(self, test: Computed, answer: bool) -> None:
+        super().__init__(test._owner, test._root, tree_of(test), test._place)
+        self._answer = answer
+
+    def __bool__(self) -> bool:
+        trace_of(self).doubt(
+            f"this tests the placeholder for `{self._root}`, so it is {self._answer} in every run."
+            " To test the result, write load.options(when=result is not None)(...). To chain tasks,"
+            " pass after=previous without a test: it accepts None"
+        )
+        return self._answer
+
+
+def apply(reference: Reference, operation: str, *operands: object) -> Any:
+    """Records an operation of `tasks.expressions` in the trace of `reference`."""
+    return trace_of(reference).record(operation, *operands)
+
+
+def tree_of(reference: Reference) -> Tree:
+    """Returns a reference as an expression. Raises ValueError if it has none."""
+    if reference._tree == []:
+        raise ValueError(f"the type of `{reference._root}` must be at the top level of a module")
+    return reference._tree or ["value", f"{{{{ {expression_of(reference)} }}}}"]
+
+
+def _with_tree(reference: Reference, name: str, *operands: object) -> Reference:
+    with contextlib.suppress(ValueError):  # The template alone serves then.
+        reference._tree = trace_of(reference).tree_for(name, *operands)
+    return reference
+
+
+def _is_test(value: Any) -> bool:
+    tests = (*_COMPARISONS.values(), "is_", "not_", "contains", "isinstance", "and", "or")
+    return isinstance(value, Condition) or value._hint is bool or tree_of(value)[0] in tests
+
+
+def _kinds(hint: Any) -> list[Any]:
+    kind, inner = parts(hint)
+    return [parts(each)[0] for each in inner] if kind in UNIONS else [kind]
 
 
 class Elements:
@@ -205,7 +356,9 @@ class Elements:
 def operand_of(value: object) -> str | None:
     """Returns a value as a part of an expression; None if it has none."""
     if isinstance(value, Reference):
-        return expression_of(value)
+        # Templates would compare durations as strings.
+        is_computed = isinstance(value, Computed) or datetime.timedelta in _kinds(value._hint)
+        return None if is_computed else expression_of(value)
     if isinstance(value, list | tuple):
         items = [operand_of(item) for item in value]
         return None if None in items else f"[{', '.join(map(str, items))}]"
@@ -247,6 +400,8 @@ class Condition(Reference):
         return self._refuse("has no fields")
 
     def _compare(self, operator: str, other: object) -> Any:
+        if operator in ("==", "!=") and isinstance(other, Reference):
+            return apply(self, _COMPARISONS[operator], self, other)
         return _report_misuse(self, f"a condition cannot be compared: {_JOIN}")
 
     def _refuse(self, what: str) -> Unknown:
@@ -330,6 +485,9 @@ class Folder(Reference):
 
     __slots__ = ()
 
+    def __truediv__(self, other: object) -> Any:
+        return apply(self, "Path", self, other)
+
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(name)
@@ -400,6 +558,9 @@ class Unknown(Reference):
         """Alternates, so that both branches run and loops end."""
         return owner_of(self).guess_branch()  # type: ignore[attr-defined, no-any-return]
 
+    def _report(self, message: str) -> Unknown:
+        return self
+
     def _refuse(self, _: str) -> Unknown:
         return self
 
@@ -426,6 +587,10 @@ def expression_of(reference: Reference) -> str:
 def owner_of(reference: Reference) -> object:
     """Returns the trace to which `reference` belongs."""
     return reference._owner
+
+
+def trace_of(reference: Reference) -> Recording:
+    return cast("Recording", reference._owner)
 
 
 def task_of(reference: Reference) -> str:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from datetime import timedelta
 from typing import Any
 
 from grampus.domain.resources.booking import WHOLE_GPU
@@ -61,7 +62,7 @@ def notice(value: Any) -> int | None:
     if isinstance(value, bool):
         return 0 if value else None
     try:
-        return parse_duration(value)
+        return parse_duration(value.total_seconds() if isinstance(value, timedelta) else value)
     except ValueError:
         raise ValueError("true, or the length of a notice such as 2m") from None
 

@@ -12,12 +12,14 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 from msgspec import Struct
 
+from grampus.domain.graph import templated_fields
 from grampus.domain.scalars.json_value import json_fault
-from grampus.domain.templates.template import escape
+from grampus.domain.templates.template import escape, references_in, texts_in
 from grampus.domain.templates.value_text import without_numpy
 from grampus.domain.validation.size import TASKS_LIMIT, too_many_tasks
 from grampus.domain.workflow import Action, Python, Task, Workflow
@@ -25,9 +27,11 @@ from grampus.errors import Problem
 from grampus.sdk.tracing.conditions import Group, read_after
 from grampus.sdk.tracing.field_reader import OPTIONS, FieldReader, read_retry, task_fields
 from grampus.sdk.tracing.lists import as_list
+from grampus.sdk.tracing.recording import Place as Place
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
     Branch,
+    Computed,
     Condition,
     Output,
     Reference,
@@ -37,8 +41,10 @@ from grampus.sdk.tracing.refs import (
     owner_of,
     task_of,
     tasks_of,
+    tree_of,
 )
 from grampus.sdk.tracing.requirements import read_requires
+from grampus.sdk.tracing.strictness import strictness_for
 from grampus.system.text_files import display_path as display_path  # Others import it from here.
 from grampus.tasks.arguments import as_json
 
@@ -51,10 +57,17 @@ _MISSING = re.compile(r"unknown task `(\w+?)(?:_\d+)?`")
 #: The folder of the sdk.
 _SDK = str(Path(__file__).parent.parent)
 _current: ContextVar[Trace | None] = ContextVar("grampus_trace", default=None)
-#: File and line, where they are known.
-Place = tuple[str | None, int | None]
 #: Matches a template for a value of the run, also by its name in Airflow.
 _RUN_TEMPLATE = re.compile(r"\{\{ ?(ds|ds_nodash|(tick|params)\.[\w.]{1,80}) ?\}\}")
+#: What is wrong with calling a task in each kind of block.
+_BLOCKS = {
+    "try": "`try` can't catch this task's failure, because the task runs later. Handle the error"
+    " inside the task, or write fallback.options(after=failed(result))(...)",
+    "finally": "a task in `finally` wouldn't wait for the tasks in `try`. Remove the `try`, and"
+    " write drop.options(cleanup=result)(...)",
+    "with": "this task runs after the `with` block has ended. Move the `with` statement into the"
+    " task",
+}
 
 
 def current_trace() -> Trace | None:
@@ -91,8 +104,25 @@ class Traced(Struct, frozen=True):
 class Trace:
     """Records the graph of one run of a workflow function. Use it as a context manager."""
 
-    def __init__(self, folder: Path | None = None) -> None:
-        """`folder` is that of the file that declares the workflow."""
+    def __init__(self, folder: Path, hooks: ModuleType) -> None:
+        """`folder` is that of the file that declares the workflow. Rewritten code calls `hooks`."""
+        # Tasks import this module, too, and shouldn't pay for what only tracing needs.
+        from grampus.sdk.tracing.added_tasks import AddedTasks
+        from grampus.sdk.tracing.rewriting.observer import Observer
+
+        self.observer = Observer(hooks, folder)
+        self.strictness = strictness_for(folder)
+        self.added = AddedTasks(self)
+        #: What `repr` has returned for placeholders. No task may get such a text.
+        self.reprs: set[str] = set()
+        #: Params that earlier releases refused, and that therefore always keep their types.
+        self.typed_params: set[str] = set()
+        #: True if a param's type has answered `is` or `isinstance`, so that `when` may get a bool.
+        self.has_settled_test = False
+        #: Where the user has called the library that is running with a placeholder.
+        self.library_call: Place | None = None
+        #: The latest call of a library that raised an exception when it got a placeholder.
+        self.failed_call: Problem | None = None
         self._folder = folder
         self.reader = FieldReader()
         #: Names of the tasks that have the option `requires`.
@@ -140,6 +170,53 @@ class Trace:
         file, line = self.reader.places.get("", (None, None))
         self.reader.notes.append(Problem(message, file, line))
 
+    def place(self) -> Place:
+        return caller_location()
+
+    def problem_here(self, message: str) -> Problem:
+        return Problem(message, *caller_location())
+
+    def warn(self, message: str) -> None:
+        """Adds a warning at the user's line, once."""
+        if (note := self.problem_here(message)) not in self.reader.notes:
+            self.reader.notes.append(note)
+
+    def doubt(self, message: str) -> None:
+        """Reports code that earlier releases accepted, but that may differ from plain Python."""
+        if self.strictness == "warn":
+            self.warn(message)
+        else:
+            self.add_problem(None, message)
+
+    def record(self, operation: str, *operands: object) -> Reference:
+        """Returns the placeholder for the result of an operation of `tasks.expressions`."""
+        from grampus.sdk.tracing.recorder import record
+
+        if current_trace() is not self:
+            self.on_misuse("this placeholder belongs to another workflow, or to an earlier load")
+        if operation not in ("is_", "isinstance", "not_"):
+            for keyword in sorted(self.observer.open_blocks() - {"finally"}):
+                text = f"`{keyword}` has no effect on this expression, which is computed in the run"
+                self.add_problem(None, f"{text}. Move both into a task")
+        return record(self, operation, *operands)
+
+    def tree_for(self, name: str, *operands: object) -> list[Any]:
+        """Returns the expression for an operation, without recording it. Raises ValueError."""
+        from grampus.sdk.tracing.constants import operation
+
+        return operation(name, *operands)
+
+    def _check_call(self, task: Task) -> None:
+        for keyword in sorted(self.observer.open_blocks()):
+            if keyword == "finally" and not (task.cleanup or task.ended):
+                self.add_problem(None, _BLOCKS[keyword])
+            elif keyword != "finally":
+                self.doubt(_BLOCKS[keyword])
+        for part in templated_fields(task) if self.reprs else ():
+            if any(shown in text for text in texts_in(part.value) for shown in self.reprs):
+                text = "contains the repr() of a placeholder. Format the value in a task"
+                self.add_problem(f"tasks.{task.name}.{part.field}", text)
+
     def expect_call(self, task: object) -> None:
         """Notes that `task` has to be called: `drop.options(cleanup=cluster)()`."""
         self._uncalled[id(task)] = task, caller_location()
@@ -160,7 +237,8 @@ class Trace:
     def on_misuse(self, message: str) -> None:
         """Handles the use of a reference as a value. Adds a problem, and raises TraceError where
         the function cannot continue: after its trace, or after too many misuses."""
-        problem = self.add_problem(None, message)
+        problem = Problem(message, *(self.library_call or caller_location()))
+        self.reader.add(problem)
         self.unsure = True
         self._misuses += 1
         if current_trace() is not self or self._misuses > _MISUSE_LIMIT:
@@ -229,7 +307,13 @@ class Trace:
             items = self.as_list(raw["map"], f"{field}.map")
             # A function gets dates, paths and the like only if its annotation restores them.
             items = items if isinstance(action, Python) else as_json(items)
+            if isinstance(items, Computed):
+                items = self.record("list", items)
             raw["map"] = self.encode(items, f"{field}.map", function is None)
+        if isinstance(raw.get("when"), Computed):
+            raw["when"] = self.record("bool", raw["when"])
+        elif isinstance(raw.get("when"), bool) and self.has_settled_test:
+            raw["when"] = "{{ true }}" if raw["when"] else "{{ false }}"
         if isinstance(raw.get("when"), Reference):
             raw["when"] = self.template_of(raw["when"], f"{field}.when")
         if isinstance(raw.get("env"), Mapping):
@@ -253,6 +337,8 @@ class Trace:
         done["cleanup"] = self._cleaned(cleanup, field)
         done |= self._after(after, field)
         task = Task(name=name, action=action, **task_fields(done))
+        self._check_call(task)
+        self.added.before(task, options)
         if name not in self._added:
             self._added.add(name)
             self.tasks.append(task)
@@ -271,6 +357,8 @@ class Trace:
                 found.append({"either": list(tasks_of(item))})
             elif isinstance(item, Output) and owner_of(item) is self:
                 found.append(task_of(item))
+            elif isinstance(item, Computed) and _is_unpacked(item):
+                found += references_in(tree_of(item)).outputs
             elif isinstance(item, Group):
                 found.append({item.word: list(item.names)})
             elif isinstance(item, str):
@@ -304,12 +392,31 @@ class Trace:
         """Returns the template `{{ ... }}` that stands for a reference."""
         if isinstance(value, Unknown):
             return UNKNOWN
+        if isinstance(value, Computed):
+            return self._computed_template(value, field)
+        self.check_owner(value, field)
+        return f"{{{{ {expression_of(value)} }}}}"
+
+    def _computed_template(self, value: Computed, field: str) -> str:
+        from grampus.sdk.tracing.recorder import located
+
+        if field.endswith(".sql.statement"):
+            self.on_misuse(
+                "a value of the run can't be formatted into SQL, because it could inject code. Bind"
+                ' it instead: sql(..., "... WHERE day = :day", params={"day": day})'
+            )
+            return UNKNOWN
+        if any(text.startswith("{% raw %}") for text in texts_in(tree_of(value))):
+            text = "a computed value can't contain a {{ template }}. Write all of it as a template"
+            self.add_problem(field, text)
+        return self.added.compute(located(self, value, field), field)
+
+    def check_owner(self, value: Reference, field: str) -> None:
         if owner_of(value) is not self:
             self.add_problem(
                 field,
                 "this reference belongs to another workflow, or to an earlier load of this one",
             )
-        return f"{{{{ {expression_of(value)} }}}}"
 
     def encode(self, value: Any, field: str, templates: bool = False) -> Any:
         """Returns `value` as a JSON value in which templates stand for references.
@@ -332,8 +439,7 @@ class Trace:
                         f"{found[0]} is passed literally, because arguments of Python tasks are not"
                         ' templates. Pass a param instead, such as day: date = "{{ tick.date }}"'
                     )
-                    if (note := Problem(text, *caller_location())) not in self.reader.notes:
-                        self.reader.notes.append(note)
+                    self.warn(text)
                 return value if templates else escape(str.__str__(value))
             case list() | tuple():
                 return [
@@ -358,3 +464,11 @@ class Trace:
         if not isinstance(key, str):
             self.add_problem(field, f"the key {key!r} is not text: JSON has no other keys")
         return str(key)
+
+
+def _is_unpacked(value: Computed) -> bool:
+    """Returns True for a part of one task's result, as in `train, test = split()`."""
+    match tree_of(value):
+        case ["getitem", ["unpack", ["value", str(template)], _], _]:
+            return template.startswith("{{ tasks.")
+    return False

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import importlib
-import sys
 import types
 from collections.abc import Coroutine, Mapping
 from typing import Any, Protocol
 
-from grampus.domain.templates.template import evaluate
+from grampus.domain.templates.template import OBJECTS, evaluate
 from grampus.domain.workflow import Python
 from grampus.tasks.arguments import as_declared
-from grampus.tasks.failure import TaskFailure
+from grampus.tasks.callables import find as find
 
 
 class Hooks(Protocol):
@@ -27,7 +25,18 @@ class Hooks(Protocol):
 def run(action: Python, scope: Mapping[str, Any], hooks: Hooks | None = None) -> Any:
     """Calls the function of the task, and returns its result. Awaits a coroutine. Raises every
     exception of the function."""
-    return call(action.call, evaluate(action.args, scope), hooks)
+    return call(action.call, arguments_of(action, scope), hooks)
+
+
+def arguments_of(action: Python, scope: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the arguments, with their templates and recorded expressions evaluated."""
+    arguments: dict[str, Any] = evaluate(action.args, {**scope, OBJECTS: True})
+    if action.computed:
+        from grampus.tasks.expressions import compute
+
+        for name in action.computed:
+            arguments[name] = compute(arguments[name])
+    return arguments
 
 
 def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) -> Any:
@@ -43,33 +52,3 @@ def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) ->
 
         return asyncio.run(result)
     return result
-
-
-def find(call: str) -> Any:
-    """Returns the callable that `module:name.name` names; for a function with `@task`, its
-    `TaskFunction`. Raises TaskFailure if there is none."""
-    module_name, colon, path = call.partition(":")
-    if not (module_name and colon and path):
-        raise TaskFailure(f"{call!r} is not a `module:function`")
-    try:
-        # In a warm attempt the module is already imported. `import_module` would touch further
-        # pages of memory, which the fork would have to copy.
-        found: Any = sys.modules.get(module_name) or importlib.import_module(module_name)
-    except ModuleNotFoundError as error:
-        if error.name is None or not (module_name + ".").startswith(error.name + "."):
-            raise
-        raise TaskFailure(
-            f"there is no module {error.name!r}: it is neither in the bundle nor installed",
-            ("ModuleNotFoundError", "ImportError", "Exception"),
-        ) from None
-    for name in path.split("."):
-        try:
-            found = getattr(found, name)
-        except AttributeError:
-            raise TaskFailure(
-                f"module {module_name!r} ({getattr(found, '__file__', '?')}) has no {name!r}",
-                ("AttributeError", "Exception"),
-            ) from None
-    if not callable(found):
-        raise TaskFailure(f"{call!r} is a {type(found).__name__}, which cannot be called")
-    return found

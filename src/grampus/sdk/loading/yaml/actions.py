@@ -19,7 +19,14 @@ from grampus.domain.workflow import (
 from grampus.sdk.calls import HTTP, NOTEBOOK, SCORE, SQL, WAIT, make_http, make_score, make_sql
 from grampus.sdk.loading.approve_fields import read_approve
 from grampus.sdk.loading.defined_names import may_take_kwargs
-from grampus.sdk.tracing.field_reader import Convert, FieldReader, duration, json_object, text
+from grampus.sdk.tracing.field_reader import (
+    Convert,
+    FieldReader,
+    duration,
+    json_object,
+    names,
+    text,
+)
 
 #: The fields of a task that define its action.
 KINDS = (
@@ -34,7 +41,12 @@ KINDS = (
     "workflow",
     "approve",
 )
-_PYTHON: dict[str, Convert] = {"call": text, "args": json_object, "interpreter": text}
+_PYTHON: dict[str, Convert] = {
+    "call": text,
+    "args": json_object,
+    "interpreter": text,
+    "computed": names,
+}
 _WORKFLOW: dict[str, Convert] = {"name": text, "params": json_object}
 #: The fields of actions that can be written as objects, for the JSON Schema.
 ACTION_FIELDS = {
@@ -74,7 +86,7 @@ def read_action(
             call, args = made.get("call", "m:f"), made.get("args", {})
             if list(args) != sorted(args) and not may_take_kwargs(call, folder):
                 args = dict(sorted(args.items()))
-            return Python(call, args), made.get("interpreter")
+            return Python(call, args, made.get("computed", ())), made.get("interpreter")
         case "http":
             if isinstance(raw, str):
                 return Http(raw), None

@@ -257,10 +257,12 @@ def _action(task: Task) -> dict[str, Any]:
             return {"shell": command}
         case Sleep(duration=duration):
             return {"sleep": format_duration(duration)}
-        case Python(call=call, args=args):
+        case Python(call=call, args=args, computed=computed):
             python: dict[str, Any] = {"call": call}
             if args:
                 python["args"] = args
+            if computed:
+                python["computed"] = list(computed)
             if task.python is not None:
                 python["interpreter"] = task.python
             return {"python": python}

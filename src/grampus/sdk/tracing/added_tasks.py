@@ -1,0 +1,115 @@
+"""Adds the tasks that compute a value where its consumer can't, and that build models of params.
+
+Servers evaluate `when` and `map`, and must not run users' code. So a small task computes such a
+value, and the consumer refers to its result with an ordinary template.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from grampus.domain.graph import otherwise_named, references_of
+from grampus.domain.templates.template import references_in
+from grampus.domain.workflow import Python, Task
+from grampus.tasks.expressions import Tree, result
+
+if TYPE_CHECKING:
+    from grampus.sdk.tracing.recording import Recording
+
+CALL = f"{result.__module__}:{result.__name__}"
+_ENVIRONMENT = ("requires", "python", "image")
+
+
+class AddedTasks:
+    def __init__(self, trace: Recording) -> None:
+        self._trace = trace
+        #: The tasks for the call that is being traced, each with the field that it computes.
+        self._pending: list[tuple[Task, str]] = []
+        self._models: list[Task] = []
+        #: The user's Python tasks, each with its options for the environment.
+        self._producers: dict[str, tuple[Task, list[Any]]] = {}
+
+    def compute(self, tree: Tree, field: str) -> str:
+        """Adds a task that computes a field of the next task, and returns its template."""
+        if references_in(tree).folders:
+            text = "each task gets its own copy of files(). Pass the folder, not a path in it"
+            self._trace.add_problem(field, text)
+        words = re.findall(r"\w+", field, re.ASCII)
+        task = self._new(f"{words[1][:36]}_{words[-1][:20]}", tree, f"Computes {field}")
+        self._pending.append((task, field))
+        return f"{{{{ tasks.{task.name}.output }}}}"
+
+    def build_param(self, name: str, tree: Tree) -> Tree:
+        """Adds a task that builds a model before all other tasks, so that its validators and
+        default factories run once. Returns the expression for its result."""
+        task = self._new(f"params_{name[:50]}", tree, f"Validates the param {name}")
+        self._models.append(task)
+        return ["value", f"{{{{ tasks.{task.name}.output }}}}"]
+
+    def add_result(self, tree: Tree) -> str:
+        """Adds a task that computes what the workflow returns, and returns its name."""
+        task = self._new("result", tree, "Computes the result of the workflow")
+        self._trace.tasks.append(self._placed(task, self._first_task() or task))
+        return task.name
+
+    def needs_other_environment(self, tree: Tree, options: Mapping[str, Any]) -> bool:
+        """Returns True if a task with `options` may lack the packages for the results in `tree`."""
+        if references_in(tree).folders:
+            return False
+        own = [options.get(name) for name in _ENVIRONMENT]
+        used = [name for name in references_in(tree).outputs if name in self._producers]
+        return bool(used) and all(self._producers[name][1] != own for name in used)
+
+    def before(self, consumer: Task, options: Mapping[str, Any]) -> None:
+        """Puts the pending tasks into the graph. They are skipped whenever `consumer` is."""
+        for task, field in self._pending:
+            if consumer.cleanup or consumer.failed or consumer.ended:
+                self._trace.add_problem(
+                    field,
+                    "this value needs a task of its own, which wouldn't run after a failure. Pass"
+                    " the original value, or use a {{ template }}",
+                )
+            when = None if field == f"tasks.{consumer.name}.when" else consumer.when
+            task = replace(task, when=when, after=consumer.after, either=consumer.either)
+            self._trace.tasks.append(self._placed(task, consumer))
+        self._pending.clear()
+        if isinstance(consumer.action, Python):
+            self._producers[consumer.name] = consumer, [options.get(name) for name in _ENVIRONMENT]
+
+    def finish(self) -> None:
+        """Puts the tasks that build models in front of all others."""
+        first = self._first_task()
+        if not self._models or first is None:
+            return
+        names = tuple(task.name for task in self._models)
+        tasks = [self._placed(task, first) for task in self._models]
+        for task in self._trace.tasks:
+            upstream = {*task.after, *otherwise_named(task), *references_of(task).outputs}
+            tasks.append(replace(task, after=names) if upstream <= set(names) else task)
+        self._trace.tasks = tasks
+
+    def _first_task(self) -> Task | None:
+        tasks = [task for task, _ in self._producers.values()] or self._trace.tasks
+        return tasks[0] if tasks else None
+
+    def _new(self, base: str, tree: Tree, description: str) -> Task:
+        name = self._trace.claim_name(base, explicit=False)
+        self._trace.functions[name] = result
+        return Task(name, Python(CALL, {"value": tree}, ("value",)), description=description)
+
+    def _placed(self, task: Task, fallback: Task) -> Task:
+        """Returns `task` with the workers and the environment of the task whose result it reads."""
+        used = references_of(replace(task, when=None)).outputs
+        like = next(
+            (self._producers[name][0] for name in used if name in self._producers), fallback
+        )
+        task = replace(task, group=like.group, labels=like.labels)
+        if not isinstance(like.action, Python):
+            return task
+        if like.name in self._trace.with_requires:
+            self._trace.with_requires.add(task.name)
+        return replace(task, requires=like.requires, python=like.python, image=like.image)

@@ -1,0 +1,1 @@
+"""Handles what rewritten code reports, which placeholders can't see for themselves."""

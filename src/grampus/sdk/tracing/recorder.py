@@ -1,0 +1,167 @@
+"""Records operations on placeholders, and decides how each argument reaches its task."""
+
+from __future__ import annotations
+
+import itertools
+import os
+from collections.abc import Callable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+from grampus.domain.scalars.json_value import json_fault
+from grampus.domain.templates.template import escape, texts_in
+from grampus.domain.templates.value_text import without_numpy
+from grampus.sdk.tracing.conditions import Group
+from grampus.sdk.tracing.constants import operation, placeholders_in, to_tree, values_in
+from grampus.sdk.tracing.param_types import has_model
+from grampus.sdk.tracing.refs import (
+    UNKNOWN,
+    Computed,
+    Condition,
+    Derived,
+    ParamRef,
+    Reference,
+    Unknown,
+    expression_of,
+    owner_of,
+)
+from grampus.tasks.annotations import DICTS, annotations_of, parts, resolved, unwrapped
+from grampus.tasks.arguments import as_declared, as_sent, converter
+from grampus.tasks.expressions import Tree
+
+if TYPE_CHECKING:
+    from grampus.sdk.tracing.added_tasks import AddedTasks
+    from grampus.sdk.tracing.recording import Recording
+
+#: A loop such as `x = x + x` doubles an expression each time.
+_MAX_PARTS = 100_000
+_JSON_TYPES = (type(None), bool, int, float, str, list, dict)
+
+
+def record(trace: Recording, name: str, *operands: object) -> Reference:
+    """Returns the placeholder for the result of an operation of `tasks.expressions`."""
+    used = placeholders_in(operands)
+    if any(isinstance(each, Unknown) for each in used):
+        return Unknown(trace, UNKNOWN)
+    try:
+        if any(owner_of(each) is not trace for each in used):
+            raise ValueError("this placeholder belongs to another workflow")
+        tree = operation(name, *operands)
+        if any(True for _ in itertools.islice(texts_in(tree), _MAX_PARTS, _MAX_PARTS + 1)):
+            raise ValueError("this expression is too large")
+    except ValueError as error:
+        trace.on_misuse(f"{error}. Compute this value in a task")
+        return Unknown(trace, UNKNOWN)
+    return Computed(trace, expression_of(used[0]) if used else "a constant", tree, trace.place())
+
+
+def located(trace: Recording, value: object, field: str) -> Tree:
+    """Returns the expression for a value, with the line to report if it fails in a run."""
+    for each in placeholders_in(value):
+        trace.check_owner(each, field)
+    try:
+        tree = to_tree(value)
+    except ValueError as error:
+        trace.add_problem(field, f"{error}. Create it in a task, and pass that task's result")
+        return ["value", None]
+    file, line = value._place if isinstance(value, Computed) else trace.place()
+    return ["at", escape(f"{os.path.basename(file or '')}:{line}"), tree]
+
+
+def hint_of(function: Callable[..., Any], name: str) -> Any:
+    plain = unwrapped(function)
+    hint = annotations_of(plain).get(name, Any)
+    return hint if isinstance(hint, type) else resolved(hint, getattr(plain, "__globals__", {}))
+
+
+def needs_expression(
+    trace: Recording, function: Callable[..., Any], name: str, value: Any, *, is_list: bool = False
+) -> bool:
+    """Returns True if an argument can't travel as JSON with templates. Outside format 2, whatever
+    earlier releases sent as JSON still does. `is_list`: `value` is the list of a `map`."""
+    if type(value) in (str, bool, type(None)):
+        return False
+    sent = as_sent(function, {name: value})[name]
+    if not all(map(_is_sendable, values_in(sent))):
+        return True
+    hint = hint_of(function, name)
+    if hint is str:
+        return False
+    is_exact = trace.strictness == "exact"
+    for each in placeholders_in(value):
+        if is_exact and not is_list and (each._path or isinstance(each, Derived)):
+            return True
+        if isinstance(each, ParamRef) and parts(hint)[0] not in DICTS:
+            if each._root in trace.typed_params or (has_model(each._hint) and has_model(hint)):
+                return True
+    changed = next(_changed_types(value), None)
+    if changed is None:
+        return False
+    if is_exact:
+        items = value if is_list and isinstance(value, list) else [value]
+        return not all(_is_restored(function, name, hint, each) for each in items)
+    if hint in (Any, object) and not (is_list and changed == "tuple"):
+        trace.doubt(
+            f"{function.__name__}() gets the {changed} in `{name}` as plain JSON. To keep the type,"
+            f" annotate `{name}` with it, or set `format: 2` in grampus.yaml"
+        )
+    return False
+
+
+def _is_sendable(value: object) -> bool:
+    if isinstance(value, Reference):
+        return not isinstance(value, Computed | Condition)
+    if isinstance(value, dict):
+        return all(isinstance(key, str) for key in value)
+    return isinstance(value, str | list | tuple | Group) or not json_fault(without_numpy(value))
+
+
+def _changed_types(value: object) -> Iterator[str]:
+    """Yields the names of the types in `value` that JSON doesn't preserve."""
+    for each in values_in(value):
+        if isinstance(each, Reference):
+            if _is_converted(each._hint):
+                yield each._hint.__name__ if isinstance(each._hint, type) else str(each._hint)
+        elif type(without_numpy(each)) not in _JSON_TYPES:
+            yield type(each).__name__
+
+
+def _is_converted(hint: Any) -> bool:
+    kind, inner = parts(hint)
+    if kind is float or converter(hint) is None:
+        return False
+    return converter(kind) is not None or any(map(_is_converted, inner))
+
+
+def _is_restored(function: Callable[..., Any], name: str, hint: Any, value: object) -> bool:
+    """Returns True if the annotation of an argument restores `value` from its JSON."""
+    if isinstance(value, Reference):
+        return bool(value._hint == hint)
+    if placeholders_in(value) or converter(hint) is None:
+        return False
+    try:
+        restored = as_declared(function, as_sent(function, {name: value}))[name]
+        return to_tree(restored) == to_tree(value)
+    except ValueError:
+        return False
+
+
+def encode_arguments(
+    trace: Recording,
+    added: AddedTasks,
+    node: str,
+    function: Callable[..., Any],
+    arguments: Mapping[str, object],
+    options: Mapping[str, Any],
+) -> tuple[dict[str, Any], tuple[str, ...]]:
+    """Returns `args` and `computed` of a Python task."""
+    values, computed = dict[str, Any](), list[str]()
+    for name, value in arguments.items():
+        field = f"tasks.{node}.python.args.{name}"
+        if not needs_expression(trace, function, name, value):
+            values[name] = trace.encode(as_sent(function, {name: value})[name], field)
+        elif added.needs_other_environment(tree := located(trace, value, field), options):
+            values[name] = added.compute(tree, field)
+        else:
+            values[name] = tree
+            computed.append(name)
+    return values, tuple(sorted(computed))

@@ -1,0 +1,1 @@
+"""Rewrites the user's functions while they are traced."""
