@@ -12,8 +12,8 @@ from pathlib import Path
 
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.loading.bundle import BUNDLE_LIMIT, FILES_LIMIT, pack
-from grampus.sdk.loading.file_rule import FileRule, is_hidden, listed, patterns
 from grampus.sdk.loading.project.file import read_project_file
+from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed, patterns
 from grampus.sdk.loading.project.git import absent_paths, find_repository, version_files
 from grampus.system.project_root import find_root
 

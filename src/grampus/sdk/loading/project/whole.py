@@ -15,8 +15,8 @@ from grampus.domain.validation.locations import Locations
 from grampus.domain.workflow import Notebook, Python, Workflow
 from grampus.errors import Problem
 from grampus.sdk.loading.bundle import pack
-from grampus.sdk.loading.file_rule import FileRule, Selection, is_hidden, listed, patterns
 from grampus.sdk.loading.packages import ModuleLocation
+from grampus.sdk.loading.project.file_rule import FileRule, Selection, is_hidden, listed, patterns
 from grampus.sdk.loading.project.git import absent_paths, version_files
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.system.project_root import PROJECT_FILE, find_root
