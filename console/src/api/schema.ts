@@ -1523,6 +1523,8 @@ export interface components {
             default: unknown;
             /** @default  */
             description: string;
+            /** @default [] */
+            fields: components["schemas"]["Param"][];
             /** @default null */
             items: components["schemas"]["Schema"][] | components["schemas"]["Schema"] | null;
             name: string;
@@ -1534,7 +1536,7 @@ export interface components {
              * @default str
              * @enum {unknown}
              */
-            type: "bool" | "date" | "datetime" | "decimal" | "dict" | "float" | "int" | "json" | "list" | "str";
+            type: "bool" | "date" | "datetime" | "decimal" | "dict" | "duration" | "float" | "int" | "json" | "list" | "str";
         };
         PasswordRequest: {
             old: string;
@@ -1609,6 +1611,8 @@ export interface components {
             /** @default {} */
             args: Record<string, never>;
             call: string;
+            /** @default [] */
+            computed: string[];
             /** @enum {unknown} */
             type: "python";
         };
@@ -1938,12 +1942,14 @@ export interface components {
             any_of: components["schemas"]["Schema"][];
             /** @default [] */
             choices: unknown[];
+            /** @default [] */
+            fields: components["schemas"]["Param"][];
             /** @default null */
             items: components["schemas"]["Schema"][] | components["schemas"]["Schema"] | null;
             /** @default false */
             nullable: boolean;
             /** @enum {unknown} */
-            type: "bool" | "date" | "datetime" | "decimal" | "dict" | "float" | "int" | "json" | "list" | "str";
+            type: "bool" | "date" | "datetime" | "decimal" | "dict" | "duration" | "float" | "int" | "json" | "list" | "str";
         };
         Score: {
             /** @default 8192 */

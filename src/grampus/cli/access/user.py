@@ -144,7 +144,10 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
 
 @app.command()
 def show(connect: Connect, name: Name, output: Output = Format.text) -> None:
-    """Show a user with their roles, groups, tokens, jobs, invitations and webhooks."""
+    """Show a user's roles and what they own.
+
+    This includes their groups, tokens, jobs, invitations and webhooks.
+    """
     from grampus.cli.access.token import print_tokens
 
     with connect() as client:
