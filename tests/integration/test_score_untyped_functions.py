@@ -59,7 +59,7 @@ def test_words_for_missing_values_are_words_in_free_text(tmp_path, is_mlflow):
     from tests.zoo.mlflow_models import hinted_texts
 
     (tmp_path / "size.py").write_text("def predict(text):\n    return [*map(len, text)]\n")
-    rows = pd.DataFrame({"input-0" if is_mlflow else "text": ["good film", "None", "NA", "N/A"]})
+    rows = pd.DataFrame({"input-0" if is_mlflow else "text": ["good film ", "None", "NA", "N/A"]})
     entry = hinted_texts(tmp_path) if is_mlflow else Entry("size:predict", rows, dict)
     with in_process(add(entry, tmp_path)) as served:
-        assert [*WAYS["score_csv"](served, entry, rows)["predict"]] == ["9", "4", "2", "3"]
+        assert [*WAYS["score_csv"](served, entry, rows)["predict"]] == ["10", "4", "2", "3"]

@@ -120,7 +120,7 @@ def _as_is(column: Any, is_text: bool) -> Array:
 def _parse(column: Any, datatype: str, name: str, others: Sequence[Any] | None) -> Any:
     """Returns the values that texts contain. Without a datatype they stay texts, unless all are
     numbers. `others`: see `_as_array`."""
-    column = texts = pc.utf8_trim_whitespace(column)
+    texts, column = column, pc.utf8_trim_whitespace(column)
     if datatype == "BOOL":
         column = pc.if_else(pc.is_in(column, pa.array(MISSING)), None, column)
         return _checked(
