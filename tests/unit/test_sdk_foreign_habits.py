@@ -10,10 +10,10 @@ DAILY = "schedule=cron('0 6 * * *')"
 
 @pytest.fixture
 def read(tmp_path):
-    def read(body="one()", options="", params=""):
+    def read(body="one()", options="", params="", argument="x=1"):
         (tmp_path / "habit.py").write_text(
             "from datetime import *\nfrom grampus import cron, shell, task, workflow\n"
-            "@task\ndef one(x=1):\n    return date.today()\n"
+            f"@task\ndef one({argument}):\n    return date.today()\n"
             f"@workflow({options})\ndef flow({params}):\n    {body}\n"
         )
         return load(tmp_path / "habit.py")[0]
@@ -47,14 +47,15 @@ def test_a_timedelta_is_a_schedule(read):
     ("body", "params", "line"),
     [("one(str(datetime.now()))", "", 8), ("one(day)", "day: date = date.today()", 7)],
 )
-def test_a_frozen_clock_gets_a_warning_if_there_is_a_schedule(read, body, params, line):
-    (note,) = read(body, DAILY, params).notes
+@pytest.mark.parametrize("options", [DAILY, ""])
+def test_a_frozen_clock_gets_a_warning(read, body, params, line, options):
+    (note,) = read(body, options, params, "x: date" if params else "x").notes
     assert (note.line, "every run gets the same value" in note.message) == (line, True)
-    assert not read(body, "", params).notes
 
 
 def test_the_advice_about_the_clock_works(read):
-    assert not read("one(day)  # not date.today()", DAILY, 'day: date = "{{ tick.date }}"').notes
+    params = 'day: date = "{{ tick.date }}"'
+    assert not read("one(day)  # not date.today()", DAILY, params, "x: date").notes
 
 
 @pytest.mark.parametrize("text", ["{{ ds }}", "day={{tick.date}}"])
