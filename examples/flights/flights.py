@@ -186,6 +186,7 @@ def publish(trained: dict[str, Any], judged: dict[str, Any]) -> str:
         "delay", "steps.service:Disruption", include=["model.pkl"], example=example,
         metrics={"auc": scores["auc"], "brier": scores["brier"]}, alias="prod",
     )  # fmt: skip
+    Path("model.pkl").unlink()  # The registry has it now.
     print(f"{version} now has the alias prod")
     return version
 
