@@ -11,6 +11,11 @@ def make_site(hardware: str, device: str) -> str:
     return f"{hardware}@{device}"
 
 
+def is_upgraded(old: str, new: str) -> bool:
+    """Returns True if a worker tells a site for the first time."""
+    return "@" not in old and "@" in new
+
+
 def is_same_hardware(site: str, other: str) -> bool:
     """Returns False if that isn't known. Workers of earlier releases tell only a machine ID."""
     hardware = site.rpartition("@")[0]

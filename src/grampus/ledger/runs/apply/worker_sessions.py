@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import UNSET, UnsetType
 
 from grampus.domain.cluster.lease import KEEP
-from grampus.domain.cluster.site import is_other_device, is_same_hardware
+from grampus.domain.cluster.site import is_other_device, is_same_hardware, is_upgraded
 from grampus.domain.run import AttemptState
 from grampus.ledger.apply_versions import SITE_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
@@ -115,6 +115,9 @@ def _why_ended(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) 
     if old.folder == command.folder:
         # The folder of a single node contains the ledger, so a clone can't register here.
         is_alone = not command.leased
+        if command.clean and is_upgraded(old.machine, command.machine):
+            # Nothing could prove it, and attempts with `lease: keep` would lock the worker out.
+            return "its worker was upgraded"
         if old.boot != command.boot:
             if is_alone or is_same_hardware(old.machine, command.machine):
                 return "its machine was rebooted"
