@@ -65,3 +65,4 @@ ANCESTRY_VERSION = (
 OWNER_VERSION = 9  # Jobs and invitations end with their owner. The first user turns on `hide_data`.
 TIMED_OUT_NOTEBOOK_VERSION = 9  # A notebook that times out is kept as far as it ran.
 SITE_VERSION = 9  # Equal IDs of machines and folders don't prove that a worker is gone.
+LARGE_VALUE_VERSION = 9  # `blob_ref`, results of up to 64 GiB, lists of references, and `keep`.

@@ -94,6 +94,12 @@ CREATE TABLE backfill_tick (
 ) WITHOUT ROWID;
 CREATE INDEX backfill_tick_by_state ON backfill_tick (backfill, state, tick);
 
+CREATE TABLE blob_ref (
+    hash TEXT NOT NULL, owner TEXT NOT NULL,
+    PRIMARY KEY (owner, hash)
+) WITHOUT ROWID;
+CREATE INDEX blob_ref_by_hash ON blob_ref (hash);
+
 CREATE TABLE booking (
     session INTEGER NOT NULL, n INTEGER NOT NULL, memory INTEGER NOT NULL, gpus TEXT NOT NULL,
     share INTEGER NOT NULL, priority INTEGER NOT NULL, since INTEGER NOT NULL,

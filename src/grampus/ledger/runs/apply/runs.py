@@ -15,11 +15,13 @@ from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
     FLOW_VERSION,
     FREE_ID_VERSION,
+    LARGE_VALUE_VERSION,
     WARNING_VERSION,
     WINDOW_VERSION,
 )
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
+from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     finish_tasks,
@@ -291,6 +293,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "restart", "outcome")
     if tx.version >= WARNING_VERSION:
         newer = (*newer, "run_warning")
+    if tx.version >= LARGE_VALUE_VERSION:
+        drop_blob_refs_of_run(tx, run)
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

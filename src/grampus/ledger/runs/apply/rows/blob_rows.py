@@ -1,0 +1,26 @@
+"""Records the blobs that a run needs besides its outputs. Needs apply version 9.
+
+The servers repair and back up a blob for as long as it has a reference, and delete it afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from grampus.ledger.runs.apply.transaction import RunTransaction
+
+
+def add_blob_refs(tx: RunTransaction, run: str, name: str, hashes: Iterable[str]) -> None:
+    """Keeps blobs until the run is deleted. `name` says what needs them within the run."""
+    rows = [(hash, f"{run}/{name}") for hash in hashes]
+    tx.db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+
+
+def drop_blob_refs(tx: RunTransaction, run: str, name: str) -> None:
+    """Releases the blobs that were added under this name."""
+    tx.db.execute("DELETE FROM blob_ref WHERE owner = ?", (f"{run}/{name}",))
+
+
+def drop_blob_refs_of_run(tx: RunTransaction, run: str) -> None:
+    # "0" is the character after the slash.
+    tx.db.execute("DELETE FROM blob_ref WHERE owner >= ? AND owner < ?", (f"{run}/", f"{run}0"))
