@@ -15,6 +15,7 @@ from typing import Annotated, Any, NamedTuple, get_args
 from fastapi import APIRouter, Depends, Response
 from pydantic import BaseModel
 
+from grampus.api.lazy_route import LazyRoute
 from grampus.api.problems import responses
 from grampus.api.responses import respond
 from grampus.api.schemas.base import Answer
@@ -32,7 +33,7 @@ class Body(NamedTuple):
 
 class Router(APIRouter):
     def __init__(self, **options: Any) -> None:
-        super().__init__(**options)
+        super().__init__(route_class=LazyRoute, **options)
         #: The models of the routes' bodies, which FastAPI does not know.
         self.bodies: list[type[BaseModel]] = []
 

@@ -6,6 +6,8 @@ one line instead of a traceback.
 
 from __future__ import annotations
 
+import atexit
+import gc
 import io
 import os
 import sys
@@ -20,6 +22,8 @@ def main(arguments: list[str] | None = None) -> None:
     """Runs one command and exits with its exit code. `arguments` defaults to `sys.argv[1:]`."""
     given = sys.argv[1:] if arguments is None else arguments
     garbage_collector.begin_start()
+    # Python would search all modules for garbage before it exits, which takes 40 ms or more.
+    atexit.register(gc.freeze)
     try:
         _open_streams()
         from grampus.cli.errors import run_guarded

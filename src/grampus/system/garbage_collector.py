@@ -10,7 +10,7 @@ from __future__ import annotations
 import gc
 
 #: Number of new objects after which the collector runs during a start.
-STARTING_THRESHOLD = 50_000
+STARTING_THRESHOLD = 500_000
 _USUAL_THRESHOLDS = gc.get_threshold()
 
 
