@@ -124,22 +124,13 @@ def ground(tmp_path: Path) -> Ground:
 @pytest.fixture
 def node(ground: Ground) -> Iterator[Node]:
     with ground.up(slots=4) as node:
-        insist(ground)
         yield node
-
-
-def insist(ground: Ground) -> None:
-    """Forks need PID namespaces: elsewhere every attempt starts cold."""
-    log = (ground.data / "worker" / "warden.log").read_text()
-    if "pid-namespace does not work" in log:
-        pytest.skip("no PID namespaces here, and nothing is warm without them")
 
 
 def test_warm_attempts_outlive_kill_9_of_the_node(ground: Ground) -> None:
     mounts, changes = Mounts(), select.poll()
     node = ground.start(slots=4).ready()
     try:
-        insist(ground)
         with ground.client() as client:
             house = House(ground, client)
             house.warm_up("first")

@@ -8,7 +8,7 @@ import signal
 from pathlib import Path
 
 import pytest
-from warden_ground import is_alive, until
+from warden_ground import ALL_KINDS, is_alive, until
 from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.process_tree import children
@@ -16,7 +16,8 @@ from grampus.worker.process.process_tree import children
 pytestmark = pytest.mark.faults
 
 
-def test_leaves_no_process_of_a_warm_attempt(tmp_path: Path) -> None:
+@pytest.mark.parametrize("kind", ALL_KINDS)
+def test_leaves_no_process_of_a_warm_attempt(tmp_path: Path, kind: str) -> None:
     async def story(house: House) -> None:
         await house.warm_up()
         base = await house.rested()
@@ -38,7 +39,7 @@ def test_leaves_no_process_of_a_warm_attempt(tmp_path: Path) -> None:
         assert (await house.ground.ended(n)).exit == 0
         assert await house.is_warm(n)
 
-    tell(tmp_path, FAMILY, story)
+    tell(tmp_path, FAMILY, story, kind=kind)
 
 
 def test_ends_an_unused_preforked_process_and_replaces_a_killed_one(
@@ -60,7 +61,10 @@ def test_ends_an_unused_preforked_process_and_replaces_a_killed_one(
 
 
 @pytest.mark.parametrize("victim", ["warm shim", "prepared process", "outer shim"])
-def test_reports_a_killed_warm_attempt_when_it_has_ended(tmp_path: Path, victim: str) -> None:
+@pytest.mark.parametrize("kind", ALL_KINDS)
+def test_reports_a_killed_warm_attempt_when_it_has_ended(
+    tmp_path: Path, kind: str, victim: str
+) -> None:
     async def story(house: House) -> None:
         await house.warm_up()
         outer = house.outer()
@@ -77,12 +81,13 @@ def test_reports_a_killed_warm_attempt_when_it_has_ended(tmp_path: Path, victim:
         assert (await house.run("nothing"))[0].exit == 0
         if victim == "warm shim":
             await house.warm_up()
-            assert house.outer() == outer
+            assert (house.outer() == outer) == (kind == "pid-namespace")
 
-    tell(tmp_path, FAMILY, story)
+    tell(tmp_path, FAMILY, story, kind=kind)
 
 
-def test_leaves_no_fork_server_when_the_warden_is_killed(tmp_path: Path) -> None:
+@pytest.mark.parametrize("kind", ALL_KINDS)
+def test_leaves_no_fork_server_when_the_warden_is_killed(tmp_path: Path, kind: str) -> None:
     async def story(house: House) -> None:
         await house.warm_up()
         _, pids = await family(house)
@@ -91,7 +96,7 @@ def test_leaves_no_fork_server_when_the_warden_is_killed(tmp_path: Path) -> None
         await until(lambda: not any(map(is_alive, pids)), "all of it is gone")
         await house.ground.start()
 
-    tell(tmp_path, FAMILY, story)
+    tell(tmp_path, FAMILY, story, kind=kind)
 
 
 def test_starts_cold_after_repeated_crashes(tmp_path: Path) -> None:

@@ -136,13 +136,14 @@ def tell(
     story: Callable[[House], Awaitable[None]],
     cap: int = 1 << 20,
     python: str = "",
+    kind: str = KIND,
 ) -> None:
     """`python` runs the warden; by default it has mounts of its own."""
 
     async def begin(ground: Ground) -> None:
         await story(House(ground, NOTHING + source))
 
-    play(begin, folder, KIND, SLOTS, cap, python or with_own_mounts(folder))
+    play(begin, folder, kind, SLOTS, cap, python or with_own_mounts(folder))
 
 
 FAMILY = """

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from grampus.worker.process.channel import Channel
-from grampus.worker.process.containment import PidNamespace, Subreaper
+from grampus.worker.process.containment import PidNamespace
 from grampus.worker.process.event_loop import EventLoop
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.warden_messages import Launch, WarmModule
@@ -20,9 +20,11 @@ from grampus.worker.warm_pool.pool import MAX_FORK_SERVERS, MIN_IDLE_MS, WarmPoo
 class Quiet(WarmPool):
     """Records which fork servers it would start and end."""
 
-    def __init__(self, contained: bool = True) -> None:
-        containment = PidNamespace() if contained else Subreaper()
-        super().__init__(EventLoop(), lambda *_: None, 2, "/nowhere", 4096, "i", 0, containment)
+    def __init__(self) -> None:
+        containment = PidNamespace()
+        super().__init__(
+            EventLoop(), lambda *_: None, 2, "/nowhere", 4096, "i", 0, containment, set
+        )
         self.did: list[str] = []
 
     def _start_server(self, key: ModuleKey, now: int) -> None:
@@ -82,12 +84,11 @@ def test_separates_fork_servers_by_environment(clock: list[int]) -> None:
     assert end(pool) == ["+a"]
 
 
-def test_starts_no_fork_server_without_pid_namespaces(clock: list[int]) -> None:
-    plain, bare = Quiet(), Quiet(contained=False)
+def test_starts_no_fork_server_for_cold_tasks(clock: list[int]) -> None:
+    plain = Quiet()
     for _ in range(3):
         want(plain, "a", warm=False)
-        want(bare, "a")
-    assert end(plain) == end(bare) == []
+    assert end(plain) == []
 
 
 def test_replaces_the_longest_unused_fork_server(clock: list[int]) -> None:
@@ -138,7 +139,7 @@ def test_ends_idle_fork_servers_and_declines_unresponsive_ones(clock: list[int])
 def test_ends_a_fork_server_while_one_of_its_idle_shims_is_dying() -> None:
     """The shim was killed, for example for lack of memory, and its processes are not gone yet."""
     loop = EventLoop()
-    pool = WarmPool(loop, lambda *_: None, 2, "/nowhere", 4096, "i", 0, PidNamespace())
+    pool = WarmPool(loop, lambda *_: None, 2, "/nowhere", 4096, "i", 0, PidNamespace(), set)
     key: ModuleKey = ("a", "/b", "python", ())
     pairs = [socket.socketpair() for _ in range(3)]
     control, outer, inner = (ours for ours, _ in pairs)

@@ -123,8 +123,9 @@ class WardenAttempts:
             self._loop, self._list_shims, self._server.send, self._on_shim_gone
         )
         self._warm_pool = WarmPool(
-            self._loop, self._watch_shim, len(slots), folder, cap, instance, lock, containment
-        )
+            self._loop, self._watch_shim, len(slots), folder, cap, instance, lock, containment,
+            self._list_shims,
+        )  # fmt: skip
         self._reuse_pool = ReusePool(len(slots), attempts, cap, instance)
 
     def run(self, signals: socket.socket, parent: int | None) -> None:
@@ -433,6 +434,8 @@ class WardenAttempts:
         again before all processes below it are gone."""
         self._slot_table.remove_lost(slot)
         self._killed_shims.kill(slot, why)
+        if isinstance(slot, WarmSlot):
+            self._warm_pool.on_shim_killed(slot)
 
     def _on_shim_gone(self, slot: Slot) -> None:
         """Frees the slot of a killed shim, and reports its attempt as lost if it had one."""

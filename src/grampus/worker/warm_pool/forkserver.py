@@ -29,7 +29,7 @@ _DECODE = msgspec.msgpack.Decoder(ModuleReady | Declined).decode
 
 
 class WarmSlot(BorrowingSlot):
-    """A slot whose shim was forked by a fork server, inside the PID namespace of that process.
+    """A slot whose shim was forked by a fork server, inside the containment of that process.
 
     The warden is not the parent of this shim, so it watches a pidfd instead of a child process.
     """
@@ -50,8 +50,10 @@ class WarmSlot(BorrowingSlot):
                 return
 
     def reap(self) -> bool:
-        """Returns True if the shim has ended. Its pidfd is readable only when its PID namespace is
-        empty."""
+        """Returns True if the shim has ended with all its processes. In a PID namespace, the pidfd
+        proves that. Elsewhere they pass to the outer shim, so the whole fork server has to end."""
+        if not (self.server.has_namespaces or self.server.is_gone):
+            return False
         if self.pidfd is not None and select.select([self.pidfd], [], [], 0)[0]:
             self.close_pidfd()
         return self.pidfd is None
@@ -75,12 +77,24 @@ class WarmSlot(BorrowingSlot):
 class ForkServer:
     """One fork server and its warm slots."""
 
-    def __init__(self, key: ModuleKey, slot: Slot, control: socket.socket, now: int) -> None:
+    def __init__(
+        self,
+        key: ModuleKey,
+        slot: Slot,
+        control: socket.socket,
+        now: int,
+        has_namespaces: bool = True,
+    ) -> None:
         self.key = key
         #: The slot whose attempt is the process of this fork server.
         self.slot = slot
         self.control = control
         self.ready = False
+        self.has_namespaces = has_namespaces
+        #: Whether it was ended, and no process below it is left.
+        self.is_gone = False
+        #: The numbers of the slots that were ended with it. They are free when it is gone.
+        self.ended_numbers: list[int] = []
         #: When an attempt last requested or left one of its slots, in monotonic ms.
         self.used_at = now
         #: When the pending request must be answered, in monotonic ms; None without a request.

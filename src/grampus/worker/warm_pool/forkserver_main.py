@@ -2,7 +2,7 @@
 
 Each shim then forks one process per attempt:
 
-    fork server ── shim, init of a PID namespace ── attempt, a fork with the module in memory
+    fork server ── shim, with its own containment ── attempt, a fork with the module in memory
 
 The fork server runs as an attempt of the warden, and all that it forks is within its containment.
 It never calls the user's function and never sees the inputs of an attempt. It declines modules
@@ -33,7 +33,8 @@ from grampus.system.syscalls import pidfd_open
 from grampus.tasks.arguments import cache_converters
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import as_utf8, one_line
-from grampus.worker.process.containment import PidNamespace
+from grampus.worker.process.cgroup import Cgroup
+from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
 from grampus.worker.process.interruption import STOP_SIGNALS
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.warm_pool.import_watch import FileState, ImportWatch
@@ -165,8 +166,7 @@ def _fork_warm_shim(
     code = 70
     try:
         control.close()
-        containment = PidNamespace()
-        if containment.fork_nested() == 0:
+        if containment := _fork_contained(request):
             sock = socket.socket(fileno=fd)
             me = pidfd_open(os.getpid())
             socket.send_fds(sock, [b"+"], [me])
@@ -181,6 +181,18 @@ def _fork_warm_shim(
         sys.stderr.flush()
     finally:
         os._exit(code)
+
+
+def _fork_contained(request: ForkShim) -> Containment | None:
+    """Forks the shim. Returns its containment there, and None in the parent."""
+    if request.containment == PidNamespace.name:
+        namespace = PidNamespace()
+        return None if namespace.fork_nested() else namespace
+    containment: Containment = Cgroup(request.cgroup) if request.cgroup else Subreaper()
+    if containment.fork(request.slot):
+        return None
+    containment.enter()
+    return containment
 
 
 def _handlers() -> Handlers:

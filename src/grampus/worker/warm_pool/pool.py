@@ -4,9 +4,9 @@ An attempt starts warm only if a warm slot is idle. Otherwise it starts cold imm
 waits for the pool. `warden/attempts` decides when an attempt may start: a warm slot occupies a cold
 one, its `home`, while an attempt runs in it.
 
-Each fork server runs as the attempt of a slot of its own, in a PID namespace. The namespaces of its
-warm slots are within it: killing the outer shim ends all of them, and when that shim has been
-reaped no process is left. If a fork server dies, the attempts in its warm slots are LOST.
+Each fork server runs as the attempt of a slot of its own, and its warm slots are below that slot's
+outer shim. Ending the outer shim ends all of them, so if a fork server dies, the attempts in its
+warm slots are LOST.
 """
 
 from __future__ import annotations
@@ -19,9 +19,11 @@ from collections.abc import Callable
 
 import msgspec
 
+from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import Containment, PidNamespace
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
+from grampus.worker.process.process_tree import kill_orphans
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Launch
@@ -62,9 +64,10 @@ class WarmPool:
         instance: str,
         lock: int,
         containment: Containment,
+        list_shims: Callable[[], set[int | None]],
     ) -> None:
         """`watch_shim` must read the messages of a slot's shim and call `on_slot_lost` when it is
-        gone. `folder` is that of the worker."""
+        gone. `folder` is the worker's, and `list_shims` returns all shims of the warden."""
         self._loop = loop
         self._watch_shim = watch_shim
         #: Number of slots of the warden, and maximum number of warm slots per fork server. The
@@ -74,13 +77,13 @@ class WarmPool:
         self._instance = instance
         self._lock = lock
         self._containment = containment
+        self._list_shims = list_shims
         self._servers: dict[ModuleKey, ForkServer] = {}
-        self._dying: list[Slot] = []
+        self._dying: list[ForkServer] = []
         self._free_numbers: list[int] = []
         self._next_number = count
         self._demand = Demand()
-        #: Whether all attempts start cold: the pool was closed, or there are no PID namespaces.
-        self.closed = not isinstance(containment, PidNamespace)
+        self.closed = False
 
     def acquire(self, launch: Launch, home: Slot) -> WarmSlot | None:
         """Returns an idle warm slot for this attempt, to be used in place of `home`, or None.
@@ -132,6 +135,11 @@ class WarmPool:
             # Later, because the connection of this slot is being read now.
             self._loop.call_later(0, lambda: self._end_server(server, why, decline=True))
 
+    def on_shim_killed(self, slot: WarmSlot) -> None:
+        """Ends the slot's fork server if nothing else would end the processes below the shim."""
+        if not slot.server.has_namespaces:
+            self._end_server(slot.server, "")
+
     def on_slot_lost(self, slot: WarmSlot) -> None:
         """Removes a slot whose shim has ended with all processes below it."""
         slot.server.busy.discard(slot)
@@ -154,7 +162,7 @@ class WarmPool:
     def shim_pids(self) -> set[int | None]:
         """Returns the children of the warden that belong to the pool, so that they do not count as
         orphans."""
-        return {server.slot.pid for server in self._servers.values()} | {s.pid for s in self._dying}
+        return {server.slot.pid for server in (*self._servers.values(), *self._dying)}
 
     def check_timeouts(self) -> None:
         """Ends fork servers that are idle for too long or do not answer. Must be called
@@ -221,7 +229,8 @@ class WarmPool:
         finally:
             theirs.close()
         ours.setblocking(False)
-        server = self._servers[key] = ForkServer(key, slot, ours, now)
+        has_namespaces = isinstance(self._containment, PidNamespace)
+        server = self._servers[key] = ForkServer(key, slot, ours, now, has_namespaces)
         self._loop.flush_channel(channel)
         self._loop.add_reader(ours.fileno(), lambda: self._on_server_readable(server))
         self._loop.add_reader(
@@ -253,7 +262,9 @@ class WarmPool:
             return
         attempts, cap = self._files
         slot = WarmSlot(self._new_number(), attempts, cap, self._instance, server)
-        request = ForkShim(attempts, slot.number, cap, f"{self._instance}/{slot.number}")
+        mark, kind = f"{self._instance}/{slot.number}", self._containment
+        cgroup = kind.folder if isinstance(kind, Cgroup) else ""
+        request = ForkShim(attempts, slot.number, cap, mark, kind.name, cgroup)
         sock = server.request_slot(slot, request, monotonic_ms())
         if sock is None:
             self._free_numbers.append(slot.number)
@@ -293,7 +304,7 @@ class WarmPool:
             slot, sock = server.pending
             self._loop.remove_reader(sock.fileno())
             sock.close()
-            self._free_numbers.append(slot.number)
+            server.ended_numbers.append(slot.number)
             server.pending = None
         for slot in server.idle:
             if slot.channel is None:
@@ -301,12 +312,12 @@ class WarmPool:
             self._loop.remove_reader(slot.channel.fileno())
             slot.kill()
             slot.close_pidfd()
-            self._free_numbers.append(slot.number)
+            server.ended_numbers.append(slot.number)
         server.idle.clear()
         assert server.slot.channel is not None
         self._loop.remove_reader(server.slot.channel.fileno())
         server.slot.kill()
-        self._dying.append(server.slot)
+        self._dying.append(server)
         self._watch_dying(1)
 
     def _watch_dying(self, delay: int) -> None:
@@ -316,9 +327,19 @@ class WarmPool:
             self._loop.call_later(delay, lambda: self._watch_dying(min(2 * delay, 1000)))
 
     def _reap_dying(self) -> None:
-        for slot in [slot for slot in self._dying if slot.reap()]:
-            self._dying.remove(slot)
-            self._free_numbers.append(slot.number)
+        for server in [server for server in self._dying if self._kill_remains(server)]:
+            server.is_gone = True
+            self._dying.remove(server)
+            self._free_numbers += [server.slot.number, *server.ended_numbers]
+
+    def _kill_remains(self, server: ForkServer) -> bool:
+        """Kills what is left of an ended fork server. Returns True if there was nothing."""
+        if not server.slot.reap():
+            return False
+        if server.has_namespaces:
+            return True
+        emptied = [self._containment.kill_remaining(slot.number) for slot in server.busy]
+        return not kill_orphans(self._list_shims()) and all(emptied)
 
 
 def _has_libraries(key: ModuleKey) -> bool:

@@ -30,3 +30,6 @@ class ForkShim(Struct, frozen=True, array_like=True, tag="rise"):
     slot: int
     cap: int
     mark: str
+    #: The name of the shim's containment, and the warden's folder if that is `cgroup`.
+    containment: str = "pid-namespace"
+    cgroup: str = ""

@@ -28,7 +28,7 @@ from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import memfd_create
 from grampus.tasks import runner, tracker
 from grampus.tasks.spec import Input, Spec, decode_spec, encode_spec
-from grampus.worker.process.containment import PidNamespace
+from grampus.worker.process.containment import Containment
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.process.shim import Shim
 from grampus.worker.process.warden_messages import Launch
@@ -78,7 +78,7 @@ class WarmShim(Shim):
 
     def __init__(
         self,
-        containment: PidNamespace,
+        containment: Containment,
         sock: socket.socket,
         files: SlotFiles,
         mark: str,
