@@ -4,20 +4,25 @@ Each round starts a fresh node. The time runs from the start of the published wo
 client knows that it has ended. The baseline is the same code as a plain script, without Grampus.
 
     python -m benchmarks nightly
-    python -m benchmarks.nightly 1     # rounds
+    python -m benchmarks.nightly [ROUNDS] [--only WORD] [--peers-python PYTHON]
+
+The peers' Python needs pandas, pyarrow, dagster, metaflow and prefect.
 """
 
 from __future__ import annotations
 
+import argparse
 import json
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Sequence
+from importlib.metadata import version
 from pathlib import Path
 from statistics import median
 
+from benchmarks import nightly_peers
 from benchmarks.node import running
 from grampus import Client
 
@@ -40,23 +45,43 @@ CASES: dict[str, dict[str, str]] = {
     "reads the clock on import": {"top": "import time\nSTARTED = time.time()"},
     "writes into its folder": {"before": "pd.Series([1]).to_csv('scratch.csv')"},
     "imports inside each task": {"imports": "", "before": "import pandas as pd"},
+    "with requires": {"options": f"(requires=['pandas=={version('pandas')}', 'pyarrow'])"},
+    "without PID namespaces": {},
 }
 
 
 def source(
-    is_workflow: bool, imports: str = "import pandas as pd", top: str = "", before: str = "pass"
+    is_workflow: bool,
+    imports: str = "import pandas as pd",
+    top: str = "",
+    before: str = "pass",
+    options: str = "",
 ) -> str:
     lines, chain = [imports, "from grampus import task, workflow" if is_workflow else "", top], "0"
     for name, expression in STEPS.items():
-        lines.append("@task" if is_workflow else "")
+        lines.append(f"@task{options}" if is_workflow else "")
         lines.append(f"def {name}(df):\n    {before}\n    return {expression}\n")
         chain = f"{name}({chain})"
     lines.append(f"@workflow\ndef nightly():\n    {chain}" if is_workflow else f"print({chain})")
     return "\n".join(lines) + "\n"
 
 
+def build_environment(client: Client, options: str) -> None:
+    """Runs another workflow with the same packages, because building them doesn't count."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder, "build.py")
+        path.write_text(
+            f"from grampus import task, workflow\n@task{options}\ndef check():\n    import pandas\n"
+            "@workflow\ndef build():\n    check()\n"
+        )
+        client.apply(path)
+        client.start("build", wait=True)
+
+
 def measure(client: Client, case: dict[str, str]) -> tuple[float, float]:
     """Returns the seconds of the run and of the script."""
+    if "options" in case:
+        build_environment(client, case["options"])
     with tempfile.TemporaryDirectory() as folder:
         flow, script = Path(folder, "nightly.py"), Path(folder, "script.py")
         flow.write_text(source(True, **case))
@@ -72,15 +97,33 @@ def measure(client: Client, case: dict[str, str]) -> tuple[float, float]:
     return took, between - began
 
 
+def measure_peer(python: str, peer: str) -> tuple[float, float]:
+    """Returns the seconds of the peer's run and of the script."""
+    began = time.perf_counter()
+    printed = subprocess.check_output([sys.executable, "-c", source(False)])
+    script = time.perf_counter() - began
+    result, took = nightly_peers.measure(python, peer, STEPS)
+    if result != json.loads(printed):
+        raise SystemExit(f"{peer} differs from the script: {result}")
+    return took, script
+
+
 def main(arguments: Sequence[str] = ()) -> None:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.nightly")
+    parser.add_argument("rounds", type=int, nargs="?", default=5)
+    parser.add_argument("--only", default="", metavar="WORD")
+    parser.add_argument("--peers-python", metavar="PYTHON")
+    options = parser.parse_args(arguments)
     times: dict[str, list[tuple[float, float]]] = {}
-    for _ in range(int(arguments[0]) if arguments else 5):
-        for name, case in CASES.items():
-            with running() as node, Client(node.url, token=node.token) as client:
-                times.setdefault(name, []).append(measure(client, case))
-                if not case:
-                    edited = measure(client, {"top": "EDITED = True"})
+    for _ in range(options.rounds):
+        for name in (each for each in CASES if options.only in each):
+            with running(containment="subreaper" if "namespaces" in name else "auto") as node:
+                times.setdefault(name, []).append(measure(node.client, CASES[name]))
+                if name == "first run":
+                    edited = measure(node.client, {"top": "EDITED = True"})
                     times.setdefault("right after an edit", []).append(edited)
+        for peer in nightly_peers.PEERS if options.peers_python else ():
+            times.setdefault(peer, []).append(measure_peer(options.peers_python, peer))
     print(f"{'':28}{'run':>8}{'script':>9}  ratio")
     for name, pairs in times.items():
         run, script = (median(column) for column in zip(*pairs, strict=True))

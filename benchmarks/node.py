@@ -32,7 +32,11 @@ class Running:
 
 @contextmanager
 def running(
-    slots: int = 4, warm: bool = True, folder: Path | None = None, listen: str = "127.0.0.1:0"
+    slots: int = 4,
+    warm: bool = True,
+    folder: Path | None = None,
+    listen: str = "127.0.0.1:0",
+    containment: str = "auto",
 ) -> Iterator[Running]:
     """Runs a node on free ports, and stops it at the end. Its data are in `folder`, which is kept,
     or in a temporary folder."""
@@ -43,6 +47,7 @@ def running(
             **COMPILED,
             "XDG_STATE_HOME": f"{folder}/state",
             "GRAMPUS_WARM": str(warm),
+            "GRAMPUS_CONTAINMENT": containment,
         }
         began = time.perf_counter()
         process = subprocess.Popen(

@@ -8,6 +8,7 @@ then, while Dask keeps them in memory. Processor time is that of all processes, 
 
 `--dask` names an interpreter that has `distributed`; by default that is installed from PyPI into a
 temporary environment, and `none` leaves Dask out. `--isolated` also measures without `reuse`.
+`--ray PYTHON` adds Ray, which opens ports without authentication: use a network namespace.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from benchmarks.workflows import spread
 
 PROCESSES, WARM_UP = 4, 200
 #: The goal for the rate, as a multiple of Dask's.
-MIN_RATIO = 1.5
+MIN_RATIO = 2.5
 TIMEOUT = 600.0
 SOURCE = """\
 from grampus import task, workflow
@@ -67,15 +68,15 @@ def play_grampus(node: Running, workflow: str, count: int) -> dict[str, float]:
     return {"rate": count / took, "cpu": sum(each.values()), **each}
 
 
-def play_dask(python: str, count: int) -> dict[str, float]:
+def play_peer(name: str, python: str, count: int) -> dict[str, float]:
     """Starts a cluster for this round, so that it takes no processor time in those of Grampus."""
-    script = Path(peers.__file__).with_name("dask_map.py")
+    script = Path(peers.__file__).with_name(f"{name}_map.py")
     done = subprocess.run(
         [python, "-P", str(script), str(count), str(PROCESSES)], timeout=TIMEOUT,
         capture_output=True, text=True, check=False,
     )  # fmt: skip
     if done.returncode:
-        raise SystemExit(f"dask: {done.stderr[-1000:]}")
+        raise SystemExit(f"{name}: {done.stderr[-1000:]}")
     found: dict[str, float] = json.loads(done.stdout.splitlines()[-1])
     return found
 
@@ -99,6 +100,7 @@ def main(argv: Sequence[str] = ()) -> None:
     parser.add_argument("--elements", type=int, default=10_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--dask", metavar="PYTHON")
+    parser.add_argument("--ray", metavar="PYTHON")
     parser.add_argument("--isolated", action="store_true")
     options = parser.parse_args(argv)
     rows: dict[str, list[dict[str, float]]] = {}
@@ -113,7 +115,9 @@ def main(argv: Sequence[str] = ()) -> None:
                 play_grampus(node, name, WARM_UP)
                 rows.setdefault(name, []).append(play_grampus(node, name, options.elements))
             if python not in (None, "none"):
-                rows.setdefault("dask", []).append(play_dask(python, options.elements))
+                rows.setdefault("dask", []).append(play_peer("dask", python, options.elements))
+            if options.ray:
+                rows.setdefault("ray", []).append(play_peer("ray", options.ray, options.elements))
     print(f"map of {options.elements}, {PROCESSES} processes; medians of {options.rounds} rounds")
     report(rows)
 
