@@ -132,11 +132,11 @@ def start(
       grampus run start hello -p name=Ada -p times=2
       grampus run start report --tick 2026-11-21
       grampus run start --like last --tick 2026-11-21
-      grampus run start train.py --like last --from train -p rate=0.1
+      grampus run start train.py --trial --like last --from train
     """
     limit = wait_limit(timeout, wait)
     texts = parse_pairs(param or [])
-    check_like(like, first, trial, tick)
+    check_like(like, first, tick)
     if keep_results and first is None:
         raise UsageError("--keep-results needs --like RUN and --from TASK")
     if what is None and like is None:
@@ -153,14 +153,15 @@ def start(
             f"{loaded.workflow.name} is a service: to start it, grampus service apply {what}"
         )
     if loaded is None and trial:
-        raise UsageError(f"--trial needs a file: {what} is the name of a published workflow")
+        given = f": {what} is the name of a published workflow" if what else ""
+        raise UsageError(f"--trial needs a file{given}")
     with connect() as client:
         name = what or ""
         params: dict[str, Any] = {}
         if like is not None:
             started = start_like(
                 client, what, loaded, like, first, texts, key=key, version=version,
-                priority=priority, tick=tick, keep_results=keep_results,
+                priority=priority, tick=tick, keep_results=keep_results, trial=trial,
             )  # fmt: skip
         elif loaded is not None:
             from grampus.sdk.http.naming import idempotency_key
@@ -183,10 +184,6 @@ def start(
 
             warn_of_params(client, loaded)
             started = client.submit_trial(loaded, params, key=key, priority=priority, tick=tick)
-            note(
-                f"{loaded.workflow.name} runs as a trial: nothing is published, and no schedule"
-                " changes"
-            )
         else:
             try:
                 started = client.submit(
@@ -194,6 +191,11 @@ def start(
                 )
             except NotFound as error:
                 raise with_suggestion(client, name, error) from error
+        if loaded is not None and trial:
+            note(
+                f"{loaded.workflow.name} runs as a trial: nothing is published, and no schedule"
+                " changes"
+            )
         if trial or (loaded is None and name):  # Publishing a file has said it already.
             from grampus.cli.publishing import warn_of_groups
 

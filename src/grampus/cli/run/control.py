@@ -137,7 +137,9 @@ def retry(
     task: Annotated[
         str | None,
         typer.Option(
-            "--from", metavar="TASK", help="Also run this task and all tasks downstream of it."
+            "--from",
+            metavar="TASK",
+            help="Also run this task, or an element such as fit.3, and all that is downstream.",
         ),
     ] = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the run ends.")] = False,

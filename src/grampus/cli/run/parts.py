@@ -14,14 +14,10 @@ if TYPE_CHECKING:
     from grampus.sdk.client import Client
 
 
-def check_like(like: str | None, first: str | None, trial: bool, tick: str | None) -> None:
+def check_like(like: str | None, first: str | None, tick: str | None) -> None:
     """Raises UsageError if options of `run start` contradict each other."""
     if first is not None and like is None:
         raise UsageError("--from TASK needs --like RUN: the tasks before TASK are those of RUN")
-    if like is not None and trial:
-        raise UsageError(
-            "--trial cannot copy from another run: leave out --like, and give the params with -p"
-        )
     if first is not None and tick is not None:
         raise UsageError(
             "with --from, the results of the tasks before it and the tick are those of the run in"
@@ -42,9 +38,10 @@ def start_like(
     priority: int,
     tick: str | None,
     keep_results: bool,
+    trial: bool,
 ) -> Started:
-    """Publishes the file `loaded`, if there is one, and starts the run. `texts` are the values of
-    `-p`. Other params have the values of the run `like`."""
+    """Starts the run. Unless it is a `trial`, publishes the file `loaded` first, if there is one.
+    `texts` are the values of `-p`. Other params have the values of the run `like`."""
     source = find_run(client, like)
     name = source.workflow if name is None else name
     if loaded is not None:
@@ -62,12 +59,17 @@ def start_like(
         params = values_for_new(loaded.workflow, texts, tick, kept)
         if key is not None:
             idempotency_key(key)
+        if trial:
+            return client.submit_trial(
+                loaded, params, key=key, priority=priority, tick=tick, like=source, task=first,
+                keep_results=keep_results,
+            )  # fmt: skip
         version = publish(client, [*loaded.started(), loaded])[-1].version
     else:
         if source.trial and version is None:
             note(
                 f"note: {source.id} was a trial, but this runs the published version. To try your"
-                " file again: grampus run start FILE --trial"
+                " file again: grampus run start FILE --trial --like last"
             )
         params = values_for(definition(client, source.workflow, version), texts) if texts else {}
     return client.submit_like(

@@ -11,11 +11,12 @@ from typing import Any
 
 import msgspec
 
-from grampus.ledger.apply_versions import PUBLISHING_VERSION
+from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, PUBLISHING_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.publishing.commands import Member, PublishAll, StagePart
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts
+from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
 from grampus.ledger.subject import Handlers, Subject
 
 #: Time after which parts are deleted whose `PublishAll` never came, in ms.
@@ -88,3 +89,11 @@ def _delete_abandoned(tx: RunTransaction, at: int) -> None:
 PUBLISHING = Subject(
     PUBLISHING_VERSION, commands={StagePart: stage_part}, contains={PublishAll: publish_all}
 )
+
+
+def apply_as_trial(handlers: Handlers, tx: RunTransaction, command: SubmitTrialPart) -> object:
+    """Applies the command with all the checks and effects of a trial."""
+    return handlers[SubmitTrial](tx, command)
+
+
+TRIAL_PARTS = Subject(EDIT_LOOP_VERSION, contains={SubmitTrialPart: apply_as_trial})

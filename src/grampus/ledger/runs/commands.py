@@ -120,6 +120,13 @@ class SubmitTrial(
     tick: int
 
 
+class SubmitTrialPart(SubmitTrial, frozen=True, tag="submit-trial-part"):
+    """Creates a trial that begins with `task`, as SubmitPart does for a published version."""
+
+    source: str
+    task: str
+
+
 class StartAttempts(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start"):
     """Starts one attempt for each (task index, attempt number) of one run, or none of them.
 
@@ -426,6 +433,7 @@ Command = (
     | DeleteWorkflow
     | SubmitRun
     | SubmitTrial
+    | SubmitTrialPart
     | SubmitPart
     | StartAttempts
     | ReportAttempt

@@ -6,7 +6,7 @@ from collections import OrderedDict
 
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
-from grampus.domain.workflow import read_workflow
+from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -48,3 +48,8 @@ class GraphCache:
 
     def clear(self) -> None:
         self._known.clear()
+
+
+def make_graph(workflow: Workflow) -> Graph:
+    """Returns the graph of a definition that isn't stored yet."""
+    return Graph(workflow, secret_names, needed_definitions)

@@ -24,6 +24,7 @@ from grampus.ledger.runs.commands import (
     RetryRun,
     SubmitRun,
     SubmitTrial,
+    SubmitTrialPart,
     unpack_definition,
 )
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, SubmitPart
@@ -51,7 +52,12 @@ def mark_workflow(tx: RunTransaction, name: str, version: int) -> None:
 
 
 def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
-    return _refuse_definition(tx, command) or trials.submit_trial(tx, command)
+    if refusal := _refuse_definition(tx, command):
+        return refusal
+    if isinstance(command, SubmitTrialPart):
+        refusal = _refuse_endpoint(tx, command.source, "restart")
+        return refusal or parts.submit_trial_part(tx, command)
+    return trials.submit_trial(tx, command)
 
 
 def submit_run(tx: RunTransaction, command: SubmitRun) -> str | Refusal:

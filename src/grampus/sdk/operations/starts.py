@@ -198,21 +198,26 @@ class StartOperations(WorkflowOperations, RunOperations):
         key: str | None = None,
         priority: int = 0,
         tick: str | date | None = None,
+        like: AnyRun | None = None,
+        task: str | None = None,
+        keep_results: bool = False,
     ) -> Started:
         """Runs a workflow that `grampus.sdk.loading.load` has returned, without applying it.
-        Uploads its files first.
+        Uploads its files first. `like` is an earlier run: see `start_like`.
 
         Raises VersionMismatch while a server of the cluster has a version without trials."""
         from grampus.sdk.publishing.notebook_params import with_written_params
 
         self._store_bundle(loaded)
         definition = with_written_params(self._transport, loaded).workflow.content()
-        body = {
+        body: dict[str, Any] = {
             "definition": msgspec.Raw(definition),
             "params": param_json(dict(params or {})),
             "priority": priority,
             "tick": _text(tick),
         }
+        if like is not None:
+            body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}
         try:
             # Imported late: a running task must be able to import the client after an upgrade.
             from grampus.sdk.publishing.server import needing_features
@@ -220,6 +225,8 @@ class StartOperations(WorkflowOperations, RunOperations):
             with needing_features(self._api, loaded.workflow):
                 return self._submit("/runs:trial", body, key, time_to_check(definition))
         except NotFound as error:
+            if like is not None:
+                raise
             raise VersionMismatch(
                 "this server does not support trials: install the newest Grampus on every server,"
                 " and try again"

@@ -24,7 +24,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import needs_flows, no_workflow, not_published
-from grampus.api.schemas.runs.runs import RunAccepted, RunRequest, StartRequest
+from grampus.api.schemas.runs.runs import RunAccepted, RunRequest, StartRequest, TrialRequest
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.reused_results import changed_params, used_params
 from grampus.domain.params import resolve_params, without_defaults
@@ -35,12 +35,14 @@ from grampus.domain.schedules.window import (
     read_window_of,
     window_at,
 )
+from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
 from grampus.ledger.apply_versions import FLOW_VERSION, WINDOW_VERSION
 from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
+from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
 from grampus.ledger.runs.views import RunView, WorkflowView
@@ -107,7 +109,7 @@ async def submission(
     """Returns the command that creates the run. Raises NotFound, and InvalidInput with all wrong
     params."""
     at = backend.clock.now()
-    source = await _find_source(backend, body)
+    source = await find_source(backend, body, body.workflow)
     workflow: WorkflowView | None = await backend.reads.query(
         RunQueries.workflow, body.workflow, body.version
     )
@@ -115,36 +117,7 @@ async def submission(
         raise no_workflow(body.workflow, body.version)
     if workflow.trial:
         raise not_published(workflow)
-    if source is not None and source.workflow != body.workflow:
-        raise Refused(f"run {source.id} is one of {source.workflow}, not of {body.workflow}")
-    earlier = None if source is None else await backend.reads.query(find_window, source.id)
-    if earlier is not None and body.first is not None:
-        window = earlier
-    else:
-        like = "" if earlier is None else earlier.schedule
-        sources = await find_tick_sources(backend, workflow.definition, like)
-        window = (
-            window_at(sources, at)
-            if body.tick is None
-            else read_window_of(workflow.definition, sources, body.tick)
-        )
-        if like:
-            window = passed_window(window, workflow.definition)
-    # Called even if the workflow has no params, because it refuses a time zone that this server
-    # does not know.
-    declared, scope = workflow.definition.params, window.scope()
-    params: dict[str, Any] = {}
-    if declared or body.params:
-        given = await with_param_passwords(backend, workflow.definition, body.params)
-        if source is not None and earlier is not None:
-            known = {param.name for param in declared}
-            kept = (
-                source.params
-                if body.first is not None
-                else await _chosen_params(backend, source, earlier)
-            )
-            given = {name: value for name, value in kept.items() if name in known} | given
-        params = await asyncio.to_thread(resolve_params, declared, given, scope)
+    window, params = await window_and_params(backend, workflow.definition, body, source, at)
     command: SubmitRun | SubmitPart = SubmitRun(
         at=at,
         run=id,
@@ -156,8 +129,6 @@ async def submission(
         tick=window.end,
     )
     if source is not None and body.first is not None:
-        if not body.keep_results:
-            await backend.reads.query(_check_reuse, source, workflow.version, body.first, params)
         command = SubmitPart(**msgspec.structs.asdict(command), source=source.id, task=body.first)
     is_own = window == own_window(workflow.definition, window.end)
     if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
@@ -165,14 +136,55 @@ async def submission(
     return with_window(command, window)
 
 
+async def window_and_params(
+    backend: Backend,
+    workflow: Workflow,
+    body: StartRequest | TrialRequest,
+    source: RunView | None,
+    at: int,
+) -> tuple[Window, dict[str, Any]]:
+    """Returns the tick and the params of a new run. `source` is the run in `like`."""
+    earlier = None if source is None else await backend.reads.query(find_window, source.id)
+    if earlier is not None and body.first is not None:
+        window = earlier
+    else:
+        like = "" if earlier is None else earlier.schedule
+        sources = await find_tick_sources(backend, workflow, like)
+        window = (
+            window_at(sources, at)
+            if body.tick is None
+            else read_window_of(workflow, sources, body.tick)
+        )
+        if like:
+            window = passed_window(window, workflow)
+    # Called even if the workflow has no params, because it refuses a time zone that this server
+    # does not know.
+    declared, scope = workflow.params, window.scope()
+    params: dict[str, Any] = {}
+    if declared or body.params:
+        given = await with_param_passwords(backend, workflow, body.params)
+        if source is not None and earlier is not None:
+            known = {param.name for param in declared}
+            kept = (
+                source.params
+                if body.first is not None
+                else await _chosen_params(backend, source, earlier)
+            )
+            given = {name: value for name, value in kept.items() if name in known} | given
+        params = await asyncio.to_thread(resolve_params, declared, given, scope)
+    if source is not None and body.first is not None and not body.keep_results:
+        await backend.reads.query(_check_reuse, source, workflow, body.first, params)
+    return window, params
+
+
 def _check_reuse(
-    queries: RunQueries, source: RunView, version: int, first: str, params: dict[str, Any]
+    queries: RunQueries, source: RunView, workflow: Workflow, first: str, params: dict[str, Any]
 ) -> None:
     """Raises Refused if a run from `first` on would reuse a result made with other params."""
     changed = changed_params(source.params, params)
     before = queries.graph(source.workflow, source.version)
-    graph = queries.graph(source.workflow, version)
-    if not changed or before is None or graph is None or first not in graph.index:
+    graph = make_graph(workflow)
+    if not changed or before is None or first not in graph.index:
         return
     if not queries.has_version(FLOW_VERSION):
         return  # The proposal is refused, with advice on upgrading.
@@ -196,7 +208,9 @@ async def _chosen_params(backend: Backend, run: RunView, window: Window) -> dict
     return await asyncio.to_thread(without_defaults, declared, run.params, scope)
 
 
-async def _find_source(backend: Backend, body: StartRequest) -> RunView | None:
+async def find_source(
+    backend: Backend, body: StartRequest | TrialRequest, workflow: str
+) -> RunView | None:
     """Returns the run whose params a new one takes over, or None. Raises NotFound and
     InvalidInput."""
     if body.first is not None and body.like is None:
@@ -212,6 +226,8 @@ async def _find_source(backend: Backend, body: StartRequest) -> RunView | None:
     found: RunView | None = await backend.reads.query(RunQueries.run, body.like)
     if found is None:
         raise NotFound(f"there is no run {body.like}")
+    if found.workflow != workflow:
+        raise Refused(f"run {found.id} is one of {found.workflow}, not of {workflow}")
     return found
 
 

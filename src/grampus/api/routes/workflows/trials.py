@@ -13,25 +13,26 @@ import msgspec
 from fastapi import Response
 
 from grampus.api.definitions.admission import admit
-from grampus.api.definitions.followed_workflows import find_tick_sources
-from grampus.api.definitions.secrets import with_param_passwords
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.uploads import TheUploads
-from grampus.api.routes.runs.starts import IdempotencyKey, chosen_id
-from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
-from grampus.domain.params import resolve_params
-from grampus.domain.required_version import required_apply_version
-from grampus.domain.schedules.window import (
-    read_window_of,
-    window_at,
+from grampus.api.routes.runs.starts import (
+    IdempotencyKey,
+    chosen_id,
+    find_source,
+    find_taken,
+    window_and_params,
 )
+from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
+from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
+from grampus.errors import NotFound
 from grampus.ids import content_hash, run_id
-from grampus.ledger.runs.commands import SubmitTrial
+from grampus.ledger.apply_versions import EDIT_LOOP_VERSION
+from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -41,6 +42,8 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
     asked = ("trial", content_hash(workflow.content()), body.params, body.priority)
     if body.tick is not None:
         asked = (*asked, body.tick)
+    if body.like is not None:
+        asked = (*asked, body.like, body.first)
     return content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
 
@@ -49,10 +52,10 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
     operation_id="startTrial",
     summary="Run a workflow without publishing it",
     description="The newest version of the workflow and its schedule do not change. "
-    "`Idempotency-Key` and `id` have the same meaning as for other runs.",
+    "`Idempotency-Key`, `id`, `like` and `from` have the same meaning as for other runs.",
     status_code=202,
     response_model=RunAccepted,
-    responses=responses(*WRITES, "conflict", "missing-bundle"),
+    responses=responses(*WRITES, "not-found", "conflict", "missing-bundle"),
 )
 async def start_trial(
     state: TheState,
@@ -65,15 +68,10 @@ async def start_trial(
     id = await chosen_id(state, uploads.rights, workflow.name, body.id, idempotency_key)
     id = id or str(run_id(backend.entropy(8)))
     at = backend.clock.now()
-    sources = await find_tick_sources(backend, workflow)
-    window = (
-        window_at(sources, at)
-        if body.tick is None
-        else read_window_of(workflow, sources, body.tick)
-    )
-    given = await with_param_passwords(backend, workflow, body.params)
-    tick, scope = window.end, window.scope()
-    params = await asyncio.to_thread(resolve_params, workflow.params, given, scope)
+    if body.like is not None and await find_taken(backend, uploads.rights.visible, [body.like]):
+        raise NotFound(f"there is no run {body.like}")
+    source = await find_source(backend, body, workflow.name)
+    window, params = await window_and_params(backend, workflow, body, source, at)
     command = SubmitTrial(
         at=at,
         run=id,
@@ -83,9 +81,14 @@ async def start_trial(
         params=msgspec.json.encode(params),
         request=await asyncio.to_thread(request_hash, workflow, body),
         priority=body.priority,
-        tick=tick,
+        tick=window.end,
     )
-    answer = await propose_newer(backend, command, lambda known: "a trial needs apply version 2")
+    needs = "a trial needs apply version 2"
+    if source is not None and body.first is not None:
+        fields = msgspec.structs.asdict(command)
+        command = SubmitTrialPart(**fields, source=source.id, task=body.first)
+        needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
+    answer = await propose_newer(backend, command, lambda known: needs)
     return respond(
         RunAccepted(id=id, created=answer == "created"), 202, {"Location": f"/api/v1/runs/{id}"}
     )

@@ -49,8 +49,8 @@ class RunRequest(Request):
     )
 
 
-class StartRequest(RunRequest):
-    """Starts a run of a workflow, from its beginning or from one of its tasks on."""
+class LikeOptions(Request):
+    """What a new run takes from an earlier one."""
 
     like: RunIdText | None = Field(
         default=None,
@@ -73,7 +73,11 @@ class StartRequest(RunRequest):
     )
 
 
-class TrialRequest(Request):
+class StartRequest(LikeOptions, RunRequest):
+    """Starts a run of a workflow, from its beginning or from one of its tasks on."""
+
+
+class TrialRequest(LikeOptions):
     """Runs a definition without publishing it."""
 
     definition: dict[str, Any] = Field(

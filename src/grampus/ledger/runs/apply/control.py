@@ -11,11 +11,13 @@ that was checked, and applies to exactly this attempt, if it is not finished.
 
 from __future__ import annotations
 
-from grampus.domain.flow.elements import element_index, task_index
+from msgspec.structs import replace
+
+from grampus.domain.flow.elements import element_index, element_number, task_index
 from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
-from grampus.ledger.apply_versions import FLOW_VERSION, PARTIAL_VERSION
+from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, FLOW_VERSION, PARTIAL_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.maps import forget_elements
@@ -92,6 +94,9 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
+    element = _named_element(tx, command, graph)
+    if element is not None:
+        command = replace(command, task=graph.task(element).name)
     refusal = _may_run_again(tx, command, row, graph)
     if refusal is None and not trial:
         refusal = _check_not_deleted(tx, row)
@@ -110,6 +115,11 @@ def retry_run(
         RunRetried, at=command.at, run=row.id, by=command.by, round=number,
         workflow=row.workflow, version=row.version, priority=row.priority,
     )  # fmt: skip
+    if element is not None:
+        # A success counts only from the map's round `since` on, so this element runs again.
+        tx.db.execute("UPDATE element SET round = -1 WHERE run = ? AND idx = ?", (row.id, element))
+        _leave_sub_run(tx, row.id, element)
+        command = replace(command, task="")
     renewed = _renewed_tasks(tx, command, row, graph, reset)
     _reset_tasks(tx, command.at, row.id, graph, reset)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
@@ -124,6 +134,16 @@ def retry_run(
     elif waiting.cancel_oldest:
         cancel_oldest(tx, command.at, row.workflow, row.id)
     return number, [graph.tasks[index].name for index in reset]
+
+
+def _named_element(tx: RunTransaction, command: RetryRun, graph: Graph) -> int | None:
+    """Returns the element of a `map` that the command names, such as `fit.3`, or None."""
+    index = graph.find(command.task) if tx.version >= EDIT_LOOP_VERSION else None
+    if index is None or index == task_index(index):
+        return None
+    sql = "SELECT total FROM map WHERE run = ? AND idx = ?"
+    total = tx.db.value(sql, (command.run, task_index(index))) or 0
+    return index if element_number(index) < total else None
 
 
 def planned_tick(tx: RunTransaction, run: str) -> int | None:
@@ -166,6 +186,12 @@ def _refuse_empty_round(tx: RunTransaction, row: RunRow, graph: Graph) -> Refusa
             return Refusal("conflict", text)
     if row.ruled and row.state == RunState.FAILED:
         return None
+    if tx.version >= EDIT_LOOP_VERSION and (element := tx.db.value(
+        "SELECT min(idx) FROM element WHERE run = ? AND state IN ('FAILED', 'TIMED_OUT')", (row.id,)
+    )):  # fmt: skip
+        name = graph.label(element)
+        text = f"run {row.id} succeeded although {name} failed. To rerun it, add --from {name}"
+        return Refusal("conflict", text)
     text = f"every task of run {row.id} succeeded: say from which task on, as --from TASK"
     return Refusal("conflict", text)
 
@@ -270,6 +296,10 @@ def _renewed_tasks(
         if index in reset
         and (graph.tasks[index].name in named or not changed.isdisjoint(graph.upstream[index]))
     }
+
+
+def _leave_sub_run(tx: RunTransaction, run: str, element: int) -> None:
+    tx.db.execute("DELETE FROM sub_run WHERE run = ? AND idx = ?", (run, element))
 
 
 def _leave_sub_runs(tx: RunTransaction, run: str, left: list[int]) -> None:

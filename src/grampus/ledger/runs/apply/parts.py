@@ -4,6 +4,7 @@ they ended in an earlier run."""
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -26,11 +27,13 @@ from grampus.ledger.runs.apply.rows.booking_rows import copy_files
 from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.workflows.trials import is_trial
-from grampus.ledger.runs.commands import Refusal, SubmitRun
+from grampus.ledger.runs.apply.workflows.trials import is_trial, submit_trial
+from grampus.ledger.runs.commands import Refusal, SubmitRun, SubmitTrialPart
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
+
+_AnyPart = SubmitPart | SubmitTrialPart
 
 
 class _Earlier(NamedTuple):
@@ -59,14 +62,9 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
     graph = tx.find_graph(command.workflow, command.version)
     if published is None or graph is None:
         return Refusal("not-found", f"there is no workflow {command.workflow}")
-    earlier = _read_earlier(tx, command, graph)
-    if isinstance(earlier, Refusal):
-        return earlier
-    again = _tasks_to_run(graph, command.task, earlier)
-    if refusal := _refuse_missing(command, graph, earlier):
-        return refusal
-    if refusal := _refuse_earlier_approval(command, graph, earlier, again):
-        return refusal
+    part = _plan_part(tx, command, graph)
+    if isinstance(part, Refusal):
+        return part
     waiting = check_queue(tx, command.workflow, planned_tick(tx, command.source))
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
@@ -74,10 +72,6 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
         command.at, command.run, command.workflow, command.version, command.params,
         command.request, command.priority, command.tick,
     )  # fmt: skip
-    taken = [index for index in range(len(graph.tasks)) if index not in again]
-    part = runs.Part(
-        command.task, command.source, lambda: _take_over(tx, command, graph, earlier, taken)
-    )
     # If the earlier run belongs to a planned tick, this run belongs to the same tick.
     for_tick = tx.db.one("SELECT 1 FROM run_tick WHERE run = ?", (command.source,)) is not None
     runs.create_run(
@@ -88,8 +82,36 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
     return "created"
 
 
+def submit_trial_part(tx: RunTransaction, command: SubmitTrialPart) -> str | Refusal:
+    """Creates a trial that begins with the task that the command names."""
+    answer = submit_trial(tx, command, partial(_plan_part, tx, command))
+    if answer == "created":
+        tx.db.execute(
+            "INSERT INTO run_window (run, tz, start, schedule)"
+            " SELECT ?, tz, start, schedule FROM run_window WHERE run = ?",
+            (command.run, command.source),
+        )
+    return answer
+
+
+def _plan_part(tx: RunTransaction, command: _AnyPart, graph: Graph) -> runs.Part | Refusal:
+    """Decides which tasks the new run takes from the earlier one. Changes nothing yet."""
+    earlier = _read_earlier(tx, command, graph)
+    if isinstance(earlier, Refusal):
+        return earlier
+    again = _tasks_to_run(graph, command.task, earlier)
+    if refusal := _refuse_missing(command, graph, earlier):
+        return refusal
+    if refusal := _refuse_earlier_approval(command, graph, earlier, again):
+        return refusal
+    taken = [index for index in range(len(graph.tasks)) if index not in again]
+    return runs.Part(
+        command.task, command.source, lambda: _take_over(tx, command, graph, earlier, taken)
+    )
+
+
 def _read_earlier(
-    tx: RunTransaction, command: SubmitPart, graph: Graph
+    tx: RunTransaction, command: _AnyPart, graph: Graph
 ) -> Sequence[_Earlier] | Refusal:
     """Returns the outcome of each task of `graph` in the earlier run."""
     source = read_run(tx, command.source)
@@ -99,7 +121,8 @@ def _read_earlier(
         text = f"run {source.id} is one of {source.workflow}, not of {command.workflow}"
         return Refusal("conflict", text)
     if command.task not in graph.index:
-        text = f"{command.workflow} version {command.version} has no task {command.task}"
+        version = f" version {command.version}" if isinstance(command, SubmitPart) else ""
+        text = f"{command.workflow}{version} has no task {command.task}"
         return Refusal("not-found", text)
     return _outcomes(tx.db, source.id, tx.graph(source.workflow, source.version), graph)
 
@@ -139,9 +162,7 @@ def _tasks_to_run(graph: Graph, first: str, earlier: Sequence[_Earlier]) -> set[
     )
 
 
-def _refuse_missing(
-    command: SubmitPart, graph: Graph, earlier: Sequence[_Earlier]
-) -> Refusal | None:
+def _refuse_missing(command: _AnyPart, graph: Graph, earlier: Sequence[_Earlier]) -> Refusal | None:
     """Refuses a run whose first task depends on a task that the earlier run does not have, or that
     did not succeed there."""
     before, left = set[int](), [graph.index[command.task]]
@@ -164,7 +185,7 @@ def _refuse_missing(
 
 
 def _refuse_earlier_approval(
-    command: SubmitPart, graph: Graph, earlier: Sequence[_Earlier], again: set[int]
+    command: _AnyPart, graph: Graph, earlier: Sequence[_Earlier], again: set[int]
 ) -> Refusal | None:
     """Refuses a run that would go on behind an approval without asking. A yes counts only for its
     own run, because the new one may have other params or another version."""
@@ -180,7 +201,7 @@ def _refuse_earlier_approval(
 
 def _take_over(
     tx: RunTransaction,
-    command: SubmitPart,
+    command: _AnyPart,
     graph: Graph,
     earlier: Sequence[_Earlier],
     taken: Sequence[int],
@@ -220,7 +241,7 @@ def _take_over(
 
 
 def _warn_of_reuse(
-    tx: RunTransaction, command: SubmitPart, graph: Graph, taken: Mapping[int, int]
+    tx: RunTransaction, command: _AnyPart, graph: Graph, taken: Mapping[int, int]
 ) -> None:
     """Warns of reused results that the new run might not have produced. `taken` maps the index of
     each such task to its index in the earlier run."""

@@ -11,6 +11,8 @@ workflow never waits.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from grampus.domain.workflow import read_workflow
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import overlapping
@@ -29,9 +31,15 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
     unpack_definition,
 )
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.graph_cache import make_graph
 
 
-def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
+def submit_trial(
+    tx: RunTransaction,
+    command: SubmitTrial,
+    plan_part: Callable[[Graph], runs.Part | Refusal] | None = None,
+) -> str | Refusal:
     """Stores the definition as a version of its own, and creates its run."""
     known = runs.find_repeated(tx, command.run, command.request)
     if known is not None:
@@ -42,6 +50,9 @@ def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
     workflow = read_workflow(content)
     if workflow.name != command.workflow:
         return Refusal("conflict", f"the definition is not of {command.workflow!r}")
+    part = None if plan_part is None else plan_part(make_graph(workflow))
+    if isinstance(part, Refusal):
+        return part
     version = _store_trial_version(tx, command, content, workflow.bundle)
     submit = SubmitRun(
         command.at, command.run, command.workflow, version, command.params, command.request,
@@ -49,7 +60,7 @@ def submit_trial(tx: RunTransaction, command: SubmitTrial) -> str | Refusal:
     )  # fmt: skip
     reason = check_queue(tx, command.workflow).reason
     graph = tx.graph(command.workflow, version)
-    runs.create_run(tx, submit, graph, reason, trial=True)
+    runs.create_run(tx, submit, graph, reason, trial=True, part=part)
     return "created"
 
 
