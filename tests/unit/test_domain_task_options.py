@@ -7,7 +7,7 @@ from grampus.domain.required_version import NEW_FEATURES
 from grampus.domain.task_options import TASK_OPTIONS
 from grampus.domain.workflow import Task
 from grampus.sdk.declare import TaskFunction
-from grampus.sdk.tracing.field_reader import OPTIONS, duration, lease
+from grampus.sdk.tracing.field_reader import OPTIONS, cache, duration, lease
 
 #: Fields that follow from the call, from `after=` or from `pool=`, and those of services and cells.
 NO_ARGUMENT = {
@@ -33,7 +33,7 @@ def test_python_has_an_argument_for_each_option():
 
 
 def test_files_read_as_durations_what_the_table_calls_durations():
-    read = {name for name, convert in OPTIONS.items() if convert in (duration, lease)}
+    read = {name for name, convert in OPTIONS.items() if convert in (duration, lease, cache)}
     assert read == {name for name, option in TASK_OPTIONS.items() if option.duration}
 
 

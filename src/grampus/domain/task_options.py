@@ -57,6 +57,7 @@ TASK_OPTIONS = {
     "mounts":       Option(8,   True,  "yes",  False,  True,  False),
     "files":        Option(8,   True,  "no",   False,  False, False),
     "mlflow":       Option(8,   True,  "no",   False,  False, False),
+    "cache":        Option(9,   True,  "no",   False,  False, True),
     "spark":        Option(3,   True,  "no",   False,  True,  False),
     "requires":     Option(4,   True,  "yes",  False,  False, False),
     "secrets":      Option(4,   True,  "yes",  False,  False, False),

@@ -407,6 +407,9 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     files: tuple[str, ...] = ()
     #: The client of MLflow logs to the metrics and files of the attempt.
     mlflow: bool = False
+    #: It reuses an earlier result if nothing that it read has changed. A number limits the age of
+    #: that result, in ms.
+    cache: bool | int = False
 
     @property
     def claims(self) -> tuple[PoolClaim, ...]:

@@ -135,6 +135,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.deployments", "schema_9.sql"),
         ("grampus.ledger.run_warnings", "schema_9.sql"),
         ("grampus.ledger.access", "schema_9.sql"),
+        ("grampus.ledger.cache", "schema_9.sql"),
         ("grampus.ledger.runs", "schema_9_blobs.sql"),
     ),
 }

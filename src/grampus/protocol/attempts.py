@@ -12,6 +12,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from grampus.domain.cache.entries import CacheOffer, CacheUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
@@ -104,6 +105,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     #: and the numbers of those that were lost with their files.
     earlier_files: str = ""
     lost_attempts: tuple[int, ...] = ()
+    #: Only for tasks with `cache`.
+    cache: CacheOffer | None = None
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.
@@ -197,6 +200,7 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     warnings: WarningTexts = ()
     #: The container image in which it ran, with its digest.
     image: Annotated[str, Meta(max_length=1_000)] = ""
+    cache: CacheUse | None = None
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.errors import UsageError
+from grampus.tasks.cache.hints import watch_fields
 from grampus.tasks.cell_secrets import (
     CellConnection,
     CellConnections,
@@ -76,6 +77,9 @@ class Context:
     def __post_init__(self) -> None:
         if self.tick_start is _NO_START:
             object.__setattr__(self, "tick_start", self.tick)
+
+
+watch_fields(Context)
 
 
 class Secrets(dict[str, str]):

@@ -19,6 +19,7 @@ from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.trace import Trace, current_trace
 from grampus.tasks.arguments import as_sent
+from grampus.tasks.cache.hints import watch_function
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -151,6 +152,7 @@ class TaskFunction(Generic[P, R]):
         mounts: Sequence[str] | str | None = None,
         files: Sequence[str] | str | None = None,
         mlflow: bool | None = None,
+        cache: bool | Duration | None = None,
         spark: str | None = None,
         requires: Sequence[str] | str | None = None,
         secrets: Sequence[str] | str | None = None,
@@ -187,6 +189,9 @@ class TaskFunction(Generic[P, R]):
         return found
 
 
+watch_function(TaskFunction)
+
+
 @overload
 def task(function: Callable[P, R], /) -> TaskFunction[P, R]: ...
 @overload
@@ -216,6 +221,7 @@ def task(
     mounts: Sequence[str] | str | None = None,
     files: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
+    cache: bool | Duration | None = None,
     spark: str | None = None,
     requires: Sequence[str] | str | None = None,
     secrets: Sequence[str] | str | None = None,
@@ -253,6 +259,7 @@ def task(
     mounts: Sequence[str] | str | None = None,
     files: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
+    cache: bool | Duration | None = None,
     spark: str | None = None,
     requires: Sequence[str] | str | None = None,
     secrets: Sequence[str] | str | None = None,
@@ -305,6 +312,9 @@ def task(
     `mounts`: paths on the worker to mount in the container. Default: none.
     `files`: patterns for output files to keep with the run. Default: none.
     `mlflow`: sends what the MLflow client logs to this task's metrics and files. Default: False.
+    `cache`: True reuses an earlier result while the task's code, inputs, environment and the files
+        that it read are unchanged. An age limit such as "6h" also allows tasks that use the network
+        or the clock. Default: False.
     `spark`: the name of a Spark service. The task runs on that service's worker, and connects with
         `SparkSession.builder.getOrCreate()`. Default: none.
     `requires`: Python packages such as ["duckdb==1.4"], or a requirements file next to the

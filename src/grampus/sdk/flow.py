@@ -39,6 +39,7 @@ from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
 from grampus.tasks.annotations import annotations_of, resolved
 from grampus.tasks.arguments import as_json
+from grampus.tasks.cache.hints import watch_function
 
 if TYPE_CHECKING:
     from grampus.sdk.local import LocalRun
@@ -294,6 +295,9 @@ class WorkflowFunction:
             workflow, self._functions(trace), tuple(problems), include, trace.reader.places,
             notes=tuple(notes),
         )  # fmt: skip
+
+
+watch_function(WorkflowFunction)
 
 
 def _read_timing(reader: FieldReader, given: object) -> Schedules:

@@ -187,7 +187,7 @@ def plan(spec: bytes) -> Plan:
     direct = isinstance(task.action, Shell | Sleep | Serve | Wait) and all(map(is_simple, texts))
     direct = direct and not cell_items(task)  # Only the runner gets the values.
     return Plan(
-        msgspec.structs.replace(task, reuse=False) if task.reuse else task,
+        msgspec.structs.replace(task, reuse=False, cache=False),
         direct,
         {name: text for name, text in env.items() if not is_template(text)},
         {name: text for name, text in env.items() if is_template(text)},
@@ -243,7 +243,7 @@ def prepare(
     common = settings.env
     if environment is not None:
         common = {**common, **environment.variables(common.get("PATH", ""))}
-    env = {**common, **task_plan.plain_env, **_identity(invocation)}
+    env = {**common, **task_plan.plain_env, **identity_variables(invocation)}
     if isinstance(task.action, Notebook) or is_interpreter(invocation.workflow):
         env[SETTINGS] = settings.installer
     cwd = _cwd(task, scope, folder)
@@ -305,7 +305,7 @@ def _is_text(value: Value) -> bool:
     return value.encoding == "json" and value.data is not None
 
 
-def _identity(invocation: InvocationFields) -> dict[str, str]:
+def identity_variables(invocation: InvocationFields) -> dict[str, str]:
     """Returns the environment variables that tell a task which attempt it is."""
     start = invocation.tick_start
     return {
@@ -429,6 +429,7 @@ __all__ = [
     "PythonEnvironment",
     "TaskFailure",
     "TemplateError",
+    "identity_variables",
     "plan",
     "prepare",
 ]

@@ -22,6 +22,7 @@ from grampus.domain.definition.polling import NOT_YET_EXIT, poll_interval
 from grampus.domain.templates.references import STRICT, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain, render
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
+from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line, text_of
 from grampus.tasks.kinds import python
@@ -161,6 +162,8 @@ def _run(spec: Spec, arguments: Mapping[str, Any] | None, hooks: python.Hooks | 
         folders = import_path(spec.bundle, spec.task.env)
         if sys.path[: len(folders)] != folders:
             sys.path[:0] = folders
+        if WATCHED in os.environ:
+            watch_imports(spec.bundle)
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
         return python.call(spec.task.action.call, arguments, hooks)

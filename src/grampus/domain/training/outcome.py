@@ -84,3 +84,6 @@ class Outcome(Struct, frozen=True):
     files: KeptFiles | None = None
     #: Its container image with the digest, or "".
     image: str = ""
+    #: Why it was a cache hit or miss, and for a hit, the run that computed the result.
+    cache: str = ""
+    cached_from: str = ""

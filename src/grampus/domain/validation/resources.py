@@ -59,8 +59,16 @@ KINDS_WITH: dict[str, tuple[type, ...]] = {
     "mounts": (Shell, Python),
     "files": _CODE,
     "mlflow": _CODE,
+    "cache": (Shell, Python),
 }
-_NOT_FOR_SERVICES = ("nodes", "checkpoints", "preemptible", "stall", "files", "mlflow")
+_NOT_FOR_SERVICES = ("nodes", "checkpoints", "preemptible", "stall", "files", "mlflow", "cache")
+#: The options that contradict `cache`, and why.
+_NOT_WITH_CACHE = {
+    "poll": "waits for something to change",
+    "nodes": "runs on several machines",
+    "checkpoints": "continues the work of earlier attempts",
+    "mlflow": "logs to a server",
+}
 _GPU_VARIABLES = ("CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES")
 _IMAGE = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.:/@+-]{0,499}\Z")
 
@@ -80,6 +88,7 @@ def check_resources(task: Task) -> Iterator[Fault]:
     yield from _check_times(task)
     yield from _check_image(task)
     yield from _check_files(task)
+    yield from _check_cache(task)
     if task.reuse and (own := [option for option in given if option != "mounts"]):
         text = f"a task with `{own[0]}` needs a process of its own: remove `reuse`"
         yield "reuse", text, None, None
@@ -87,7 +96,18 @@ def check_resources(task: Task) -> Iterator[Fault]:
 
 def needs_own_process(task: Task) -> bool:
     """Returns True if attempts of `task` cannot share a process."""
-    return is_booked(task) or task.stall is not None or bool(task.files) or task.mlflow
+    return is_booked(task) or task.stall is not None or any((task.files, task.mlflow, task.cache))
+
+
+def _check_cache(task: Task) -> Iterator[Fault]:
+    if not task.cache:
+        return
+    if task.cache is not True and not 1_000 <= task.cache <= MAX_DURATION_MS:
+        yield "cache", "out of range", format_duration(max(task.cache, 0)), "1s to ten years"
+    for option, why in _NOT_WITH_CACHE.items():
+        if is_set(task, option):
+            text = f"a task with `{option}` {why}, so it can't be cached: remove one of the two"
+            yield "cache", text, None, None
 
 
 def _check_kind(task: Task, given: list[str]) -> Iterator[Fault]:

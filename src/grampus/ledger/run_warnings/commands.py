@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.run_warnings import WarningTexts
 
 
@@ -18,3 +19,6 @@ class AnnotateAttempt(
     n: int
     warnings: WarningTexts
     image: str
+    #: For a task with `cache`: the hit or miss, and a new result that later attempts can reuse.
+    cache: CacheUse | None = None
+    cached: CachedResult | None = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.apply_versions import WARNING_VERSION
+from grampus.ledger.cache.entries import record_cache_use
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -21,6 +22,8 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
     if command.image:
         sql = "UPDATE attempt SET image = ? WHERE session = ? AND n = ?"
         tx.db.execute(sql, (command.image, *key))
+    if command.cache is not None and ended is None:
+        record_cache_use(tx, *key, command.cache, command.cached)
     for text in command.warnings:
         # Workers repeat their reports, so only the one that ends the attempt is counted.
         add_warning(tx, run, text, index=index, attempt=attempt, counts=ended is None)

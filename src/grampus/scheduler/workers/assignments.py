@@ -53,6 +53,7 @@ from grampus.ledger.runs.queries.work.tracking import file_archives, files_befor
 from grampus.protocol import Assign, Invocation, MakeEnvironment, ModelFiles
 from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
+from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
@@ -218,6 +219,10 @@ class AssignmentBuilder:
                 holds_leftovers=run.is_trial,
             ),
         )  # fmt: skip
+        if task.cache and not refusal:
+            database, salt = self._queries.database, self._contexts.cache_salt(run.workflow)
+            offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
+            assign = replace(assign, invocation=replace(assign.invocation, cache=offer))
         return self._with_booking(assign, order, run) if run.graph.booked else assign
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:

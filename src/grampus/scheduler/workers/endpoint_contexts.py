@@ -4,6 +4,7 @@ the API, and a credential for it. An endpoint also gets its secret and its path.
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Callable
 
 from grampus.auth.endpoints import (
@@ -66,6 +67,10 @@ class EndpointContexts:
         is_spark = workflow.service is not None and is_spark_server(workflow.tasks[0])
         token = spark_token(self._token.endpoint_key, name) if is_spark else ""
         return EndpointContext(secret, service_path(name), self._servers(), token)
+
+    def cache_salt(self, workflow: str) -> bytes:
+        """Returns the key for a workflow's cache digests, so that they give away no secret."""
+        return hmac.digest(self._token.endpoint_key, f"\0cache {workflow}".encode(), "sha256")
 
     def _servers(self) -> tuple[str, ...]:
         """Returns the URLs of the API of all servers that are alive."""

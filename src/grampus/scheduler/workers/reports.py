@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable
 
 from grampus.clock import Clock
+from grampus.domain.cache.entries import CachedResult
 from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.run_warnings import within_limits
 from grampus.errors import GrampusError
@@ -101,9 +102,14 @@ class ReportWriter:
             # Workers of earlier releases send no warnings, and succeed without these files.
             lines = report.files.left_out.splitlines()
             warnings = within_limits(f"did not keep {line}" for line in lines)
-        if not (warnings or report.image) or not self._takes_warnings():
+        if not (warnings or report.image or report.cache) or not self._takes_warnings():
             return None
-        return AnnotateAttempt(self._clock.now(), report.session, report.n, warnings, report.image)
+        use, result = report.cache, None
+        if is_success and use is not None and use.record and not use.source:
+            result = CachedResult(report.output, report.summary, report.files, warnings)
+        return AnnotateAttempt(
+            self._clock.now(), report.session, report.n, warnings, report.image, use, result
+        )
 
     def _command(self, report: Report | ReportHealth, when: int) -> ReportAttempt | ReportHealth:
         if isinstance(report, ReportHealth):

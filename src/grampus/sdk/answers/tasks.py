@@ -60,6 +60,8 @@ class Attempt(Struct, frozen=True, kw_only=True):
     `blamed`: whether it is the member that has caused the end of its gang.
     `usage`, `metrics`, `params`, `files`: what it has used, logged and left, after its end.
     `image`: its container image with the digest, after its end; or "".
+    `cache`: for a task with `cache`, why it was a hit or a miss.
+    `cached_from`: for a hit, the run that computed the result.
     """
 
     task: str
@@ -82,6 +84,8 @@ class Attempt(Struct, frozen=True, kw_only=True):
     params: dict[str, str] = {}
     files: KeptFiles | None = None
     image: str = ""
+    cache: str = ""
+    cached_from: str | None = None
 
 
 class ElementCounts(Struct, frozen=True, kw_only=True):

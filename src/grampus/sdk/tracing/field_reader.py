@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any, get_args
 
@@ -204,6 +205,17 @@ def lease(value: Any) -> int:
         raise ValueError(f"`keep`, or {DURATION}") from None
 
 
+def cache(value: Any) -> bool | int:
+    """Returns a boolean, or an age limit in milliseconds."""
+    if isinstance(value, bool):
+        return value
+    # A bare 1 could mean true as well as one second.
+    with suppress(ValueError):
+        if isinstance(value, str | timedelta) and (limit := duration(value)) >= 1_000:
+            return limit
+    raise ValueError("true, false, or an age limit of at least 1s, such as 6h")
+
+
 def names(value: Any) -> tuple[str, ...]:
     values = [value] if isinstance(value, str) else value
     if not isinstance(values, list | tuple) or not all(isinstance(v, str) for v in values):
@@ -347,6 +359,7 @@ OPTIONS: dict[str, Convert] = {
     "mounts": paths,
     "files": paths,
     "mlflow": boolean,
+    "cache": cache,
     "spark": text,
     "secrets": names,
     "connections": names,

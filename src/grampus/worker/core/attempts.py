@@ -14,6 +14,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from grampus.domain.cache.entries import CacheUse
 from grampus.domain.cluster.lease import MIN_LEASE_MS
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import within_limits
@@ -23,7 +24,7 @@ from grampus.protocol import Report
 from grampus.worker.core.attempt import UNLAUNCHED, Attempt, Stage
 from grampus.worker.core.booked import cause_of, usage_of
 from grampus.worker.core.endpoint_health import HealthReports, HealthState, last_change
-from grampus.worker.core.inputs import Prepared
+from grampus.worker.core.inputs import CacheHit, Prepared
 from grampus.worker.core.instructions import Drop, EndAttempt, LaunchAttempt, LogLine, StepOutput
 from grampus.worker.core.interval_set import IntervalSet
 from grampus.worker.core.journal_state import (
@@ -181,6 +182,14 @@ class Attempts:
 
     # Removal
 
+    def on_cache_hit(self, hit: CacheHit) -> None:
+        attempt, result = self.live.get(hit.n), hit.result
+        if attempt is not None and attempt.stage is Stage.PREPARING:
+            self.finish(
+                attempt, AttemptState.SUCCEEDED, "", output=result.output, summary=result.summary,
+                files=result.files, warnings=result.warnings, cache=hit.use,
+            )  # fmt: skip
+
     def finish(
         self,
         attempt: Attempt,
@@ -193,6 +202,7 @@ class Attempts:
         summary: Summary | None = None,
         files: KeptFiles | None = None,
         warnings: tuple[str, ...] = (),
+        cache: CacheUse | None = None,
         ended: Ended | None = None,
         stderr: int = 0,
     ) -> None:
@@ -220,6 +230,7 @@ class Attempts:
             summary=summary,
             files=files,
             warnings=warnings,
+            cache=cache,
             image=attempt.record.image,
             ended=ended,
             stderr=stderr,
@@ -239,6 +250,7 @@ class Attempts:
         summary: Summary | None = None,
         files: KeptFiles | None = None,
         warnings: tuple[str, ...] = (),
+        cache: CacheUse | None = None,
         image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
@@ -264,6 +276,7 @@ class Attempts:
             files=files,
             warnings=within_limits(map(hide_passwords, warnings)) if warnings else (),
             image=image,
+            cache=cache,
             stderr=stderr,
             cause=cause,
             usage=usage,

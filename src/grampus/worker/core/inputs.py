@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.domain.cache.entries import CachedResult, CacheUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.protocol import Invocation
@@ -87,6 +88,14 @@ class Prepared(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
+class CacheHit(Struct, frozen=True):
+    """Attempt `n` succeeds without a launch, because an earlier result still holds."""
+
+    n: int
+    use: CacheUse
+    result: CachedResult
+
+
 class PrepareFailed(Struct, frozen=True):
     """Attempt `n` cannot be launched. `state` is FAILED if its declaration is wrong, LOST if the
     infrastructure failed, and CANCELLED if it should be tried again, here or on another worker."""
@@ -158,6 +167,7 @@ class ResultRead(Struct, frozen=True):
     summary: Summary | None = None
     files: KeptFiles | None = None
     warnings: tuple[str, ...] = ()
+    cache: CacheUse | None = None
 
 
 class WardenReady(Struct, frozen=True):
@@ -216,6 +226,7 @@ WorkerInput = (
     | Prepared
     | PreparationDelayed
     | PrepareFailed
+    | CacheHit
     | EndpointChecked
     | HealthAckReceived
     | RelayChanged

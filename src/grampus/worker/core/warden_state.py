@@ -192,6 +192,7 @@ class WardenState:
             summary=read.summary,
             files=read.files,
             warnings=read.warnings,
+            cache=read.cache,
             ended=attempt.ended,
         )
 

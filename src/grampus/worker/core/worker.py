@@ -27,6 +27,7 @@ from grampus.worker.core.endpoint_health import HealthState
 from grampus.worker.core.inputs import (
     AckReceived,
     AssignReceived,
+    CacheHit,
     ConfirmationGap,
     Connected,
     Disconnected,
@@ -151,6 +152,8 @@ class WorkerCore:
                 self._reconciler.on_ack(item)
             case TimerExpired():
                 self.timer_due = None
+            case CacheHit() as hit:
+                self.attempts.on_cache_hit(hit)
             case PrepareFailed(n, state, error, stderr):
                 attempt = self.attempts.live.get(n)
                 if attempt is not None and attempt.stage is Stage.PREPARING:

@@ -52,4 +52,6 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         "params": summary.params,
         "files": outcome.files and FilesAnswer.of(outcome.files),
         "image": outcome.image,
+        "cache": outcome.cache,
+        "cached_from": outcome.cached_from or None,
     }

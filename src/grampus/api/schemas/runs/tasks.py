@@ -67,6 +67,8 @@ class AttemptAnswer(Answer):
     params: dict[str, str] = Field(description="Params that it has logged, after its end.")
     files: FilesAnswer | None = Field(description="Only for tasks with `files`, after its end.")
     image: str = Field(description="Its container image with the digest, after its end; or empty.")
+    cache: str = Field(description="With `cache`: why it was a hit or a miss. Otherwise empty.")
+    cached_from: str | None = Field(description="For a hit, the run that computed the result.")
 
 
 class ElementCountsAnswer(Answer):

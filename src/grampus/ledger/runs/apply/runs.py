@@ -292,7 +292,7 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
     if tx.version >= BOOKING_VERSION:
         newer = (*newer, "restart", "outcome")
     if tx.version >= WARNING_VERSION:
-        newer = (*newer, "run_warning")
+        newer = (*newer, "run_warning", "cache_entry")
     if tx.version >= LARGE_VALUE_VERSION:
         drop_blob_refs_of_run(tx, run)
     for table in ("attempt", "output", "task_run", "event", *newer):

@@ -6,6 +6,7 @@ from typing import TypeVar
 
 import msgspec
 
+from grampus.domain.flow.elements import element_index, element_number
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.outcome import KeptFiles, Outcome, Summary, Usage
 from grampus.ledger.apply_versions import WARNING_VERSION
@@ -32,14 +33,36 @@ def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[in
         for index, attempt, cause, blamed, usage, summary, files in rows
     }  # fmt: skip
     if version >= WARNING_VERSION:
-        for index, attempt, image in db.query(
-            "SELECT task, attempt, image FROM attempt"
-            " WHERE run = ? AND task >= ? AND task < ? AND image != ''",
+        for index, attempt, image, cache, source in db.query(
+            "SELECT task, attempt, image, cache, cached_from FROM attempt"
+            " WHERE run = ? AND task >= ? AND task < ? AND (image != '' OR cache != '')",
             (run, first, end),
         ):
             outcome = outcomes.get((index, attempt), Outcome())
-            outcomes[index, attempt] = msgspec.structs.replace(outcome, image=image)
+            outcomes[index, attempt] = msgspec.structs.replace(
+                outcome, image=image, cache=cache, cached_from=source
+            )
     return outcomes
+
+
+def explain_cache(db: Database, run: str, index: int) -> str:
+    """Returns why a task or element with `cache`, which has succeeded, was a hit or a miss."""
+    sql = "SELECT cache FROM attempt WHERE run = ? AND task = ? ORDER BY attempt DESC LIMIT 1"
+    return str(db.value(sql, (run, index)) or "")
+
+
+def explain_cached_map(db: Database, run: str, index: int) -> str:
+    """Returns how many elements of a `map` were hits, and why the first of the others wasn't."""
+    total, hits, missed = db.one(
+        "SELECT count(*), sum(cached_from != ''), min(CASE cached_from WHEN '' THEN task END)"
+        " FROM element e JOIN attempt a ON a.run = e.run AND a.task = e.idx"
+        " AND a.attempt = e.attempt WHERE e.run = ? AND e.idx >= ? AND e.idx < ?",
+        (run, element_index(index, 0), element_index(index + 1, 0)),
+    )
+    text = f"{hits:,} of {total:,} cached" if total else ""
+    if missed is not None and (why := explain_cache(db, run, missed)):
+        text += f"; element {element_number(missed)} {why}"
+    return text
 
 
 def decode_part(data: bytes | None, kind: type[T]) -> T | None:

@@ -12,7 +12,11 @@ from grampus.domain.run import AttemptState, TaskState, Value
 from grampus.domain.training.outcome import Outcome
 from grampus.domain.workflow import Shell
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.queries.attempt_outcomes import read_outcomes
+from grampus.ledger.runs.queries.attempt_outcomes import (
+    explain_cache,
+    explain_cached_map,
+    read_outcomes,
+)
 from grampus.ledger.runs.queries.sub_runs import read_child
 from grampus.ledger.runs.views import (
     AttemptView,
@@ -126,6 +130,9 @@ def _task_view(
         )
         if counts is not None and state == TaskState.RUNNING:
             reason = describe_elements(ElementCounts(*counts))
+    if task.cache and state == TaskState.SUCCEEDED and not reason:
+        explain = explain_cached_map if index in graph.maps else explain_cache
+        reason = explain(db, run, index)
     # Crashes of an endpoint count against no limit.
     tries = 0 if index in graph.endpoints else failures
     is_try = state in (TaskState.RUNNING, TaskState.SUCCEEDED) and index not in graph.maps

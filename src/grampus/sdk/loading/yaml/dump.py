@@ -211,7 +211,7 @@ def _changed(value: Any, blank: Any, skip: tuple[str, ...] = ()) -> dict[str, An
         item = getattr(value, name)
         # Reading a file sets `strict`.
         if name not in (*skip, "strict") and item != getattr(blank, name):
-            if name in _DURATIONS and isinstance(item, int):  # `after` can also be names.
+            if name in _DURATIONS and type(item) is int:  # `after` can also be names.
                 item = format_duration(item) if item != KEEP else "keep"
             found[name] = list(item) if isinstance(item, tuple) else item
     return found

@@ -143,6 +143,8 @@ def _size(report: Report) -> int:
     if (summary := report.summary) is not None:
         texts = (*summary.metrics, *summary.params, *summary.params.values())
         size += sum(56 + 4 * len(text) for text in texts)
+    if (use := report.cache) is not None:
+        size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out)
     return size + sum(8 + 4 * len(text) for text in (*report.warnings, report.image))

@@ -9,6 +9,7 @@ import msgspec
 from grampus.domain.flow.elements import element_index, element_number, task_index
 from grampus.domain.run import Encoding, TaskState, Value
 from grampus.ledger.apply_versions import MAP_VERSION
+from grampus.ledger.runs.queries.attempt_outcomes import explain_cache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.tasks import implicit_output
 from grampus.ledger.runs.views import ElementCounts, ElementView
@@ -39,10 +40,16 @@ def list_elements(
         f" WHERE run = ? AND idx > ? AND idx < ?{chosen} ORDER BY idx LIMIT ?",
         (run, element_index(index, 0) + after, element_index(index + 1, 0), *states, limit),
     )
+
+    def explain(element: int, state: str) -> str:
+        is_cached = state == TaskState.SUCCEEDED and graph.task(element).cache
+        return explain_cache(queries.database, run, element) if is_cached else ""
+
     return [
         ElementView(
             name=graph.label(element), number=element_number(element) or 0, state=TaskState(state),
-            reason=reason, started=started, ended=ended, attempt=attempt, sub_run=child or "",
+            reason=reason or explain(element, state),
+            started=started, ended=ended, attempt=attempt, sub_run=child or "",
         )
         for element, state, reason, started, ended, attempt, child in rows
     ]  # fmt: skip

@@ -1,0 +1,1 @@
+"""The values and keys of the task cache. See `worker/cache/DESIGN.md`."""

@@ -1,0 +1,1 @@
+"""The results that tasks with `cache` can reuse."""

@@ -1,0 +1,1 @@
+"""Watches what a task with `cache` reads. See `worker/cache/DESIGN.md`."""

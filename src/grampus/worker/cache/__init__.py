@@ -1,0 +1,1 @@
+"""Reuses the results of tasks with `cache`. See `DESIGN.md`."""

@@ -1,0 +1,183 @@
+"""Builds the record of what an attempt read, and checks whether a record still holds.
+
+All functions block on the disk. They raise NotCacheable and OSError.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import zlib
+from functools import cache
+
+import msgspec
+from msgspec import Struct
+
+from grampus.domain.cache.keys import first_difference
+from grampus.tasks.cache.stamps import ABSENT, is_within, listing, stamp, version
+from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse, NotCacheable
+
+#: Beyond this many bytes, the largest outside files are compared by their `version`.
+MAX_HASHED_BYTES = 1 << 30
+PROJECT = "{project}"
+
+
+class Observed(Struct, frozen=True):
+    """The watcher's report. See `tasks.cache.observer`."""
+
+    doubt: str = ""
+    paths: dict[str, tuple[str, str]] = {}
+    listings: dict[str, list[str]] = {}
+    own_paths: dict[str, bool] = {}
+    own_listings: dict[str, bool] = {}
+    hints: dict[str, list[str]] = {}
+    uses_network: bool = False
+
+
+class Record(Struct, forbid_unknown_fields=True):
+    """What a result depends on besides its key."""
+
+    #: Digests of the worker's variables, and of the facts about the attempt that the task used.
+    environment: dict[str, str] = {}
+    facts: dict[str, str] = {}
+    #: How each path is compared (see `Files.state`), its name, and its state.
+    paths: list[tuple[str, str, str]] = []
+    #: The tasks and workflows whose functions were used, and the modules that were looked for.
+    functions: tuple[str, ...] = ()
+    imports: tuple[str, ...] = ()
+    #: What the task used that only an age limit allows: "the network", "the clock" or "".
+    unseen: str = ""
+
+    def encode(self) -> bytes:
+        # Only `json` takes file names that aren't UTF-8.
+        return zlib.compress(json.dumps(msgspec.structs.asdict(self)).encode())
+
+    @staticmethod
+    def decode(data: bytes) -> Record:
+        return msgspec.convert(json.loads(zlib.decompress(data)), Record)
+
+
+class Files:
+    """The files that one attempt sees, compared with one record."""
+
+    def __init__(self, contents: FileContents, roots: dict[str, str], record: Record) -> None:
+        """`roots` has the folders that differ between attempts or workers, by their placeholder."""
+        self._contents, self._roots, self._record = contents, roots, record
+        #: The files that were hashed, by name.
+        self.read: dict[str, Content] = {}
+
+    def find_change(self, environment: dict[str, str], facts: dict[str, str]) -> str:
+        """Returns the first difference from the record, or ""."""
+        record = self._record
+        used = {name: facts.get(name, "") for name in record.facts}
+        if change := first_difference(record.environment | record.facts, environment | used):
+            return change
+        for how, name, before in record.paths:
+            if (now := self.state(how, name)) == before:
+                continue
+            if how in ("listing", "imports"):
+                return f"the list of files in {self.shown(name)} changed"
+            change = "appeared" if before == ABSENT else "is gone" if now == ABSENT else "changed"
+            return f"{self.shown(name)} {change}"
+        return ""
+
+    def add_project(self, observed: Observed, module: str) -> None:
+        """Records what the attempt used in its own folder, as it was before the attempt began.
+        `module` is the one that declares the task."""
+        home = f"/{module.replace('.', '/')}.py"
+        ways = dict.fromkeys(sorted(observed.own_paths), "content")
+        for name, is_read in observed.own_paths.items():
+            stem = os.path.basename(name).removesuffix(".py")
+            is_imported = stem in self._record.imports or stem == "__init__"
+            if module and name.endswith(".py") and is_imported and not is_read:
+                ways[name] = "home" if name.endswith(home) else "module"
+            self.state(ways[name], PROJECT + name)
+        reads_source = any(content.reads_source for content in self.read.values())
+        for name, how in ways.items():
+            self._add("content" if reads_source else how, PROJECT + name)
+        for name, is_whole in sorted(observed.own_listings.items()):
+            self._add("listing" if is_whole else "imports", PROJECT + name)
+
+    def add_outside(self, observed: Observed) -> None:
+        """Records all other paths. They must be as the attempt first saw them, which rules out both
+        side effects and inputs that changed midway."""
+        sizes = {path: _unchanged_size(path, seen) for path, seen in observed.paths.items()}
+        total = 0
+        for path in sorted(sizes, key=lambda path: (sizes[path], path)):
+            total += sizes[path]
+            self._add("content" if total <= MAX_HASHED_BYTES else "version", self._name(path))
+            _unchanged_size(path, observed.paths[path])
+        for path, names in sorted(observed.listings.items()):
+            if self._add("listing", self._name(path)) != _digest(names):
+                raise NotCacheable(f"the list of files in {path} changed while it ran")
+
+    def _add(self, how: str, name: str) -> str:
+        state = self.state(how, name)
+        self._record.paths.append((how, name, state))
+        return state
+
+    def state(self, how: str, name: str) -> str:
+        """Describes a folder by its whole `listing`, or by the names that matter to `imports`.
+        Describes a file by its `content`, by its `version` on this machine, or by the code that is
+        used of a `module` or of the task's `home` module."""
+        path = self._path(name)
+        if how == "listing":
+            return _digest(listing(path))
+        if how == "imports":
+            return _digest([each for each in listing(path) if self._is_importable(each)])
+        kind, status = stamp(path)
+        if status is None:
+            return without_roots(kind, self._roots)
+        status = self._contents.current_status(path, status)
+        if how == "version":
+            return f"{kind} {_boot_id()} {version(status)}"
+        use = None if how == "content" else ModuleUse(self._record.functions, how == "home")
+        content = self.read[name] = self._contents.read(path, status, use)
+        return f"{kind} {content.digest}"
+
+    def _is_importable(self, entry: str) -> bool:
+        name = entry.partition("/")[0]
+        stem, dot, _ = name.partition(".")
+        if name.endswith((".dist-info", ".egg-info")):
+            return True
+        return stem in self._record.imports and (not dot or name.endswith((".py", ".pyc", ".so")))
+
+    def shown(self, name: str) -> str:
+        if name.startswith(PROJECT):
+            return name.removeprefix(PROJECT).lstrip("/") or "its folder"
+        return self._path(name)
+
+    def _name(self, path: str) -> str:
+        for placeholder, folder in self._roots.items():
+            if is_within(path, folder):
+                return placeholder + path.removeprefix(folder)
+        return path
+
+    def _path(self, name: str) -> str:
+        placeholder, slash, rest = name.partition("/")
+        return self._roots[placeholder] + slash + rest if placeholder else name
+
+
+def without_roots(text: str, roots: dict[str, str]) -> str:
+    for placeholder, folder in roots.items():
+        text = text.replace(folder, placeholder)
+    return text
+
+
+def _unchanged_size(path: str, seen: tuple[str, str]) -> int:
+    kind, status = stamp(path)
+    if (kind, version(status)) != seen:
+        change = "was created" if seen[0] == ABSENT else "changed"
+        raise NotCacheable(f"{path} {change} while it ran")
+    return 0 if status is None else status.st_size
+
+
+def _digest(names: list[str]) -> str:
+    return hashlib.sha256(os.fsencode("\0".join(names))).hexdigest()[:32]
+
+
+@cache
+def _boot_id() -> str:
+    with open("/proc/sys/kernel/random/boot_id") as file:
+        return file.read().strip()

@@ -1,0 +1,108 @@
+"""Finds the part of a module that a task depends on, and what code mentions beyond files."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Collection
+
+_Function = ast.FunctionDef | ast.AsyncFunctionDef
+_VARIABLE = re.compile(r"GRAMPUS_[A-Z_]*")
+_CLOCK = re.compile(
+    r"\b(?:(?:utc)?now|today|getdate|curdate|get_current_time\w*|Sys\.(?:Date|time))\("
+    r"|\b(?:date|datetime|Timestamp)\.(?:now|utcnow|today)\b|\btime\.strftime\b"
+    r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|unixepoch|new Date)\(\)"
+    r"|\b(?:st_|get)[mca]time|['\"](?:now|today|yesterday)\\?['\"]"
+    r"|\b(?:current_(?:date|time|timestamp)|localtimestamp|sysdate|EPOCH(?:SECONDS|REALTIME))\b"
+    r"|(?<= )-(?:[mca]time|[mca]min|newer\w*|nt|ot)\b|\bls(?: -\w+)* -\w*t|%\([^)]*\)(?-i:T)",
+    re.IGNORECASE,
+)
+#: With these, code can depend on functions that it neither names nor calls.
+_REFLECTION = {"globals", "vars", "dir", "eval", "exec", "modules", "getmembers"}
+
+
+def mentioned_variables(text: str) -> frozenset[str]:
+    return frozenset(_VARIABLE.findall(text))
+
+
+def mentioned_clock(text: str) -> str:
+    """Returns the first words that suggest a use of the time or of a file's timestamp, or ""."""
+    found = _CLOCK.search(text)
+    return "" if found is None else found[0] + (")" if found[0].endswith("(") else "")
+
+
+def used_code(source: bytes, used: Collection[str], is_home: bool) -> str | None:
+    """Returns an imported module without its comments, and without the tasks and workflows that
+    were not `used` and that the remaining code never names. Returns None if it can't be parsed.
+
+    `is_home`: it declares the running task. Other modules keep the signatures of their tasks,
+    because whoever imports them may look at those."""
+    try:
+        module = ast.parse(source)
+    except (SyntaxError, ValueError, RecursionError):
+        return None
+    imported = _imported_from_grampus(module)
+    module.body = [node for node in module.body if not _is_main_block(node)]
+    unused = [
+        node
+        for node in module.body
+        if isinstance(node, _Function) and node.name not in used and _is_declared(node, imported)
+    ]
+    names = _names([node for node in module.body if node not in unused])
+    while named := [node for node in unused if node.name in names or names & _REFLECTION]:
+        unused = [node for node in unused if node not in named]
+        names |= _names(named)
+    for node in unused:
+        node.body = [ast.Expr(ast.Constant(ast.get_docstring(node, clean=False)))]
+        # Decorators and defaults are evaluated on import, so other calls there may have effects.
+        calls = (each.func for each in ast.walk(node) if isinstance(each, ast.Call))
+        if is_home and all(_grampus_name(each, imported) for each in calls):
+            module.body.remove(node)
+    return ast.unparse(module)
+
+
+def _imported_from_grampus(module: ast.Module) -> dict[str, str]:
+    return {
+        alias.asname or alias.name: alias.name
+        for node in module.body
+        if isinstance(node, ast.ImportFrom) and node.module == "grampus" and not node.level
+        for alias in node.names
+    }
+
+
+def _grampus_name(node: ast.expr, imported: dict[str, str]) -> str:
+    match node:
+        case ast.Name(id=name):
+            return imported.get(name, "")
+        case ast.Attribute(value=ast.Name(id="grampus"), attr=name):
+            return name
+    return ""
+
+
+def _is_declared(function: _Function, imported: dict[str, str]) -> bool:
+    """Returns True if only Grampus gets hold of the function, and so sees each use of it."""
+    match function.decorator_list:
+        case [ast.Call(func=decorator)] | [decorator]:
+            return _grampus_name(decorator, imported) in ("task", "workflow")
+    return False
+
+
+def _is_main_block(node: ast.stmt) -> bool:
+    if not isinstance(node, ast.If) or node.orelse:
+        return False
+    return ast.unparse(node.test) == "__name__ == '__main__'"
+
+
+def _names(statements: Collection[ast.stmt]) -> set[str]:
+    """Returns the module-level names that the statements may use or define."""
+    names: set[str] = set()
+    for statement in statements:
+        for node in ast.walk(statement):
+            match node:
+                case ast.Name(id=name) | ast.FunctionDef(name=name) | ast.ClassDef(name=name):
+                    names.add(name)
+                case ast.alias(name=name, asname=alias):
+                    names.add(alias or name)
+                case ast.Attribute(attr="modules" | "getmembers" as name):
+                    names.add(name)
+    return names

@@ -1,0 +1,128 @@
+"""Describes what an attempt could use besides its key, and decides what its record must hold."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+
+from msgspec import Struct
+
+from grampus.domain.cache.keys import digest
+from grampus.domain.graph import templated_fields
+from grampus.domain.templates.template import texts_in
+from grampus.domain.workflow import Python
+from grampus.protocol import Invocation
+from grampus.tasks.launch import PythonEnvironment, identity_variables, plan
+from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
+from grampus.worker.cache.records import PROJECT, Files, Observed, Record, without_roots
+from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables
+
+_READERS = "the use of its result by other tasks"
+_ADVICE = 'To allow that, set an age limit such as cache="6h"'
+
+
+class Surroundings(Struct, frozen=True):
+    """It is written to disk, so it holds only digests of values."""
+
+    #: See `Files`.
+    roots: dict[str, str]
+    environment: dict[str, str]
+    facts: dict[str, str]
+    #: The module of a Python task, or "".
+    module: str
+    #: What the task's command and arguments mention.
+    definition: Content
+    expires: bool
+
+
+def surroundings_of(
+    invocation: Invocation,
+    variables: dict[str, str],
+    python: PythonEnvironment | None,
+    project: str,
+    worker_folder: str,
+) -> Surroundings:
+    """`variables` are those that the worker gives the task, and `project` has its files."""
+    assert invocation.cache is not None
+    task, salt = plan(invocation.spec).task, invocation.cache.salt
+    roots = {PROJECT: os.path.realpath(project)}
+    interpreter = [sys.executable, __file__]
+    if python is not None:
+        roots["{environment}"] = os.path.dirname(os.path.dirname(python.python))
+        interpreter += [python.python, python.packages]
+    roots["{worker}"] = worker_folder
+    if task.python is not None:
+        search_path = (variables | task.env).get("PATH")
+        interpreter.append(shutil.which(task.python, path=search_path) or "")
+    environment = {"its Python interpreter": without_roots(" ".join(interpreter), roots)}
+    for name, text in sorted(variables.items()):
+        if not name.startswith("GRAMPUS_"):
+            environment[f"the variable {name}"] = text
+    text = "\n".join(texts_in([part.value for part in templated_fields(task)]))
+    return Surroundings(
+        roots,
+        {name: digest(value, salt) for name, value in environment.items()},
+        {name: digest(value, salt) for name, value in _facts(invocation).items()},
+        task.action.call.partition(":")[0] if isinstance(task.action, Python) else "",
+        Content("", mentioned_variables(text), mentioned_clock(text)),
+        invocation.cache.expires,
+    )
+
+
+def _facts(invocation: Invocation) -> dict[str, object]:
+    """Returns what a task can find out about its attempt. Only those that it uses count."""
+    fields = ("run", "version", "task", "attempt", "fencing_token", "params", "gpus")
+    return {
+        **{f"context().{name}": getattr(invocation, name) for name in fields},
+        "context().tick": (invocation.tick, invocation.tz),
+        "context().tick_start": (invocation.tick_start or invocation.tick, invocation.tz),
+        "context().__dict__": invocation.fencing_token,
+        **identity_variables(invocation),
+        "GRAMPUS_SPEC": invocation.fencing_token,
+        "GRAMPUS_GPUS": invocation.gpus,
+        _READERS: (invocation.result_is_read, invocation.files_are_read),
+    }
+
+
+def make_record(
+    contents: FileContents, around: Surroundings, observed: Observed, has_warnings: bool
+) -> Record:
+    """Returns the record of an attempt that has succeeded. Raises NotCacheable and OSError."""
+    if observed.doubt:
+        raise NotCacheable(observed.doubt)
+    if observed.uses_network and not around.expires:
+        raise NotCacheable(f"it used the network. {_ADVICE}")
+    record = Record(
+        around.environment,
+        functions=tuple(observed.hints.get("function", ())),
+        imports=tuple(observed.hints.get("import", ())),
+    )
+    files = Files(contents, around.roots, record)
+    files.add_project(observed, around.module)
+    files.add_outside(observed)
+    code = {"its definition": around.definition}
+    code |= {files.shown(name): content for name, content in files.read.items()}
+    clock = _find_clock(code)
+    if clock and not around.expires:
+        raise NotCacheable(f"it may depend on the time, as {clock}. {_ADVICE}")
+    record.unseen = "the network" if observed.uses_network else "the clock" if clock else ""
+    used = {f"context().{name}" for name in observed.hints.get("context", ())}
+    used.update(*(content.variables for content in code.values()))
+    if has_warnings:
+        used.add(_READERS)  # Some warnings are failures once another task needs the result.
+    # Code may complete a name such as GRAMPUS_TICK_ at run time.
+    prefixes = tuple(name for name in used if name.endswith("_"))
+    for name, value in around.facts.items():
+        if name in used or name.startswith(prefixes):
+            record.facts[name] = value
+    return record
+
+
+def _find_clock(code: dict[str, Content]) -> str:
+    for name, content in code.items():
+        if content.clock:
+            return f"{name} mentions {content.clock}"
+        if name.endswith(("/bin/date", "/bin/stat")):
+            return f"it ran {name}"
+    return ""
