@@ -45,8 +45,7 @@ def held_folder(text):
 @pytest.mark.parametrize(
     ("command", "name"),
     [
-        ("truncate -s 300M out/weights", "weights"),
-        ("cd out && seq 1200 | xargs touch", "1200"),
+        ("truncate -s 65G out/weights", "weights"),
         (r"touch 'out/a\b'", r"a\b"),
         ('echo "$KEY" > out/config', "config"),
     ],
@@ -63,6 +62,15 @@ def test_a_requested_file_that_cannot_be_kept_fails_once_and_stays(
     assert (held / "out" / name).exists()
     client.delete(run)
     until(lambda: not held.exists())
+
+
+def test_large_and_many_files_reach_the_next_task(client, run_tasks):
+    command = "mkdir out; cd out; truncate -s 257M weights; seq 1200 | xargs touch"
+    run = run_tasks(
+        a={"shell": command, "files": ["out"]},
+        b={"shell": "cd {{ tasks.a.files }}/out; ls | wc -l; stat -c %s weights"},
+    )
+    assert printed(client, run, "b").split() == ["1201", str(257 << 20)]
 
 
 def test_a_link_fails_only_a_task_whose_files_are_read(run_tasks):

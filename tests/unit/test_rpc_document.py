@@ -87,7 +87,7 @@ def test_names_the_real_limits() -> None:
         f"processes at most {limits.max_running_requests} requests",
         f"more than {limits.max_unsent_bytes // 1024**2} MiB",
         f"at most {INLINE_LIMIT // 1024} KiB",
-        f"at most {BLOB_LIMIT // 1024**2} MiB",
+        f"at most {BLOB_LIMIT // 1024**3} GiB",
     ):
         assert said in " ".join(DOCUMENT.split()), said
     assert all(f"`{kind}`" in DOCUMENT for kind in KINDS)

@@ -10,7 +10,7 @@ import pytest
 
 from grampus.domain.flow.conditions import Condition
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.domain.run import BLOB_LIMIT, TaskState, Value
+from grampus.domain.run import IN_MEMORY_LIMIT, TaskState, Value
 from grampus.domain.workflow import Shell, StartWorkflow, Task
 from grampus.errors import NotFound
 from grampus.ledger.runs.apply.work import decisions
@@ -314,7 +314,7 @@ def test_a_lost_result_of_an_element_fails_the_map(is_used: bool) -> None:
 def test_results_that_are_too_large_together_fail_the_map_only_if_a_task_uses_them(
     is_used: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(map_work, "BLOB_LIMIT", 6)
+    monkeypatch.setattr(map_work, "IN_MEMORY_LIMIT", 6)
     leader = Leader()
     last = [Task("b", Shell("echo {{ tasks.m.output }}"))] if is_used else []
     command = asyncio.run(collected(leader, a_collection(leader, *last)))
@@ -331,7 +331,7 @@ def test_results_wait_until_they_fit_into_memory_beside_those_of_others(output: 
     async def collect() -> Any:
         made: Any = do_map_work
         async with asyncio.timeout(30):
-            async with outputs.reserve(BLOB_LIMIT - 6):
+            async with outputs.reserve(IN_MEMORY_LIMIT - 6):
                 collecting = asyncio.create_task(made(leader, leader, 1, work, outputs))
                 for _ in range(100):
                     await asyncio.sleep(0)

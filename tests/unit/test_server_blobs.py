@@ -249,7 +249,7 @@ async def test_a_batch_counts_only_when_a_majority_has_each_blob(
     assert list(sizes.values()) == [3, 250, 3, 14, -1]
     assert [others.stores[2].size(hash) for hash in files] == [3, 250, 3]
 
-    def full(*args: object) -> None:
+    def full(*args: object, **named: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     monkeypatch.setattr(here, "put_many", full)
@@ -316,7 +316,7 @@ async def test_a_server_that_hangs_does_not_delay_the_fetch_of_a_blob(
     """Neither does a slow disk that keeps the common threads busy."""
     monkeypatch.setattr(blob_replication, "NEXT_SERVER_S", 0.05)
 
-    def full(*args: object) -> None:
+    def full(*args: object, **named: object) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     servers = [SimpleNamespace(id=id, name=f"s{id}") for id in (1, 2, 3, 4)]

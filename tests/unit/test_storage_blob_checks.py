@@ -11,8 +11,9 @@ from grampus.errors import NotFound, Refused
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, PutBlob
 from grampus.scheduler.workers.blob_handler import BlobHandler
-from grampus.storage.blob_store import RESERVE_BYTES, LocalBlobStore
+from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
+from grampus.system.disk_space import RESERVE_BYTES
 from grampus.worker.staging.blob_transfer import BlobTransfer
 
 DATA = b"1" * 1000

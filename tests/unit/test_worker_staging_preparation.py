@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
+from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -52,6 +53,9 @@ class NoBlobs:
 
     def has(self, hash: str) -> bool:
         return False
+
+    def watching(self, hash: str, on_progress: object) -> nullcontext[None]:
+        return nullcontext()
 
     async def fetch(self, hash: str) -> None:
         raise self.error

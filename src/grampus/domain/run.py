@@ -84,7 +84,11 @@ INLINE_LIMIT = 16 * 1024
 SECRET_IN_RESULT = "grampus:SecretInResult"
 #: Likewise, if its result or its files could not be kept.
 OUTPUT_NOT_KEPT = "grampus:OutputNotKept"
-BLOB_LIMIT = 256 * 1024 * 1024
+#: Maximum size of a result, and of the files of an attempt.
+BLOB_LIMIT = 64 * 1024**3
+#: Maximum size of what is held in memory as a whole, such as a notebook or an HTTP response. Up to
+#: apply version 8, it was the limit of all blobs.
+IN_MEMORY_LIMIT = 256 * 1024 * 1024
 
 
 def describe_lost_output(run: str, task: str) -> str:

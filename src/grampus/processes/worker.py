@@ -45,7 +45,6 @@ from grampus.worker.last_options import LastOptionsFile
 from grampus.worker.offer import Offer
 from grampus.worker.seen_history import load_histories
 from grampus.worker.server_selection import Address
-from grampus.worker.staging.blob_cleanup import BlobCleanup
 
 log = logging.getLogger("grampus.worker")
 
@@ -83,7 +82,7 @@ async def run_worker(
             make_relay=lambda host: make_relay(config.data, host, access, config.relay),
             pass_env=config.pass_env, offer=Offer.of(config),
         )  # fmt: skip
-        cleanup = BlobCleanup(blobs, SystemClock())
+        cleanup = worker.enable_eviction()
         try:
             async with asyncio.TaskGroup() as group:
                 background = [

@@ -57,6 +57,8 @@ class HasBlob(Struct, frozen=True, array_like=True, tag="has-blob"):
     hash: str
     #: True if the answer is to have `spare`.
     wants_spare: bool = False
+    #: True if the answer is to have `received`.
+    resumes: bool = False
 
 
 class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
@@ -74,6 +76,8 @@ class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
     offset: int
     data: bytes
     last: bool
+    #: Size of the whole blob, for which the receiver books room; 0 if the sender does not say.
+    size: int = 0
 
 
 class PutBlobs(Struct, frozen=True, array_like=True, tag="put-blobs"):
@@ -102,3 +106,5 @@ class BlobPiece(Struct, frozen=True, array_like=True, tag="blob-piece"):
     data: bytes = b""
     #: How many bytes the disk of the server can spare, or -1 if it does not say.
     spare: int = -1
+    #: For a HasBlob with `resumes`: how many bytes of a missing blob have arrived. Otherwise -1.
+    received: int = -1

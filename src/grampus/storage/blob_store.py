@@ -28,6 +28,8 @@ from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import content_hash
 from grampus.storage.blob_checks import BlobChecks
 from grampus.storage.blob_threads import sync_together
+from grampus.storage.partial_blobs import PartialBlobs, out_of_order
+from grampus.system.disk_space import free_and_reserve
 
 log = logging.getLogger("grampus.blobs")
 
@@ -36,8 +38,6 @@ _HASH = re.compile(r"[0-9a-f]{64}\Z")
 _PIECE = 1024 * 1024
 #: Maximum number of files that `put_many` has open.
 _OPEN_FILES = 64
-#: Bytes of the disk that are not spare; on a small disk a tenth of it.
-RESERVE_BYTES = 2 << 30
 
 
 class DiskFull(Refused, OSError):
@@ -78,19 +78,11 @@ class NewBlob:
         self._digest.update(data)
         self._file.write(data)
 
-    def read_written(self) -> None:
-        """Hashes the bytes that the file had when it was opened."""
-        while piece := self._file.read(_PIECE):
-            self._digest.update(piece)
-
     def seal(self, hash: str | None) -> str:
         """Syncs the bytes, and returns their hash. Raises InvalidInput if `hash` differs."""
         self._file.flush()
         found = self._digest.hexdigest()
-        if hash not in (None, found):
-            raise InvalidInput(
-                [Problem("the bytes are not those of the hash", found=found, allowed=hash or "")]
-            )
+        _require_hash(found, hash)
         os.fsync(self._file.fileno())
         return found
 
@@ -107,6 +99,10 @@ class LocalBlobStore:
         self.backups = 0
         self._lock = threading.Lock()
         self._checks, self._checks_lock = BlobChecks(), threading.Lock()
+        self._partial = PartialBlobs()
+        #: By the first digits of a hash. Checking a large blob takes minutes, so only one thread
+        #: does it.
+        self._checking: dict[str, threading.Lock] = {}
         for left in self._incoming.iterdir():
             left.unlink()
 
@@ -137,8 +133,10 @@ class LocalBlobStore:
     def intact_size(self, hash: str) -> int:
         """Like `size`, but first sets the blob aside if it is damaged."""
         if not self.is_checked(hash):
-            with contextlib.suppress(FileNotFoundError):
-                self._check(hash)
+            turn = self._checking.setdefault(hash[:3], threading.Lock())
+            with turn, contextlib.suppress(FileNotFoundError):
+                if not self.is_checked(hash):
+                    self._check(hash)
         return self.size(hash)
 
     def _check(self, hash: str) -> None:
@@ -172,7 +170,7 @@ class LocalBlobStore:
         """Returns how many bytes can be stored before the disk is short of space for the log, the
         ledger and what people save."""
         free, reserve = self._space()
-        return max(free - reserve, 0)
+        return max(free - reserve - self._partial.booked_bytes(), 0)
 
     def require_spare(self, size: int) -> None:
         """Raises DiskFull if `size` bytes from a task would reach into the reserve."""
@@ -188,9 +186,7 @@ class LocalBlobStore:
 
     def _space(self) -> tuple[int, int]:
         """Returns the free bytes of the disk, and its reserve."""
-        disk = os.statvfs(self._folder)
-        reserve = min(RESERVE_BYTES, disk.f_blocks * disk.f_frsize // 10)
-        return disk.f_bavail * disk.f_frsize, reserve
+        return free_and_reserve(self._folder)
 
     def begin(self, limit: int = BLOB_LIMIT) -> NewBlob:
         """Returns an empty file for the bytes of a blob."""
@@ -199,13 +195,16 @@ class LocalBlobStore:
     def complete(self, new: NewBlob, hash: str | None) -> str:
         """Stores a blob durably, and returns its hash. Raises InvalidInput if `hash` differs."""
         hash = new.seal(hash)
+        self._name_durably(new.path, hash)
+        return hash
+
+    def _name_durably(self, synced: Path, hash: str) -> None:
         final = self.path(hash)
         if not final.parent.is_dir():
             final.parent.mkdir(mode=0o700, exist_ok=True)
             _sync(self._folder)
-        self._name_file(new.path, hash)
+        self._name_file(synced, hash)
         _sync(final.parent)
-        return hash
 
     def renew(self, hash: str) -> int:
         """Marks the blob as new, so that the cleanup keeps it. Returns its `intact_size`."""
@@ -262,6 +261,35 @@ class LocalBlobStore:
             self.put_pieces(hash, iter(lambda: file.read(_PIECE), b""))
         return hash
 
+    def adopt(self, path: str) -> str:
+        """Stores a file that nobody changes any more by linking it, and returns its hash. Delete
+        the original with `remove_source`. Raises DiskFull."""
+        self.require_spare(1)  # The file may reach into the reserve.
+        link = self._temporary()
+        with open(path, "rb") as file:
+            try:
+                os.fchmod(file.fileno(), 0o600)
+                os.link(path, link)
+            except OSError:  # It is on another file system, or belongs to another user.
+                return self.put_file(file, 0)
+            try:
+                hash = hashlib.file_digest(file, "sha256").hexdigest()
+                os.utime(link)
+                os.fsync(file.fileno())
+                self._name_durably(link, hash)
+            finally:
+                link.unlink(missing_ok=True)
+        return hash
+
+    def remove_source(self, path: str, hash: str) -> None:
+        """Deletes the file from which a blob was made. Unlike a plain `unlink`, this doesn't cause
+        another check of the blob."""
+        # Freeing a large file takes long. It happens at `close`, after the lock is released.
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as file, self._checks_lock:
+            before = os.fstat(file.fileno())
+            os.unlink(path)
+            self._checks.carry_over(hash, before, os.fstat(file.fileno()))
+
     def put_pieces(self, hash: str, pieces: Iterable[bytes], limit: int = BLOB_LIMIT) -> None:
         """Stores a blob durably. Raises InvalidInput if the bytes do not match `hash`, or are more
         than `limit`."""
@@ -311,47 +339,63 @@ class LocalBlobStore:
             for path in unnamed.values():
                 os.unlink(path)
 
-    def append(self, hash: str, offset: int, data: bytes, last: bool, by: str = "") -> None:
-        """Appends a part of an upload. The parts arrive in order, and the `last` one completes the
+    def append(
+        self, hash: str, offset: int, data: bytes, last: bool, by: str = "", size: int = 0
+    ) -> None:
+        """Appends a part of a transfer. The parts arrive in order, and the `last` one completes the
         blob. If the disk is full, the parts before it are deleted, because the log needs space.
 
-        Uploads of the same blob with different `by`, the name of the sender, are independent."""
-        temporary, whole = self._upload(hash, by), self._temporary()
+        `by` names the worker that sends it. Transfers from different ones are independent. The
+        first part books room for `size` bytes, or raises DiskFull."""
         if self.renew(hash) >= 0:
             # Another sender may have completed the blob since the last part.
-            temporary.unlink(missing_ok=True)
+            self.discard_upload(hash, by)
             return
-        with self._lock:
-            flags = os.O_RDWR | os.O_CREAT | (os.O_TRUNC if offset == 0 else 0)
+        if (size := max(size, offset + len(data))) > BLOB_LIMIT:
+            raise InvalidInput([_too_large(size, BLOB_LIMIT)])
+        if offset == 0:
+            self._book(hash, by, size)
+        if (partial := self._partial.find(hash, by)) is None:
+            raise out_of_order(offset, 0)
+        with partial.lock:
             try:
                 self.require_room(len(data))
-                with open(os.open(temporary, flags, 0o600), "r+b") as file:
-                    size = file.seek(0, os.SEEK_END)
-                    if size != offset:
-                        raise InvalidInput(
-                            [Problem("a piece out of order", found=str(offset), allowed=str(size))]
-                        )
-                    if size + len(data) > BLOB_LIMIT:
-                        raise InvalidInput([_too_large(size + len(data), BLOB_LIMIT)])
-                    file.write(data)
+                partial.write(offset, data, last)
                 if last:
-                    # Under its own name, a sender that begins again cannot change it any more.
-                    temporary.rename(whole)
+                    _require_hash(partial.digest.hexdigest(), hash)
+                    self._name_durably(partial.path, hash)
+            except FileNotFoundError:  # Another thread has completed or restarted the transfer.
+                if self.size(hash) < 0:
+                    raise out_of_order(offset, 0) from None
             except OSError:
-                temporary.unlink(missing_ok=True)
+                self.discard_upload(hash, by)
                 raise
-        if last:
-            with NewBlob(whole) as new:
-                new.read_written()
-                self.complete(new, hash)
+            finally:
+                if last and self._partial.find(hash, by) is partial:
+                    self.discard_upload(hash, by)
+
+    def _book(self, hash: str, by: str, size: int) -> None:
+        self.discard_idle_uploads()
+        with self._lock:
+            self.discard_upload(hash, by)
+            if by:
+                self.require_spare(size)
+            else:
+                self.require_room(size + self._partial.booked_bytes())
+            self._partial.begin(hash, by, self._temporary(), size)
+
+    def received(self, hash: str, by: str = "") -> int:
+        """Returns the offset at which a transfer continues. It doesn't block."""
+        partial = self._partial.find(hash, by)
+        return 0 if partial is None else partial.size
 
     def discard_upload(self, hash: str, by: str = "") -> None:
-        """Deletes an incomplete upload."""
-        self._upload(hash, by).unlink(missing_ok=True)
+        """Deletes an incomplete transfer."""
+        self._partial.discard(hash, by)
 
-    def _upload(self, hash: str, by: str) -> Path:
-        self.path(hash)
-        return self._incoming / f"{hash}.{content_hash(by.encode())[:16]}"
+    def discard_idle_uploads(self) -> None:
+        """Deletes the incomplete transfers that nobody has continued for a while."""
+        self._partial.discard_idle()
 
     def remove(self, hash: str, before: float) -> None:
         """Deletes the blob unless it was stored or renewed since `before`, in seconds of Unix
@@ -386,6 +430,13 @@ def _sync(*folders: Path | str) -> None:
     finally:
         for fd in fds:
             os.close(fd)
+
+
+def _require_hash(found: str, hash: str | None) -> None:
+    if hash not in (None, found):
+        raise InvalidInput(
+            [Problem("the bytes are not those of the hash", found=found, allowed=hash or "")]
+        )
 
 
 def _too_large(size: int, limit: int) -> Problem:

@@ -20,7 +20,7 @@ from typing import Any, BinaryIO, get_args
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.run import BLOB_LIMIT, OUTPUT_NOT_KEPT, Encoding
+from grampus.domain.run import BLOB_LIMIT, IN_MEMORY_LIMIT, OUTPUT_NOT_KEPT, Encoding
 from grampus.tasks.failure import TaskFailure, as_utf8
 
 #: Size limit of what a shell task writes, in bytes.
@@ -62,13 +62,22 @@ class MalformedOutput(Exception):
 
 def write_value(path: str, encoding: str, data: bytes) -> None:
     """Writes an encoded output. Called by the runner. Raises TaskFailure if it is too large."""
-    if len(data) > BLOB_LIMIT:
+    check_size(len(data), _limit_of(encoding))
+    _write(path, _MAGIC + encoding.encode() + b"\n", data)
+
+
+def check_size(size: int, limit: int = BLOB_LIMIT) -> None:
+    """Raises TaskFailure if a result is too large."""
+    if size > limit:
         raise TaskFailure(
-            f"the result has {len(data):,} bytes, more than {BLOB_LIMIT:,}; write it to a shared "
+            f"the result has {size:,} bytes, more than {limit:,}; write it to a shared "
             "disk or a database and return where it is",
             (OUTPUT_NOT_KEPT,),
         )
-    _write(path, _MAGIC + encoding.encode() + b"\n", data)
+
+
+def _limit_of(encoding: str) -> int:
+    return IN_MEMORY_LIMIT if encoding == "notebook" else BLOB_LIMIT
 
 
 def write_error(
@@ -77,7 +86,7 @@ def write_error(
     """Writes the reason of a failure, and the notebook that was executed. Called by the runner."""
     names = [name[:200] for name in exception[:32]]
     body = {"error": as_utf8(error[:ERROR_LIMIT])[:ERROR_LIMIT], "exception": names}
-    if notebook is None or len(notebook) > BLOB_LIMIT:
+    if notebook is None or len(notebook) > IN_MEMORY_LIMIT:
         _write(path, _MAGIC + b"error\n", json.dumps(body).encode(), _written_by_task(path))
     else:
         _write(path, _MAGIC + b"failed\n", json.dumps(body).encode(), b"\n", notebook)
@@ -150,13 +159,13 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
     encoding = next((each for each in get_args(Encoding) if each.encode() == kind), None)
     if shell or encoding is None or not newline:
         raise MalformedOutput("$GRAMPUS_OUTPUT starts with a header that only grampus may write")
-    if size - offset > BLOB_LIMIT:
-        raise MalformedOutput(f"the result has {size - offset:,} bytes, more than {BLOB_LIMIT:,}")
+    if size - offset > (limit := _limit_of(encoding)):
+        raise MalformedOutput(f"the result has {size - offset:,} bytes, more than {limit:,}")
     return TaskOutput(encoding, size - offset, offset)
 
 
 def _stopped_notebook(file: BinaryIO, may_keep: Callable[[bytes], bool]) -> TaskOutput | None:
-    offset, data = file.tell(), file.read(BLOB_LIMIT)
+    offset, data = file.tell(), file.read(IN_MEMORY_LIMIT)
     try:
         json.loads(data)
     except (ValueError, RecursionError):

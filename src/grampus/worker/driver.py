@@ -56,6 +56,7 @@ from grampus.worker.process import warden_messages
 from grampus.worker.process.secret_files import folder_of
 from grampus.worker.registration import Registration
 from grampus.worker.server_link import Peer, ServerLink
+from grampus.worker.staging.blob_cleanup import BlobCleanup
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses
@@ -157,7 +158,7 @@ class Worker:
             checkpoints = CheckpointDirectory.open_shared(Path(offer.checkpoint_dir), cluster)
         self._logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=checkpoints)
         history = WriteHistory(folder / "habits")
-        transfer = BlobTransfer(blobs, self._request)
+        transfer = self._transfer = BlobTransfer(blobs, self._request)
         installer = installer_environment(settings.env, os.environ)
         self._shared = SharedFolders(
             folder, installer, self._clock, transfer.path, lambda: self._send_health()
@@ -270,6 +271,12 @@ class Worker:
         self._link: ServerLink | None = None
         self._tasks: asyncio.TaskGroup | None = None
         self._loops: list[asyncio.Task[None]] = []
+
+    def enable_eviction(self) -> BlobCleanup:
+        """Lets the worker evict blobs. Don't call it if a server shares the store."""
+        cleanup = BlobCleanup(self._transfer.blobs, self._clock, self._staged.blobs_in_use)
+        self._transfer.cleanup = cleanup
+        return cleanup
 
     async def run(self) -> None:
         """Runs until `stop` or `detach` is called, or until cancelled. Raises StorageFailed if the

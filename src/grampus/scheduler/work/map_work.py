@@ -12,7 +12,7 @@ import msgspec
 from grampus.clock import Clock
 from grampus.domain.flow.elements import MAX_ITEM_BYTES
 from grampus.domain.graph import references_of
-from grampus.domain.run import BLOB_LIMIT, INLINE_LIMIT, Encoding, Value
+from grampus.domain.run import IN_MEMORY_LIMIT, INLINE_LIMIT, Encoding, Value
 from grampus.domain.scalars.size import format_size
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command
@@ -105,7 +105,7 @@ async def do_map_work(
     if size is None:
         return None
     output, reason = None, ""
-    if size <= BLOB_LIMIT:
+    if size <= IN_MEMORY_LIMIT:
         try:
             # Results of other lists may be read at the same time.
             async with outputs.reserve(size):

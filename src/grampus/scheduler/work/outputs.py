@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Protocol
 
 from grampus.clock import Clock
-from grampus.domain.run import BLOB_LIMIT, Value, describe_lost_output
+from grampus.domain.run import IN_MEMORY_LIMIT, Value, describe_lost_output
 from grampus.errors import GrampusError, NotFound
 from grampus.scheduler.expressions.evaluator import EvaluationFailed
 
@@ -69,9 +69,9 @@ class TaskOutputs:
 
     @asynccontextmanager
     async def reserve(self, size: int) -> AsyncIterator[None]:
-        """Waits until that many bytes can be in memory: together at most BLOB_LIMIT."""
+        """Waits until that many bytes can be in memory: together at most IN_MEMORY_LIMIT."""
         async with self._turn, self._released:
-            await self._released.wait_for(lambda: self._reserved + size <= BLOB_LIMIT)
+            await self._released.wait_for(lambda: self._reserved + size <= IN_MEMORY_LIMIT)
             self._reserved += size
         try:
             yield

@@ -6,18 +6,22 @@ report will reference it next. A blob that is missing on this server is fetched 
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
-from grampus.errors import NotFound, Refused
+from grampus.errors import NoQuorum, NotFound, Refused
 from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.upload_limits import UploadLimits
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 
 #: Size of one part of a blob, in bytes.
 PIECE_BYTES = 4 * 1024 * 1024
+#: How long one request replicates a blob, in seconds. The worker then asks again, and the transfers
+#: resume. It is less than a worker waits for an answer.
+REPLICATION_TURN_S = 45.0
 
 
 class BlobPeers(Protocol):
@@ -54,7 +58,12 @@ class BlobHandler:
                 await on_blob_thread(self._blobs.discard_upload, hash, by)
             self._uploads.on_piece(worker, message.hash, message.last, now)
         answering = partial(self._answer, message, worker)
-        found, peers = await on_blob_thread(answering), self._peers
+        try:
+            found, peers = await on_blob_thread(answering), self._peers
+        except Refused:
+            # Results that wait for room must not keep smaller ones out.
+            self._uploads.forget(worker, message.hash)
+            raise
         if peers is None:
             return found
         if isinstance(message, GetBlob):
@@ -63,7 +72,11 @@ class BlobHandler:
                     await peers.require(message.hash)
                     return await on_blob_thread(self._answer, message)
         elif found.size >= 0:
-            await peers.replicate(message.hash)
+            try:
+                async with asyncio.timeout(REPLICATION_TURN_S):
+                    await peers.replicate(message.hash)
+            except TimeoutError:
+                raise NoQuorum("it is still being copied to the other servers") from None
         return found
 
     async def answer_batch(self, message: HasBlobs | PutBlobs) -> BlobSizes:
@@ -79,16 +92,23 @@ class BlobHandler:
         match message:
             case HasBlob():
                 spare = self._blobs.spare_bytes() if message.wants_spare else -1
-                return BlobPiece(self._blobs.renew(message.hash), spare=spare)
+                received = self._blobs.received(message.hash, worker) if message.resumes else -1
+                return BlobPiece(self._blobs.renew(message.hash), spare=spare, received=received)
             case GetBlob():
                 size = self._blobs.intact_size(message.hash)
                 if size < 0:
                     return BlobPiece(-1)
                 return BlobPiece(size, self._blobs.read(message.hash, message.offset, PIECE_BYTES))
             case PutBlob():
-                if worker and len(message.data) > self._blobs.spare_bytes():
-                    self._blobs.discard_upload(message.hash, worker)
-                    raise Refused("the leader's disk is almost full: free some space there")
                 piece = message.hash, message.offset, message.data, message.last
-                self._blobs.append(*piece, by=worker)
+                try:
+                    if worker and not message.size:  # Earlier releases book nothing.
+                        self._blobs.require_spare(len(message.data))
+                    self._blobs.append(*piece, by=worker, size=message.size)
+                except DiskFull:
+                    if not worker:
+                        raise
+                    self._blobs.discard_upload(message.hash, worker)
+                    text = "the leader's disk is almost full: free some space there"
+                    raise Refused(text) from None
                 return BlobPiece(self._blobs.size(message.hash))

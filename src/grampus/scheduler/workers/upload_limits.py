@@ -28,6 +28,9 @@ class UploadLimits:
             del self._last_piece[key]
         return stale
 
+    def forget(self, worker: str, hash: str) -> None:
+        self._last_piece.pop((worker, hash), None)
+
     def on_piece(self, worker: str, hash: str, last: bool, now: int) -> None:
         """Records a part of an upload. Raises Refused if the worker has too many uploads."""
         key = worker, hash

@@ -11,13 +11,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 
 from grampus.clock import SystemClock
 from grampus.errors import GrampusError
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.server.maintenance.blob_replication import BlobReplicator
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 
 log = logging.getLogger("grampus.blobs")
@@ -49,6 +50,7 @@ class BlobRepair:
         while True:
             before = self.missing
             try:
+                await on_blob_thread(self._blobs.discard_idle_uploads)
                 await self._check_share()
                 await self.run_once()
             except (GrampusError, OSError) as error:
@@ -73,9 +75,10 @@ class BlobRepair:
             RunQueries.named_blobs, after, PAGE_SIZE
         ):
             for hash in await on_blob_thread(self._missing_of, page):
-                if await self._replicator.fetch(hash):
-                    fetched += 1
-                    self.missing = max(0, self.missing - 1)
+                with suppress(DiskFull):  # Smaller blobs may still fit.
+                    if await self._replicator.fetch(hash):
+                        fetched += 1
+                        self.missing = max(0, self.missing - 1)
             after = page[-1]
         self.missing = await self._count_missing()
         if fetched or self.missing != self._reported_missing:

@@ -322,11 +322,14 @@ class BlobReplicator:
     ) -> bool:
         """Fetches a blob from one node. Returns False if that node does not have it. Several nodes
         may be asked at the same time: `transfer` is held by the one whose blob is stored."""
-        got, offset = await request(GetBlob(hash, 0)), 0
+        offset = self._blobs.received(hash)
+        got = await request(GetBlob(hash, offset))
         async with transfer:
             while isinstance(got, BlobPiece) and got.size >= 0:
                 last = offset + len(got.data) >= got.size
-                await on_blob_thread(self._blobs.append, hash, offset, got.data, last)
+                await on_blob_thread(
+                    self._blobs.append, hash, offset, got.data, last, size=got.size
+                )
                 offset += len(got.data)
                 if last:
                     return True

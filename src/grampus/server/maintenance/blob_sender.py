@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from grampus.cluster.blob_upload import upload_blob
 from grampus.consensus.peers.connections import Peers
 from grampus.errors import ProtocolError
-from grampus.protocol import BlobPiece, BlobSizes, HasBlob, HasBlobs, Message, PutBlob, PutBlobs
+from grampus.protocol import BlobSizes, HasBlobs, Message, PutBlob, PutBlobs
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_threads import on_blob_thread
 
@@ -25,16 +26,7 @@ class BlobSender:
 
     async def send(self, hash: str) -> None:
         """Sends a blob of the local store, unless the server has it."""
-        found = await self._request(HasBlob(hash))
-        if isinstance(found, BlobPiece) and found.size >= 0:
-            return
-        size = await on_blob_thread(self._blobs.size, hash)
-        offset, last = 0, False
-        while not last:
-            data = await on_blob_thread(self._blobs.read, hash, offset, PIECE_BYTES)
-            last = offset + len(data) >= size
-            await self._request(PutBlob(hash, offset, data, last))
-            offset += len(data)
+        await upload_blob(self._blobs, hash, self._request, PIECE_BYTES)
 
     async def send_missing(self, sizes: Mapping[str, int]) -> None:
         """Sends those of these blobs of the local store that the server lacks."""

@@ -16,7 +16,7 @@ from typing import Any
 import httpx
 from msgspec import Struct
 
-from grampus.domain.run import BLOB_LIMIT
+from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.workflow import Http
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.http.answer import decode_body, decompress, excerpt
@@ -128,23 +128,24 @@ def _read(response: httpx.Response, request: Request) -> bytes:
     for part in response.iter_raw():
         parts.append(part)
         size += len(part)
-        if size > BLOB_LIMIT:
+        if size > IN_MEMORY_LIMIT:
             raise _too_long(request)
     content = b"".join(parts)
     for packing in reversed(response.headers.get_list("content-encoding", split_commas=True)):
         try:
-            content = decompress(content, packing.lower(), BLOB_LIMIT + 1)
+            content = decompress(content, packing.lower(), IN_MEMORY_LIMIT + 1)
         except ValueError as error:
             names = ("DecodingError", "RequestError", "HTTPError", "Exception")
             raise TaskFailure(f"{request.name}: {error}", names) from None
-    if len(content) > BLOB_LIMIT:
+    if len(content) > IN_MEMORY_LIMIT:
         raise _too_long(request)
     return content
 
 
 def _too_long(request: Request) -> TaskFailure:
     return TaskFailure(
-        f"{request.name}: the response has more than {BLOB_LIMIT:,} bytes, the limit of a result; "
+        f"{request.name}: the response has more than {IN_MEMORY_LIMIT:,} bytes, "
+        "the limit of a response; "
         "a `shell` task can write it to a file: curl --fail --output FILE ADDRESS"
     )
 

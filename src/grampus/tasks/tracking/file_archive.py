@@ -14,17 +14,19 @@ from fnmatch import fnmatchcase
 from operator import itemgetter
 from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
+from grampus.domain.run import BLOB_LIMIT
+from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
 
-MAX_FILES, MAX_BYTES = 1_000, 256 * 1024 * 1024
+MAX_FILES, MAX_BYTES = 100_000, BLOB_LIMIT
 _MAX_NAME_LENGTH = 512
 #: Maximum number of entries of folders that are looked at.
-_MAX_ENTRIES = 200_000
+_MAX_ENTRIES = 500_000
 #: Bytes that the archive needs for each file, besides its name and content, and for its end.
-_FILE_OVERHEAD, _END_OVERHEAD = 128, 128
+_FILE_OVERHEAD, _END_OVERHEAD = 160, 128
 _PIECE_BYTES = 1024 * 1024
 _NAMES_SHOWN = 5
 #: A part of a pattern that also matches hidden names. Users cannot write it.
@@ -56,13 +58,19 @@ class Packed(NamedTuple):
     left_out: list[LeftOut]
 
 
-def pack(sources: Iterable[Source], target: IO[bytes], masks: Masks | None = None) -> Packed:
-    """Writes the archive to `target`. `masks` has the secrets that no file may contain. Raises
-    OSError."""
+def pack(
+    sources: Iterable[Source],
+    target: IO[bytes],
+    masks: Masks | None = None,
+    require_room: Callable[[int], None] = lambda size: None,
+) -> Packed:
+    """Writes the archive to `target`. `masks` has the secrets that no file may contain. It first
+    calls `require_room` with the size of the files. Raises OSError."""
     search = _Search()
     for source in sources:
         search.add(source)
     kept, left_out, room = list[str](), search.left_out, MAX_BYTES - _END_OVERHEAD
+    require_room(min(sum(each[1] for each in search.files.values() if each[1] <= room), room))
     with zipfile.ZipFile(target, "w") as archive:
         # Small files go first, so that one checkpoint doesn't push out the report.
         for name, (is_earlier, size, path) in sorted(search.files.items(), key=itemgetter(1)):
@@ -70,7 +78,7 @@ def pack(sources: Iterable[Source], target: IO[bytes], masks: Masks | None = Non
             if len(archive.filelist) >= MAX_FILES:
                 reason = f"an attempt keeps at most {MAX_FILES:,} files"
             elif needed > room:
-                reason = f"the files of an attempt may have {MAX_BYTES >> 20} MiB in all"
+                reason = f"the files of an attempt may have {describe_size(MAX_BYTES)} in all"
             else:
                 reason = _add(archive, name, path, size, masks)
             if reason:
@@ -176,6 +184,7 @@ def _add(archive: zipfile.ZipFile, name: str, path: str, size: int, masks: Masks
             if secret:
                 return f"it contains the value of {secret}"
         member = zipfile.ZipInfo(name)
+        member.file_size = size  # Selects the 64-bit format for a large file.
         member.external_attr = (stat.S_IFREG | 0o644 | os.fstat(fd).st_mode & 0o111) << 16
         with archive.open(member, "w") as packed:
             packed.writelines(_pieces(fd, size))

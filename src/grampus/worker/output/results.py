@@ -6,7 +6,6 @@ becomes a blob.
 
 from __future__ import annotations
 
-import errno
 import io
 import os
 from collections.abc import Callable
@@ -16,6 +15,7 @@ from typing import BinaryIO
 from grampus.domain.run import INLINE_LIMIT, Value
 from grampus.domain.scalars.terminal_text import without_colours
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.output import (
     ERROR_LIMIT,
     MalformedOutput,
@@ -37,7 +37,6 @@ _MAX_JSON_GROWTH = 6
 _TAIL_BYTES = 8192
 #: The same for stderr with a stack of Java, whose error is above hundreds of frames.
 _STACK_BYTES = 128 * 1024
-_FULL_DISK = (errno.ENOSPC, errno.EDQUOT)
 
 
 class Results:
@@ -73,7 +72,7 @@ class Results:
                 return ResultRead(ended.n, None, found.error, found.exception, broken=True)
             value = self._value(stem, ended, found) if found is not None else None
         except (MalformedOutput, OSError) as error:
-            if may_repeat and isinstance(error, OSError) and error.errno in _FULL_DISK:
+            if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
                 raise
             if ended.exit != 0:
                 return self._failed(stem, ended, None)
@@ -93,6 +92,10 @@ class Results:
             return None if found is None else self._value(stem, ended, found)
         except OSError:
             return None  # The failure of the attempt has to be reported in any case.
+
+    def remove_file(self, stem: str, hash: str) -> None:
+        """Deletes an output file that has become the blob `hash`, once it has been reported."""
+        self._blobs.remove_source(self._path(stem), hash)
 
     def _path(self, stem: str) -> str:
         return f"{self._attempts}/{stem}.output"
@@ -143,5 +146,8 @@ class Results:
             file.seek(found.offset)
             if found.size <= INLINE_LIMIT:
                 return Value(found.encoding, file.read(found.size), None, found.size)
-            hash = self._blobs.put_file(file, found.offset)
+            if found.offset == 0:
+                hash = self._blobs.adopt(self._path(stem))
+            else:
+                hash = self._blobs.put_file(file, found.offset)
             return Value(found.encoding, None, hash, found.size)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import tempfile
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from functools import partial
@@ -30,7 +29,7 @@ from grampus.system.side_work import contained
 from grampus.tasks.launch import Process
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.tracking import mlflow_launch
-from grampus.tasks.tracking.file_archive import Packed, Source, pack
+from grampus.tasks.tracking.file_archive import MAX_BYTES, MAX_FILES, Packed, Source, pack
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
@@ -39,8 +38,9 @@ from grampus.worker.staging.needed_blobs import NeededBlob
 #: Time between two checks of the sizes of metrics files, in seconds.
 CAP_INTERVAL_S = 5.0
 #: No task has these names.
-_RECORD, _EARLIER = "kept.json", "earlier.files"
+_RECORD, _ARCHIVE, _EARLIER = "kept.json", "kept.zip", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
+_unpack = partial(unpack_archive, limits=(MAX_FILES, MAX_BYTES))
 
 
 class AttemptTracking:
@@ -73,7 +73,7 @@ class AttemptTracking:
                 )
                 await fetch(NeededBlob(hash, f"the files of {name}", lost))
                 archive = Path(path_of(hash))
-                await asyncio.to_thread(unpack_archive, archive, root / "next.aside", target)
+                await asyncio.to_thread(_unpack, archive, root / "next.aside", target)
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
         if hash := invocation.earlier_files:
@@ -84,7 +84,7 @@ class AttemptTracking:
             )
             await fetch(NeededBlob(hash, "the files of its earlier attempts", lost))
             archive = Path(path_of(hash))
-            await asyncio.to_thread(unpack_archive, archive, root / "next.aside", root / _EARLIER)
+            await asyncio.to_thread(_unpack, archive, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files="")
 
     def prepare(self, stem: str, task: Task, process: Process, folder: str) -> Process:
@@ -136,12 +136,18 @@ class AttemptTracking:
         root, sources = self._folder_of(stem), self._sources(stem)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(str(root / _EARLIER), patterns, is_expected=False, is_earlier=True)
-        with tempfile.TemporaryFile(dir=root) as archive:
-            packed = pack([earlier, *sources], archive, masks)
+        path = root / _ARCHIVE
+        path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
+        try:
+            with open(path, "wb") as archive:
+                packed = pack([earlier, *sources], archive, masks, blobs.require_spare)
             if not packed.kept:
                 return None, 0, packed
-            size = archive.seek(0, os.SEEK_END)
-            return blobs.put_file(archive, 0), size, packed
+            size, hash = path.stat().st_size, blobs.adopt(str(path))
+            blobs.remove_source(str(path), hash)
+            return hash, size, packed
+        finally:
+            path.unlink(missing_ok=True)
 
     def _sources(self, stem: str) -> list[Source]:
         record = self._folder_of(stem) / _RECORD

@@ -1,14 +1,16 @@
-"""Removes blobs from the store of a worker that were not used for a long time.
+"""Evicts blobs from a worker's store: those unused for a week, and the least recently used ones
+when the store is too large or the disk too full.
 
-A server has a copy of each of them, so any may be removed unless an attempt is reading it. An
-attempt gets the paths of its inputs when it is prepared, which marks the blobs as used, and reads
-them when it starts. After `MAX_UNUSED_S` nothing can be reading them any more.
+The servers have a copy of each, except for outputs that are still being uploaded. Those stay, as do
+the inputs of current attempts.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Callable, Set
+from operator import itemgetter
 
 from grampus.clock import Clock
 from grampus.storage.blob_store import LocalBlobStore
@@ -16,31 +18,48 @@ from grampus.storage.blob_store import LocalBlobStore
 log = logging.getLogger("grampus.worker")
 
 #: Time between two searches of the store.
-INTERVAL_S = 3600.0
+INTERVAL_S = 60.0
 #: A blob that was not used for this time is removed.
 MAX_UNUSED_S = 7 * 24 * 3600
+#: A blob that was used within this time stays, because it may be about to be unpacked.
+MIN_UNUSED_S = 60
 
 
 class BlobCleanup:
-    """Periodically removes unused blobs."""
+    """Keeps the store smaller than the spare room on its disk."""
 
-    def __init__(self, blobs: LocalBlobStore, clock: Clock) -> None:
+    def __init__(
+        self, blobs: LocalBlobStore, clock: Clock, in_use: Callable[[], Set[str]] = frozenset
+    ) -> None:
         self._blobs = blobs
         self._clock = clock
+        self._in_use = in_use
 
     async def run(self) -> None:
         """Runs until cancelled."""
         while True:
             await asyncio.sleep(INTERVAL_S)
-            try:
-                await asyncio.to_thread(self.remove_unused)
-            except OSError as error:
-                log.warning("old blobs cannot be removed: %s", error)
+            await self.run_once()
 
-    def remove_unused(self) -> int:
-        """Removes unused blobs and returns their number."""
-        before = self._clock.now() / 1000 - MAX_UNUSED_S
-        old = [hash for hash, renewed in self._blobs.hashes() if renewed < before]
-        for hash in old:
-            self._blobs.remove(hash, before)
-        return len(old)
+    async def run_once(self, wanted: int = 0) -> None:
+        try:
+            await asyncio.to_thread(self.remove_unused, self._in_use(), wanted)
+        except OSError as error:
+            log.warning("old blobs cannot be removed: %s", error)
+
+    def remove_unused(self, in_use: Set[str] = frozenset(), wanted: int = 0) -> int:
+        """Removes unused blobs and returns their number. `wanted` bytes are to become spare."""
+        blobs, now = self._blobs, self._clock.now() / 1000
+        blobs.discard_idle_uploads()
+        stored = sorted(blobs.hashes(), key=itemgetter(1))
+        total, removed = sum(blobs.size(hash) for hash, _ in stored), 0
+        for hash, used_at in stored:
+            is_tight = blobs.spare_bytes() < max(total, wanted)
+            before = now - (MIN_UNUSED_S if is_tight else MAX_UNUSED_S)
+            if used_at >= before:
+                break
+            if hash not in in_use:
+                total -= blobs.size(hash)
+                blobs.remove(hash, before)
+                removed += 1
+        return removed

@@ -7,11 +7,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
 
+from grampus.cluster.blob_upload import upload_blob
 from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import NotFound, ProtocolError
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, PutBlob
-from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
+from grampus.worker.staging.blob_cleanup import BlobCleanup
 
 PIECE_BYTES = 4 * 1024 * 1024
 #: How many blobs are uploaded at a time. A server limits their number too.
@@ -33,6 +37,9 @@ class BlobTransfer:
         self._request = request
         self._locks: dict[str, asyncio.Lock] = {}
         self._upload_slots = asyncio.Semaphore(MAX_UPLOADS)
+        self._watchers: list[tuple[str, Callable[[int], None]]] = []
+        #: Set if the store belongs to the worker alone.
+        self.cleanup: BlobCleanup | None = None
 
     @property
     def blobs(self) -> LocalBlobStore:
@@ -55,6 +62,23 @@ class BlobTransfer:
         given = request.hash, request.offset, PIECE_BYTES
         return BlobPiece(size, await asyncio.to_thread(self._blobs.read, *given))
 
+    async def make_room(self, size: int) -> None:
+        """Evicts unused blobs until `size` bytes are spare, as far as that is possible."""
+        if self.cleanup is not None:
+            await self.cleanup.run_once(size)
+
+    @contextmanager
+    def watching(self, hash: str, on_progress: Callable[[int], None]) -> Iterator[None]:
+        """Calls `on_progress` with the size of a blob if it is here, and whenever a piece of it
+        arrives, whoever has asked for it."""
+        if (size := self._blobs.size(hash)) >= 0:
+            on_progress(size)
+        self._watchers.append((hash, on_progress))
+        try:
+            yield
+        finally:
+            self._watchers.remove((hash, on_progress))
+
     async def fetch(self, hash: str) -> None:
         """Fetches a blob into the worker's store unless it is there. Raises NotFound if the server
         does not have it."""
@@ -64,7 +88,7 @@ class BlobTransfer:
         self._locks.pop(hash, None)
 
     async def _fetch(self, hash: str) -> None:
-        offset, size = 0, -1
+        offset, size = self._blobs.received(hash), -1
         while size < 0 or offset < size:
             piece = await self._piece(GetBlob(hash, offset))
             if piece.size < 0:
@@ -75,27 +99,22 @@ class BlobTransfer:
             if not piece.data and offset < size:
                 raise ProtocolError(f"the blob {hash} is shorter than its size")
             last = offset + len(piece.data) >= size
-            await asyncio.to_thread(self._blobs.append, hash, offset, piece.data, last)
+            append = partial(self._blobs.append, hash, offset, piece.data, last, size=size)
+            try:
+                await asyncio.to_thread(append)
+            except DiskFull:
+                await self.make_room(size)
+                raise
+            for watched, on_progress in self._watchers:
+                if watched == hash:
+                    on_progress(size)
             offset += len(piece.data)
 
     async def upload(self, hash: str) -> None:
         """Uploads a blob. When this returns, the server has stored it durably. Raises GrampusError;
         the call may then be repeated."""
         async with self._upload_slots:
-            await self._upload(hash)
-
-    async def _upload(self, hash: str) -> None:
-        found = await self._piece(HasBlob(hash))
-        if found.size >= 0:
-            return
-        size, offset = self._blobs.size(hash), 0
-        while offset < size or offset == 0:
-            data = await asyncio.to_thread(self._blobs.read, hash, offset, PIECE_BYTES)
-            last = offset + len(data) >= size
-            await self._piece(PutBlob(hash, offset, data, last))
-            offset += len(data)
-            if last:
-                break
+            await upload_blob(self._blobs, hash, self._piece, PIECE_BYTES)
 
     async def _piece(self, request: HasBlob | GetBlob | PutBlob) -> BlobPiece:
         answer = await self._request(request, RESPONSE_TIMEOUT_S)

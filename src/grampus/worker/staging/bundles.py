@@ -21,6 +21,7 @@ from contextlib import suppress
 from pathlib import Path, PurePosixPath
 
 from grampus.errors import GrampusError
+from grampus.system.disk_space import require_room
 from grampus.worker.process.file_tree import is_unmodified, mark_unmodified
 
 #: Size limit of all files of a bundle together.
@@ -148,14 +149,20 @@ def _is_intact(archive: Path, folder: Path) -> bool:
     return True
 
 
-def unpack_archive(archive: Path, aside: Path, final: Path) -> None:
-    """Unpacks the zip file in `aside` and renames the result to `final`."""
+def unpack_archive(
+    archive: Path, aside: Path, final: Path, limits: tuple[int, int] | None = None
+) -> None:
+    """Unpacks the zip file in `aside` and renames the result to `final`. `limits` are the most
+    files and bytes; by default those of a bundle."""
+    max_files, max_bytes = limits or (MAX_FILES, MAX_UNPACKED_BYTES)
     old = aside.with_suffix(".old")
     try:
         with zipfile.ZipFile(archive) as file:
-            members = check(file)
+            members = check(file, max_files, max_bytes)
+            if limits is not None:
+                require_room(archive, sum(member.file_size for member in members))
             aside.mkdir(mode=0o700, parents=True)
-            _extract(file, members, aside)
+            _extract(file, members, aside, max_bytes)
         mark_unmodified(str(aside))
         # A folder may exist already: one that was modified, or one that is not intact.
         with suppress(FileNotFoundError):
@@ -168,13 +175,15 @@ def unpack_archive(archive: Path, aside: Path, final: Path) -> None:
         shutil.rmtree(old, ignore_errors=True)
 
 
-def check(file: zipfile.ZipFile) -> list[zipfile.ZipInfo]:
+def check(
+    file: zipfile.ZipFile, max_files: int = MAX_FILES, max_bytes: int = MAX_UNPACKED_BYTES
+) -> list[zipfile.ZipInfo]:
     """Returns the members to extract. Raises BadBundle if the zip file breaks a rule."""
     members = file.infolist()
-    if len(members) > MAX_FILES:
-        raise BadBundle(f"the bundle has {len(members)} files; {MAX_FILES} are allowed")
-    if sum(member.file_size for member in members) > MAX_UNPACKED_BYTES:
-        raise BadBundle(f"the bundle has more than {MAX_UNPACKED_BYTES:,} bytes when unpacked")
+    if len(members) > max_files:
+        raise BadBundle(f"the bundle has {len(members)} files; {max_files} are allowed")
+    if sum(member.file_size for member in members) > max_bytes:
+        raise BadBundle(f"the bundle has more than {max_bytes:,} bytes when unpacked")
     seen: set[str] = set()
     for member in members:
         name = member.filename
@@ -201,10 +210,12 @@ def check(file: zipfile.ZipFile) -> list[zipfile.ZipInfo]:
     return members
 
 
-def _extract(file: zipfile.ZipFile, members: list[zipfile.ZipInfo], folder: Path) -> None:
+def _extract(
+    file: zipfile.ZipFile, members: list[zipfile.ZipInfo], folder: Path, max_bytes: int
+) -> None:
     """Extracts the members. Counts the actual bytes, because the sizes in the headers may be
     wrong."""
-    left = MAX_UNPACKED_BYTES
+    left = max_bytes
     for member in members:
         target = folder / member.filename
         try:
@@ -223,6 +234,6 @@ def _extract(file: zipfile.ZipFile, members: list[zipfile.ZipInfo], folder: Path
             while piece := data.read(_PIECE_BYTES):
                 left -= len(piece)
                 if left < 0:
-                    most = f"{MAX_UNPACKED_BYTES:,}"
+                    most = f"{max_bytes:,}"
                     raise BadBundle(f"the bundle has more than {most} bytes unpacked")
                 out.write(piece)

@@ -22,6 +22,7 @@ from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
 from grampus.domain.training.outcome import KeptFiles
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
 from grampus.worker.core.inputs import ResultRead
@@ -29,6 +30,7 @@ from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.process.file_tree import written_files
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
+from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.left_files import find_dangling, judge
 from grampus.worker.staging.preparation import StagedAttempt
 
@@ -40,7 +42,14 @@ _FREE_SHARE = 0.1
 class FileKeeper:
     """Handles the files of one attempt."""
 
-    def __init__(self, tracking: AttemptTracking, staged: StagedAttempt, ended: Ended) -> None:
+    def __init__(
+        self,
+        tracking: AttemptTracking,
+        staged: StagedAttempt,
+        ended: Ended,
+        set_waiting: Callable[[int, str], None],
+    ) -> None:
+        self._set_waiting = set_waiting
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._held = tracking.held_folder(staged.stem)
@@ -64,12 +73,24 @@ class FileKeeper:
         `returned` has the paths in a pickled result. `upload` returns False if the blob is gone."""
         with suppress(OSError):  # An earlier process may have moved it just before it died.
             os.rename(self._held, self._folder.path)
-        files, packed = await asyncio.to_thread(self._pack, blobs)
+        files, packed = await self._pack_patiently(blobs)
         while files is not None and files.blob is not None and not await upload(files.blob):
-            files, packed = await asyncio.to_thread(self._pack, blobs)
+            files, packed = await self._pack_patiently(blobs)
         return await asyncio.to_thread(self._settle, replace(read, files=files), packed, returned)
 
-    def _pack(self, blobs: LocalBlobStore) -> tuple[KeptFiles | None, Packed]:
+    async def _pack_patiently(self, blobs: LocalBlobStore) -> tuple[KeptFiles | None, Packed]:
+        """Waits for room on the disk, unless the attempt has failed anyway."""
+        loop, delays = asyncio.get_running_loop(), retry_delays()
+        until = loop.time() + (ROOM_TIMEOUT_S if self._ended.exit == 0 else 0)
+        while True:
+            try:
+                return await asyncio.to_thread(self._pack, blobs, loop.time() < until)
+            except OSError as error:
+                text = f"its files can't be stored yet: {error.strerror}"
+                self._set_waiting(self._staged.n, text)
+            await asyncio.sleep(next(delays))
+
+    def _pack(self, blobs: LocalBlobStore, may_repeat: bool) -> tuple[KeptFiles | None, Packed]:
         staged = self._staged
         if not staged.keeps_files:
             return None, Packed([], [])
@@ -80,6 +101,8 @@ class FileKeeper:
             try:
                 blob, size, packed = self._tracking.keep_files(staged.stem, staged.masks, blobs)
             except (OSError, msgspec.DecodeError) as error:
+                if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
+                    raise
                 why = error.strerror if isinstance(error, OSError) else error
                 packed = _nothing_kept(f"the worker could not store them: {why}")
         if not packed.kept and not packed.left_out:

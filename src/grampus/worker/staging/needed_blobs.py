@@ -24,6 +24,8 @@ class NeededBlob(NamedTuple):
     what: str
     #: The error if no server has it any more; "" if the next assignment brings it again.
     if_lost: str
+    #: In bytes; 0 if it is not known.
+    size: int = 0
 
 
 class NeededBlobs:
@@ -80,7 +82,7 @@ def needed_inputs(invocation: Invocation) -> Iterator[NeededBlob]:
             yield NeededBlob(value.blob, "an input", "")
         else:
             lost = describe_lost_output(invocation.run, name)
-            yield NeededBlob(value.blob, f"the output of {name}", lost)
+            yield NeededBlob(value.blob, f"the output of {name}", lost, value.size)
 
 
 def needed_bundle(invocation: Invocation, hash: str) -> NeededBlob:

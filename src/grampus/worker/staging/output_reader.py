@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 
 from msgspec.structs import replace
@@ -12,15 +13,17 @@ from msgspec.structs import replace
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import find_omissions
 from grampus.errors import GrampusError
+from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
+from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.file_keeper import FileKeeper
-from grampus.worker.staging.preparation import PREPARE_TIMEOUT_S, StagedAttempt
+from grampus.worker.staging.preparation import StagedAttempt
 
 log = logging.getLogger("grampus.worker")
 
@@ -90,7 +93,7 @@ class OutputReader:
         return replace(read, partial=self._results.read_partial(stem, ended))
 
     async def read(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
-        """Reads a result. If the disk is full, tries again for as long as a preparation does. A
+        """Reads a result. If the disk is full, tries again for up to ROOM_TIMEOUT_S. A
         large result is first uploaded to a server, however long that takes."""
         try:
             return await self._read_all(staged, ended)
@@ -100,6 +103,7 @@ class OutputReader:
     async def _read_all(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         read = await self._read_patiently(staged, ended)
         while (value := read.output or read.partial) is not None and value.blob is not None:
+            staged.output_blob = value.blob
             if await self._upload(staged, value.blob):
                 break
             # The output file from which the blob was made may still exist.
@@ -114,7 +118,7 @@ class OutputReader:
         read = replace(read, warnings=tuple(warnings))
         if staged.keeps_files or staged.has_written:
             keeper, upload = (
-                FileKeeper(self._tracking, staged, ended),
+                FileKeeper(self._tracking, staged, ended, self._set_waiting),
                 partial(self._upload, staged),
             )
             read = await keeper.keep(read, stream.returned_paths, self._transfer.blobs, upload)
@@ -123,6 +127,7 @@ class OutputReader:
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:
         """Uploads a blob, however long that takes. Returns False if it is gone from this worker."""
         delays = retry_delays()
+        staged.blobs.add(hash)
         while True:
             try:
                 await self._transfer.upload(hash)
@@ -146,7 +151,7 @@ class OutputReader:
 
     async def _read_patiently(self, staged: StagedAttempt, ended: Ended) -> ResultRead:
         loop = asyncio.get_running_loop()
-        until, is_logged = loop.time() + PREPARE_TIMEOUT_S, False
+        until, is_logged = loop.time() + ROOM_TIMEOUT_S, False
         for wait in retry_delays():
             if loop.time() >= until:
                 break
@@ -161,7 +166,11 @@ class OutputReader:
         return await asyncio.to_thread(self._read, staged, ended, may_repeat=False)
 
     def release(self, staged: StagedAttempt) -> None:
-        """Forgets the secrets of an attempt."""
+        """Forgets the secrets of an attempt, and deletes the second copy of its result."""
+        if staged.output_blob is not None:
+            stem = raw_stem(staged.stem) if staged.has_secrets else staged.stem
+            with suppress(OSError):
+                self._results.remove_file(stem, staged.output_blob)
         self.collect_metrics(staged)  # Its end may never have been reported.
         if staged.has_secrets:
             self._masked.release(staged.stem, staged.masks, is_clean=staged.is_clean)

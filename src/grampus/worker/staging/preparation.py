@@ -67,6 +67,8 @@ log = logging.getLogger("grampus.worker")
 
 #: How long bundle and inputs of an attempt may take to arrive.
 PREPARE_TIMEOUT_S = 120.0
+#: A large input gets more time, to be checked and unpacked at this many bytes a second.
+SLOWEST_DISK = 10 * 1024 * 1024
 #: How often an attempt checks for the Spark service that it needs, and the time between two checks.
 #: The scheduler has chosen a worker that runs this service.
 SPARK_LOOKS, SPARK_LOOK_INTERVAL_S = 50, 0.2
@@ -121,6 +123,9 @@ class StagedAttempt(Struct):
     has_written: bool | None = None
     #: Its function is known not to write there, so that it can share its module with others.
     never_writes: bool = False
+    #: Blobs that must not be evicted before its end, and the one made from its output file.
+    blobs: set[str] = set()
+    output_blob: str | None = None
 
     @property
     def repeats(self) -> bool:
@@ -227,7 +232,7 @@ class Preparation:
                 await self._wait_for_spark(staged)
                 for wait in retry_delays():
                     try:
-                        await self._fetch_all(staged)
+                        await self._fetch_all(staged, limit)
                         await self._take_dependencies(staged, limit)
                         await self._booked.check_gpus(staged.invocation)
                         return self._build_process(staged)
@@ -268,7 +273,23 @@ class Preparation:
             log.warning("the log of %s cannot be written: %s", staged.stem, error)
             return 0
 
-    async def _fetch_all(self, staged: StagedAttempt) -> None:
+    async def _fetch_input(
+        self, staged: StagedAttempt, limit: asyncio.Timeout, blob: NeededBlob
+    ) -> None:
+        """Fetches a blob, and postpones `limit` for as long as that makes progress."""
+
+        def postpone(size: int) -> None:
+            due = asyncio.get_running_loop().time() + PREPARE_TIMEOUT_S + size / SLOWEST_DISK
+            # Repeating the preparation on a full disk is no progress.
+            if not limit.expired() and staged.n not in self._waiting:
+                limit.reschedule(max(due, limit.when() or 0))
+
+        staged.blobs.add(blob.hash)
+        postpone(blob.size)
+        with self._transfer.watching(blob.hash, postpone):
+            await self._needed.fetch_for(staged.n, blob)
+
+    async def _fetch_all(self, staged: StagedAttempt, limit: asyncio.Timeout) -> None:
         """Fetches inputs and bundle, and takes a working directory."""
         invocation = staged.invocation
         assert invocation is not None
@@ -277,13 +298,13 @@ class Preparation:
             await asyncio.to_thread(self._checkpoints.create, invocation.checkpoints)
             self._shared.set_waiting(staged.n, "")
         for blob in needed_inputs(invocation):
-            await self._needed.fetch_for(staged.n, blob)
+            await self._fetch_input(staged, limit, blob)
         if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
             staged.invocation = await self.tracking.unpack_inputs(
                 staged.stem,
                 invocation,
-                partial(self._needed.fetch_for, staged.n),
+                partial(self._fetch_input, staged, limit),
                 self._transfer.path,
             )
         if invocation.bundle is not None and staged.bundle is None:
@@ -322,13 +343,18 @@ class Preparation:
         loop, end = asyncio.get_running_loop(), limit.when()
         left = PREPARE_TIMEOUT_S if end is None else end - loop.time()
         limit.reschedule(None)
+
+        async def fetch_part(hash: str) -> None:
+            staged.blobs.add(hash)
+            await self._needed.fetch_for(staged.n, needed_model_part(invocation, hash))
+
         try:
             staged.dependencies = await self._shared.take(
                 staged.n,
                 invocation,
                 plan(invocation.spec).task,
                 bundle,
-                lambda hash: self._needed.fetch_for(staged.n, needed_model_part(invocation, hash)),
+                fetch_part,
             )
         finally:
             # Not the whole time again: if each try fails at once, the attempt would never end.

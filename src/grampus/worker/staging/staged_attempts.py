@@ -38,6 +38,7 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets, WarmModule
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.booked.limits import limits_of, record_of
+from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preloading import libraries_of
 from grampus.worker.staging.preparation import Preparation, StagedAttempt, spark_access
@@ -96,6 +97,15 @@ class StagedAttempts:
         self._staged: dict[int, StagedAttempt] = {}
         #: Attempts of earlier processes that are not over.
         self._adopted: set[int] = set()
+
+    def blobs_in_use(self) -> set[str]:
+        """Returns the blobs that attempts may still read or upload."""
+        hashes = set[str]()
+        for staged in self._staged.values():
+            hashes |= staged.blobs
+            if staged.invocation is not None:
+                hashes.update(blob.hash for blob in needed_inputs(staged.invocation))
+        return hashes
 
     def get(self, n: int) -> StagedAttempt | None:
         return self._staged.get(n)

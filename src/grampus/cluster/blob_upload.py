@@ -1,0 +1,35 @@
+"""Sends a blob to a server in pieces. Workers and servers both use it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+from grampus.domain.run import IN_MEMORY_LIMIT
+from grampus.errors import ProtocolError, Refused
+from grampus.protocol import BlobPiece, HasBlob, Message, PutBlob
+from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.blob_threads import on_blob_thread
+
+
+async def upload_blob(
+    blobs: LocalBlobStore,
+    hash: str,
+    request: Callable[[HasBlob | PutBlob], Awaitable[Message]],
+    piece_bytes: int,
+) -> None:
+    """Returns when the server has the blob. After an error, another call continues where this one
+    stopped."""
+    found = await request(HasBlob(hash, resumes=True))
+    if not isinstance(found, BlobPiece):
+        raise ProtocolError(f"HasBlob got the unexpected response {found!r:.100}")
+    if found.size >= 0:
+        return
+    size = await on_blob_thread(blobs.size, hash)
+    if found.received < 0 and size > IN_MEMORY_LIMIT:
+        raise Refused(f"a server takes only {IN_MEMORY_LIMIT >> 20} MiB until you upgrade it")
+    offset, last = max(found.received, 0), False
+    while not last:
+        data = await on_blob_thread(blobs.read, hash, offset, piece_bytes)
+        last = not data or offset + len(data) >= size
+        await request(PutBlob(hash, offset, data, last, size))
+        offset += len(data)
