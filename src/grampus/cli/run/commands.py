@@ -112,6 +112,10 @@ def start(
             help="With --from: reuse earlier results even if they depend on a changed param.",
         ),
     ] = False,
+    fresh: Annotated[
+        bool,
+        typer.Option("--fresh", help="Run tasks with `cache` too, and replace their results."),
+    ] = False,
     output: Output = Format.text,
 ) -> None:
     """Start a run of a workflow and print its ID.
@@ -161,7 +165,7 @@ def start(
         if like is not None:
             started = start_like(
                 client, what, loaded, like, first, texts, key=key, version=version,
-                priority=priority, tick=tick, keep_results=keep_results, trial=trial,
+                priority=priority, tick=tick, keep_results=keep_results, trial=trial, fresh=fresh,
             )  # fmt: skip
         elif loaded is not None:
             from grampus.sdk.http.naming import idempotency_key
@@ -183,11 +187,19 @@ def start(
             from grampus.cli.publishing import warn_of_params
 
             warn_of_params(client, loaded)
-            started = client.submit_trial(loaded, params, key=key, priority=priority, tick=tick)
+            started = client.submit_trial(
+                loaded, params, key=key, priority=priority, tick=tick, fresh=fresh
+            )
         else:
             try:
                 started = client.submit(
-                    name, params, key=key, version=version, priority=priority, tick=tick
+                    name,
+                    params,
+                    key=key,
+                    version=version,
+                    priority=priority,
+                    tick=tick,
+                    fresh=fresh,
                 )
             except NotFound as error:
                 raise with_suggestion(client, name, error) from error

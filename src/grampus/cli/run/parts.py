@@ -39,6 +39,7 @@ def start_like(
     tick: str | None,
     keep_results: bool,
     trial: bool,
+    fresh: bool,
 ) -> Started:
     """Starts the run. Unless it is a `trial`, publishes the file `loaded` first, if there is one.
     `texts` are the values of `-p`. Other params have the values of the run `like`."""
@@ -62,7 +63,7 @@ def start_like(
         if trial:
             return client.submit_trial(
                 loaded, params, key=key, priority=priority, tick=tick, like=source, task=first,
-                keep_results=keep_results,
+                keep_results=keep_results, fresh=fresh,
             )  # fmt: skip
         version = publish(client, [*loaded.started(), loaded])[-1].version
     else:
@@ -81,6 +82,7 @@ def start_like(
         priority=priority,
         tick=tick,
         keep_results=keep_results,
+        fresh=fresh,
     )
 
 

@@ -49,6 +49,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         priority: int = 0,
         trial: bool = False,
         tick: str | date | None = None,
+        fresh: bool = False,
     ) -> Run:
         """Starts a run, and returns it.
 
@@ -66,6 +67,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             and schedule stay as they are.
         `tick`: runs for this tick instead of now. Pass a time such as "2026-11-21T03:00", or a date
             that has a single scheduled tick. Both are in the schedule's time zone.
+        `fresh`: runs tasks with `cache` too, and replaces their cached results.
         """
         started: Started | None = None
         if trial or not isinstance(workflow, str):
@@ -77,14 +79,16 @@ class StartOperations(WorkflowOperations, RunOperations):
             if key is not None:
                 idempotency_key(key)
             if trial:
-                started = self.submit_trial(loaded, params, key=key, priority=priority, tick=tick)
+                started = self.submit_trial(
+                    loaded, params, key=key, priority=priority, tick=tick, fresh=fresh
+                )
             else:
                 *_, applied = self.apply_all([*loaded.started(), loaded])
                 workflow, version = applied.name, applied.version
         if started is None:
             name = str(workflow)
             started = self.submit(
-                name, params, key=key, version=version, priority=priority, tick=tick
+                name, params, key=key, version=version, priority=priority, tick=tick, fresh=fresh
             )
         return self.wait(started) if wait else self.run(started)
 
@@ -97,6 +101,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         version: int | None = None,
         priority: int = 0,
         tick: str | date | None = None,
+        fresh: bool = False,
     ) -> Started:
         """Starts a run of a published workflow, and returns only its ID. It has the same
         parameters as `start`, but makes one request instead of two."""
@@ -106,6 +111,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             "priority": priority,
             "version": version,
             "tick": _text(tick),
+            "fresh": fresh or None,
         }
         return self._submit("/runs", body, key)
 
@@ -121,6 +127,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         priority: int = 0,
         tick: str | date | None = None,
         keep_results: bool = False,
+        fresh: bool = False,
     ) -> Run:
         """Starts a run with the same params as an earlier one, and returns it.
 
@@ -148,6 +155,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             version=version,
             priority=priority,
             tick=tick,
+            fresh=fresh,
             keep_results=keep_results,
         )
         return self.wait(started) if wait else self.run(started)
@@ -163,6 +171,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         priority: int = 0,
         tick: str | date | None = None,
         keep_results: bool = False,
+        fresh: bool = False,
     ) -> Started:
         """Starts a run like `start_like`, and returns only its ID.
 
@@ -175,6 +184,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             "priority": priority,
             "version": version,
             "tick": _text(tick),
+            "fresh": fresh or None,
             "like": source.id,
             "from": task,
         }
@@ -201,6 +211,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         like: AnyRun | None = None,
         task: str | None = None,
         keep_results: bool = False,
+        fresh: bool = False,
     ) -> Started:
         """Runs a workflow that `grampus.sdk.loading.load` has returned, without applying it.
         Uploads its files first. `like` is an earlier run: see `start_like`.
@@ -215,6 +226,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             "params": param_json(dict(params or {})),
             "priority": priority,
             "tick": _text(tick),
+            "fresh": fresh or None,
         }
         if like is not None:
             body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}

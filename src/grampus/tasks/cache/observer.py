@@ -21,6 +21,7 @@ _NAME_SERVICES = ("/var/run/nscd/", "/run/nscd/", "/run/systemd/userdb/", "/var/
 _PROCESS_LINK = re.compile(
     r"/(?:proc/(self|thread-self|\d+)|dev)/(cwd|root|fd/\d+)(/.*)", re.DOTALL
 )
+_EMPTY_STEPS = re.compile(r"/\.?(?=/|\Z)")
 _COMPILED = re.compile(r"(.*)/__pycache__/([^/.]+)\.[^/]*\.pyc")
 #: These calls give access to a file's content.
 _READS = ("open", "exec", "link", "rename")
@@ -109,7 +110,10 @@ class Observer:
         else:
             self._import_folders.pop(thread, None)
         self.add(path, call.startswith(_READS) and not is_import)
-        if call.startswith("rename"):
+        if call.startswith("symlink") and not os.path.realpath(path).startswith(self._private):
+            # If the task removes it again, nothing shows what was read through it.
+            self.doubt = f"it made the link {path} outside its folder"
+        elif call.startswith("rename"):
             # What is in a folder will be read under another name.
             for folder, _, names in os.walk(os.path.realpath(path)):
                 self._add_listing(folder, True)
@@ -132,7 +136,8 @@ class Observer:
         elif f"{path}/".startswith(self._private):
             self._add_private(path, is_read)
         elif not _is_machine_state(path):
-            if path not in self._paths and not self._is_above_private(path):
+            path = _EMPTY_STEPS.sub("", path) or "/"
+            if not (path in self._paths or self._is_above_private(path) or self._was_absent(path)):
                 kind, status = stamp(path)
                 if status is not None and (wait := time_to_settle(status)):
                     time.sleep(wait)
@@ -167,6 +172,15 @@ class Observer:
             name = path.removeprefix(self._own)
             self._own_paths[name] = is_read or self._own_paths.get(name, False)
 
+    def _was_absent(self, path: str) -> bool:
+        """Returns True within a folder that was missing, such as the task's temporary one. It must
+        be missing at the end too, so nothing in it can matter."""
+        while path and not path.endswith("/.."):
+            if self._paths.get(path) == (ABSENT, ""):
+                return True
+            path = path.rpartition("/")[0]
+        return False
+
     def _is_above_private(self, path: str) -> bool:
         prefix = path.rstrip("/") + "/"
         return any(each.startswith(prefix) for each in self._private)
@@ -178,8 +192,7 @@ class Observer:
             name = path.removeprefix(self._own)
             self._own_listings[name] = is_whole or self._own_listings.get(name, False)
         elif path not in self._listings and not f"{path}/".startswith(self._private):
-            is_its_own_work = self._paths.get(path) == (ABSENT, "")
-            if not is_its_own_work:
+            if not self._was_absent(path):
                 self._listings[path] = listing(path)
 
     def _on_socket(self, thread: int, call: str, arguments: Sequence[int]) -> None:

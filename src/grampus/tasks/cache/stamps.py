@@ -22,7 +22,7 @@ def stamp(path: str) -> tuple[str, os.stat_result | None]:
             return f"{link}file {status.st_mode & 0o500:o}", status
         if stat.S_ISDIR(status.st_mode):
             # Paths relative to an open folder are recorded below its real path.
-            return f"{link}folder {real_path(path)}", None
+            return f"{link}folder {status.st_mode & 0o777:o} {real_path(path)}", None
         return f"{link}special", None
     except OSError as error:
         is_absent = error.errno in (errno.ENOENT, errno.ENOTDIR)

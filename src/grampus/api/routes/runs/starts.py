@@ -26,6 +26,7 @@ from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import needs_flows, no_workflow, not_published
 from grampus.api.schemas.runs.runs import RunAccepted, RunRequest, StartRequest, TrialRequest
 from grampus.domain.access.visible import Visible
+from grampus.domain.cache.entries import FRESH
 from grampus.domain.flow.reused_results import changed_params, used_params
 from grampus.domain.params import resolve_params, without_defaults
 from grampus.domain.schedules.window import (
@@ -100,7 +101,8 @@ def request_hash(body: RunRequest) -> str:
         asked = (*asked, body.tick)
     if isinstance(body, StartRequest) and body.like is not None:
         asked = (*asked, body.like, body.first)
-    return content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
+    mark = FRESH if isinstance(body, StartRequest) and body.fresh else ""
+    return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
 
 async def submission(

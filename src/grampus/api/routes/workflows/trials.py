@@ -27,6 +27,7 @@ from grampus.api.routes.runs.starts import (
     window_and_params,
 )
 from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
+from grampus.domain.cache.entries import FRESH
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound
@@ -44,7 +45,8 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
         asked = (*asked, body.tick)
     if body.like is not None:
         asked = (*asked, body.like, body.first)
-    return content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
+    mark = FRESH if body.fresh else ""
+    return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
 
 @router.post(

@@ -71,6 +71,9 @@ class LikeOptions(Request):
         description="With `from`: reuse earlier results even if they depend on a param that has"
         " changed. The run gets a warning. Otherwise such a request is a conflict.",
     )
+    fresh: bool = Field(
+        default=False, description="Run tasks with `cache` too, and replace their cached results."
+    )
 
 
 class StartRequest(LikeOptions, RunRequest):
