@@ -12,6 +12,8 @@ from grampus.ledger.runs.commands import (
     Refusal,
     RetryRun,
     SubmitRun,
+    SubmitTrialPart,
+    pack_definition,
 )
 from grampus.ledger.runs.flow_commands import (
     CancelTask,
@@ -217,6 +219,26 @@ def test_a_run_that_begins_in_the_middle_is_for_the_tick_of_the_earlier_one() ->
     world.do(SubmitPart(now, "p", "w", 1, b"{}", "q", 0, 500, "night", "load"))
     world.do(SubmitPart(now, "q", "w", 1, b"{}", "q", 0, 1_000, "r", "load"))
     assert world.ledger.database.query(ticks) == [("night", 500), ("p", 500)]
+
+
+def trial_part(world, first, *tasks):
+    packed = pack_definition(Workflow(name="w", tasks=tasks).content())
+    answer = world.do(SubmitTrialPart(world.now, "t", "w", 2, packed, b"{}", "q", 0, 5, "r", first))
+    world.turn()
+    return answer
+
+
+def test_a_trial_begins_in_the_middle_and_publishes_nothing():
+    world = FlowWorld(task("load"), task("train", "load"))
+    edited = task("load"), task("train", "load"), task("report", "train")
+    world.end("load")
+    versions = "SELECT version, trial FROM workflow_version ORDER BY version"
+    assert "train is RUNNING" in trial_part(world, "report", *edited).reason
+    assert world.ledger.database.query(versions) == [(1, 0)]
+    world.end("train")
+    assert trial_part(world, "report", *edited) == "created"
+    assert [sent.index for sent in world.attempts.values()] == [2]
+    assert world.ledger.database.query(versions) == [(1, 0), (2, 1)]
 
 
 # -- what is said -------------------------------------------------------------------------------

@@ -79,6 +79,7 @@ SUBJECTS: tuple[Subject, ...] = (
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES,
     windows.WINDOWS,
+    publishing.TRIAL_PARTS,
     alerts.CHAINS,
     alerts.GPUS,
     publishing.PUBLISHING,
