@@ -3,11 +3,12 @@ PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
 PIP    := $(BIN)/python -m pip --disable-pip-version-check -q
-# uv installs much faster than pip. To use pip anyway: make UV=
-UV     ?= $(shell command -v uv)
+# uv installs much faster than pip. If you don't have it, it is installed into .venv first. To use pip anyway: make UV=
+UV     ?= $(or $(shell command -v uv),$(BIN)/uv)
 # $(call into,FOLDER) installs into that environment. It compiles nothing: Python compiles what is imported,
 # also where the environment tells it not to, as that of many containers does.
-into    = $(if $(UV),$(UV) pip install -q --python $(1)/bin/python,$(PIP) --python $(1)/bin/python install --no-compile) -c constraints.txt
+# uv doesn't read pip's settings, such as a mirror, so pip takes over if uv fails.
+into    = sh -c '$(if $(UV),$(UV) pip install -q --python $(1)/bin/python "$$@" || )$(PIP) --python $(1)/bin/python install --no-compile "$$@"' install -c constraints.txt
 INSTALL = $(call into,$(VENV))
 export PYTHONDONTWRITEBYTECODE :=
 # Without Rust the tests of clusters are skipped, and pytest says so; CI insists on it.
@@ -61,12 +62,17 @@ $(BIN)/python:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { echo "Grampus needs Python 3.11 or newer; $(PYTHON) is `$(PYTHON) --version 2>&1`. Run: make PYTHON=/path/to/python3.11" >&2; exit 2; }
 	@$(PYTHON) -m venv $(VENV) || { echo "python3 -m venv failed: on Debian and Ubuntu, install python3-venv" >&2; exit 2; }
 
-$(VENV)/demo.stamp: pyproject.toml constraints.txt | $(BIN)/python
+$(BIN)/uv: | $(BIN)/python
+	@$(PIP) install -c constraints.txt uv
+
+BASE := $(BIN)/python $(filter $(BIN)/uv,$(UV))
+
+$(VENV)/demo.stamp: pyproject.toml constraints.txt | $(BASE)
 	@echo "Installing Grampus and the libraries of the demo into $(VENV) (a minute or so, once) ..."
 	@$(INSTALL) -e '.[demo]'
 	@touch $@
 
-$(VENV)/dev.stamp: pyproject.toml constraints.txt | $(BIN)/python
+$(VENV)/dev.stamp: pyproject.toml constraints.txt | $(BASE)
 	@echo "Installing Grampus and the tools of its tests into $(VENV) (a minute or so, once) ..."
 	@$(INSTALL) -e '.[dev,demo]'
 	@touch $@ $(VENV)/demo.stamp
@@ -109,7 +115,7 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 	@$(VENV)/dbt/bin/pip install -q 'dbt-core==1.10.*' 'dbt-duckdb==1.9.*'
 	@touch $@
 
-$(VENV)/raft.stamp: $(wildcard raft/src/*.rs raft/src/*/*.rs) raft/Cargo.toml raft/pyproject.toml raft/grampus_raft.pyi | $(VENV)/dev.stamp
+$(VENV)/raft.stamp: $(wildcard raft/src/*.rs raft/src/*/*.rs) raft/Cargo.toml raft/pyproject.toml raft/grampus_raft.pyi | $(BIN)/python
 	@test -n "$(CARGO)" || { echo "grampus_raft needs Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make raft" >&2; exit 2; }
 	@echo "Building grampus_raft (a minute or two, once) ..."
 	@PATH="$(dir $(CARGO)):$$PATH" $(PIP) install --force-reinstall --no-deps ./raft
@@ -123,12 +129,7 @@ $(VENV)/raft-tests.stamp: $(VENV)/raft.stamp
 demo: $(VENV)/demo.stamp
 	@$(BIN)/python examples/flights/demo.py
 
-# It only builds grampus_raft, while `make raft` tests it too, and installs the tools for that.
-demo-cluster: $(VENV)/demo.stamp
-	@$(BIN)/python -c 'import grampus_raft' 2>/dev/null || { \
-		test -n "$(CARGO)" || { echo "Servers of a cluster need grampus_raft, which is built with Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make demo-cluster" >&2; exit 2; }; \
-		echo "Building grampus_raft, the part in Rust that clusters need (a minute or two, once) ..."; \
-		PATH="$(dir $(CARGO)):$$PATH" $(PIP) install --no-deps ./raft; }
+demo-cluster: $(VENV)/demo.stamp $(VENV)/raft.stamp
 	@$(BIN)/python examples/flights/cluster_demo.py
 
 lint: style
@@ -163,7 +164,7 @@ console-dev: console/node_modules/.package-lock.json
 	@cd console && GRAMPUS_SERVER="$(or $(SERVER),http://127.0.0.1:8470)" \
 		GRAMPUS_TOKEN_FILE="$(or $(TOKEN),$(HOME)/.local/share/grampus/token)" npm run --silent dev
 
-$(DOCS_VENV)/docs.stamp: pyproject.toml constraints.txt | $(BIN)/python
+$(DOCS_VENV)/docs.stamp: pyproject.toml constraints.txt | $(BASE)
 	@echo "Installing Sphinx into $(DOCS_VENV) ..."
 	@$(BIN)/python -m venv --without-pip $(DOCS_VENV)
 	@$(call into,$(DOCS_VENV)) -e '.[docs]'
@@ -180,7 +181,7 @@ picture: $(VENV)/demo.stamp $(VENV)/browser.stamp
 
 # zig links against the glibc that the name says, 2.17, not against the one of this machine. That build has
 # a folder of its own: with another linker cargo would compile everything again, here and for `make raft`.
-dist: | $(BIN)/python
+dist: | $(BASE)
 	@test -n "$(CARGO)" || { echo "grampus_raft needs Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make dist" >&2; exit 2; }
 	@echo "Building the wheels of grampus and grampus_raft (two minutes or three, once) ..."
 	@$(INSTALL) 'maturin[zig]'
