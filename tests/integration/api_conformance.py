@@ -7,6 +7,7 @@ while pytest collects the tests, which takes seconds.
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 import threading
 from collections.abc import Iterator
@@ -91,6 +92,8 @@ CHECKED = [check for check in CHECKS.get_all() if check.__name__ not in LEFT_OUT
 RUN = re.compile(r"([a-z2-7]{4,12}|last)\Z")
 schemathesis.serializer.alias("application/msgpack", "application/octet-stream")
 schema = schemathesis.openapi.from_dict(describe(APP))
+# Trying every boundary of every field takes many minutes.
+schema.config.phases.coverage.enabled = os.environ.get("REQUESTS") == "boundaries"
 
 
 @schema.parametrize()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -12,11 +13,15 @@ pytestmark = [pytest.mark.faults, pytest.mark.timeout(900)]
 MODULE = Path(__file__).with_name("api_conformance.py")
 
 
-def test_the_application_does_what_its_document_says() -> None:
+@pytest.mark.parametrize(
+    "requests", ["random", pytest.param("boundaries", marks=pytest.mark.peers)]
+)
+def test_the_application_does_what_its_document_says(requests) -> None:
     plugin = ["-p", "schemathesis.pytest.plugin", "-p", "no:cacheprovider"]
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *plugin, MODULE],
         cwd=MODULE.parents[2], capture_output=True, text=True, check=False,
+        env=os.environ | {"REQUESTS": requests},
     )  # fmt: skip
     assert done.returncode == 0, done.stdout
     assert " passed" in done.stdout

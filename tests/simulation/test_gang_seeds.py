@@ -34,6 +34,7 @@ def decides_when_the_first_member_ends(patch):
     patch.setattr(gangs, "live_members", lambda tx, run, task: [])
 
 
+@pytest.mark.more_seeds
 @pytest.mark.parametrize("name", TEETH.names())
 def test_some_seed_catches(name, monkeypatch):
     TEETH.bite(name, monkeypatch)
