@@ -18,7 +18,7 @@ _SECTIONS = {
     "Workflows and tasks": "workflow task Retry Deadline Notify",
     "Task types": "shell http sql notebook score wait sleep approve start",
     "Dependencies": "either failed ended state default",
-    "Schedules": "cron every after on_event",
+    "Schedules": "cron every after on_event template",
     "Services": "service model_service",
     "Errors": "GrampusError InvalidInput",
     "Inside a task": "context Context NotYet",

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from grampus.sdk.client import Client
     from grampus.sdk.context import Context, context
     from grampus.sdk.declarations.start import start
-    from grampus.sdk.declarations.timing import after, cron, every, on_event
+    from grampus.sdk.declarations.timing import after, cron, every, on_event, template
     from grampus.sdk.declarations.upstream import default, either, ended, failed, files, state
     from grampus.sdk.declare import Retry, task
     from grampus.sdk.fetched_folders import fetch_folder
@@ -90,6 +90,7 @@ __all__ = [
     "start",
     "state",
     "task",
+    "template",
     "wait",
     "workflow",
 ]
@@ -132,6 +133,7 @@ _MODULES = {
     "start": "grampus.sdk.declarations.start",
     "state": "grampus.sdk.declarations.upstream",
     "task": "grampus.sdk.declare",
+    "template": "grampus.sdk.declarations.timing",
     "workflow": "grampus.sdk.flow",
 }
 

@@ -15,7 +15,7 @@ from grampus.domain.workflow import Http, Notebook, Score, Shell, Sleep, Sql, Wa
 from grampus.errors import UsageError
 from grampus.ids import is_name
 from grampus.sdk.tracing import field_reader
-from grampus.sdk.tracing.refs import UNKNOWN, Computed, Output, expression_of
+from grampus.sdk.tracing.refs import UNKNOWN, Computed, expression_of
 from grampus.sdk.tracing.trace import Trace, current_trace
 
 HTTP: dict[str, field_reader.Convert] = {
@@ -114,7 +114,7 @@ def make_score(made: Mapping[str, Any]) -> Score:
     return Score(made.get("model", "m"), made.get("in", ("/x",)), made.get("out", "/x"), **others)
 
 
-def shell(command: str, *, name: str | None = None, **options: Any) -> Output:
+def shell(command: str, *, name: str | None = None, **options: Any) -> Any:
     """Adds a task that runs a shell command with `/bin/sh -c`.
 
         found = shell('echo rows=42 >> "$GRAMPUS_OUTPUT"', name="extract", timeout="5m")
@@ -157,7 +157,7 @@ def http(
     expect: int | Sequence[int] | None = None,
     name: str | None = None,
     **options: Any,
-) -> Output:
+) -> Any:
     """Adds a task that sends one HTTP request.
 
         answer = http("https://example.org/orders", method="POST", json={"day": day})
@@ -196,7 +196,7 @@ def sql(
     max_rows: int | None = None,
     name: str | None = None,
     **options: Any,
-) -> Output:
+) -> Any:
     """Adds a task that runs SQL statements through SQLAlchemy, in one transaction.
 
         sql("sqlite:////data/orders.db", "SELECT id FROM orders WHERE day = :d", params={"d": day})
@@ -238,7 +238,7 @@ def notebook(
     report: bool | None = None,
     name: str | None = None,
     **options: Any,
-) -> Output:
+) -> Any:
     """Adds a task that runs a notebook.
 
         rows = notebook("reports/sales.ipynb", params={"day": day})
@@ -281,7 +281,7 @@ def score(
     params: Mapping[str, Any] | None = None,
     name: str | None = None,
     **options: Any,
-) -> Output:
+) -> Any:
     """Adds a task that runs batch inference over Parquet and CSV files.
 
         score("delay@prod", "parts/*.parquet", "scored/")
@@ -312,7 +312,7 @@ def score(
     return trace.add_task(node, make_score(made), without_python(trace, node, options))
 
 
-def sleep(duration: str | int | float, *, name: str | None = None, **options: Any) -> Output:
+def sleep(duration: str | int | float, *, name: str | None = None, **options: Any) -> Any:
     """Adds a task that sleeps, holding a worker slot while it does.
 
         sleep("5m", after=[started])
@@ -339,7 +339,7 @@ def wait(
     allow_missing: bool = False,
     name: str | None = None,
     **options: Any,
-) -> Output:
+) -> Any:
     """Adds a task that waits for a file, a time or another workflow, without using a slot.
 
         orders = wait(file="/in/{{ tick.date }}.csv", timeout="6h")

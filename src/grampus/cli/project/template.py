@@ -43,7 +43,7 @@ workflows: %(workflows)s
 _WORKFLOW = '''\
 from datetime import date
 
-from grampus import task, workflow
+from grampus import task, template, workflow
 
 from %(package)s.money import format_cents
 
@@ -63,7 +63,7 @@ def summarize(rows: list[dict]) -> str:
 
 # To run it every morning: @workflow(schedule="0 6 * * *")
 @workflow
-def orders(day: date = "{{ tick.date }}"):
+def orders(day: date = template("{{ tick.date }}")):
     """Adds up the orders of a day."""
     return summarize(extract(day))
 '''

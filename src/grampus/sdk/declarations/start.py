@@ -28,7 +28,7 @@ class Start:
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
 
-    def __call__(self, workflow: str, /, **params: Any) -> Output:
+    def __call__(self, workflow: str, /, **params: Any) -> Any:
         trace = current_trace()
         if trace is None:
             raise UsageError(
@@ -73,7 +73,7 @@ def add_start(
     *,
     templates: bool,
     function: Callable[..., Any] | None = None,
-) -> Output:
+) -> Any:
     """Adds the task to the graph, and returns the reference to its output. `templates`: texts of
     the user are templates."""
     given = dict(options)
@@ -94,7 +94,7 @@ def call_workflow(
     options: Mapping[str, Any],
     args: tuple[object, ...],
     kwargs: Mapping[str, object],
-) -> Output:
+) -> Any:
     """Adds a call of the function of another workflow to the graph."""
     function = inspect.unwrap(flow)
     given = dict(options)

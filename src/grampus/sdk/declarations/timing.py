@@ -171,3 +171,15 @@ def after(
     """
     names = [each if isinstance(each, str) else each.name for each in workflows]
     return Timing(after=names, per=per, params=params, overlap=overlap, tz=tz, name=name)
+
+
+def template(text: str) -> Any:
+    """Marks a param's default as a template, which each run evaluates for its own tick.
+
+        @workflow(schedule=cron("0 3 * * *"))
+        def report(day: date = template("{{ tick.yesterday }}")):
+            ...
+
+    The plain string works too, but type checkers reject it unless the param is a `str`.
+    """
+    return text
