@@ -109,6 +109,8 @@ class Observer:
             self._import_folders[thread] = os.path.realpath(path)
         else:
             self._import_folders.pop(thread, None)
+        if call.startswith("rename") and "/__pycache__/" in path:
+            return  # Python stores a compiled module.
         self.add(path, call.startswith(_READS) and not is_import)
         if call.startswith("symlink") and not os.path.realpath(path).startswith(self._private):
             # If the task removes it again, nothing shows what was read through it.

@@ -61,7 +61,7 @@ class AttemptTracking:
         """Unpacks the files of upstream tasks. Returns the invocation with their folders among its
         inputs. `path_of` returns the path of a blob. Raises what `fetch` raises,
         BadBundle and OSError."""
-        root, inputs = self._folder_of(stem), dict(invocation.inputs)
+        root, inputs = self.folder_of(stem), dict(invocation.inputs)
         for name, hash in invocation.files.items():
             # The files of the element `train.3` go to `train/3`.
             task, target = name.partition(".")[0], root / name.replace(".", "/")
@@ -94,14 +94,14 @@ class AttemptTracking:
         if task.mlflow:
             sources.append(mlflow_launch.artifact_source(folder))
             process = replace(process, argv=mlflow_launch.argv(folder, process.argv), warm=None)
-        root = self._folder_of(stem)
+        root = self.folder_of(stem)
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
         return process
 
     def keeps_files(self, stem: str) -> bool:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""
-        return os.path.exists(self._folder_of(stem) / _RECORD)
+        return os.path.exists(self.folder_of(stem) / _RECORD)
 
     def held_folder(self, stem: str) -> str:
         """Returns where the working directory of an attempt stays if its files can't be kept."""
@@ -133,7 +133,7 @@ class AttemptTracking:
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
-        root, sources = self._folder_of(stem), self._sources(stem)
+        root, sources = self.folder_of(stem), self._sources(stem)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(str(root / _EARLIER), patterns, is_expected=False, is_earlier=True)
         path = root / _ARCHIVE
@@ -150,12 +150,12 @@ class AttemptTracking:
             path.unlink(missing_ok=True)
 
     def _sources(self, stem: str) -> list[Source]:
-        record = self._folder_of(stem) / _RECORD
+        record = self.folder_of(stem) / _RECORD
         return msgspec.json.decode(record.read_bytes(), type=list[Source])
 
     def release(self, stem: str) -> None:
         """Removes the folder of an attempt in the background."""
-        asyncio.get_running_loop().run_in_executor(None, remove, str(self._folder_of(stem)))
+        asyncio.get_running_loop().run_in_executor(None, remove, str(self.folder_of(stem)))
 
     def release_unknown(self, known: Collection[str]) -> None:
         """Cleans up after the attempts whose stem isn't in `known`."""
@@ -171,5 +171,5 @@ class AttemptTracking:
             await asyncio.sleep(CAP_INTERVAL_S)
             await asyncio.to_thread(self.metrics.enforce_caps)
 
-    def _folder_of(self, stem: str) -> Path:
+    def folder_of(self, stem: str) -> Path:
         return self._folder / stem.replace("/", ".")

@@ -116,6 +116,10 @@ class BlobTransfer:
         async with self._upload_slots:
             await upload_blob(self._blobs, hash, self._piece, PIECE_BYTES)
 
+    async def is_stored(self, hash: str) -> bool:
+        """Returns True if the servers have a blob as durably as after an upload."""
+        return (await self._piece(HasBlob(hash))).size >= 0
+
     async def _piece(self, request: HasBlob | GetBlob | PutBlob) -> BlobPiece:
         answer = await self._request(request, RESPONSE_TIMEOUT_S)
         if not isinstance(answer, BlobPiece):

@@ -36,7 +36,9 @@ from grampus.system.side_work import log_failure
 from grampus.tasks.launch import LaunchSettings, Process, TaskFailure, TemplateError, plan, prepare
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.run_warnings import append_warning
-from grampus.worker.core.inputs import PrepareFailed
+from grampus.worker.cache.surroundings import surroundings_of
+from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
+from grampus.worker.core.inputs import CacheHit, PrepareFailed
 from grampus.worker.core.journal_state import FolderRecord, Launched, SparkAccess
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
@@ -123,6 +125,8 @@ class StagedAttempt(Struct):
     has_written: bool | None = None
     #: Its function is known not to write there, so that it can share its module with others.
     never_writes: bool = False
+    #: For a task with `cache`: why it has to run.
+    miss: Miss | None = None
     #: Blobs that must not be evicted before its end, and the one made from its output file.
     blobs: set[str] = set()
     output_blob: str | None = None
@@ -162,6 +166,7 @@ class Preparation:
         #: Folder of the worker.
         self._folder = folder
         self.tracking = AttemptTracking(folder)
+        self.cache = TaskCache(folder, transfer, self.tracking.folder_of)
         self._settings = settings
         self._bundles = bundles
         self._work_folders = work_folders
@@ -203,7 +208,7 @@ class Preparation:
         False if `prepare` must be called."""
         invocation = staged.invocation
         assert invocation is not None
-        if invocation.checkpoints:
+        if invocation.checkpoints or invocation.cache:
             return False  # A network disk must not hold up the event loop.
         if invocation.bundle is not None and staged.bundle is None:
             if self._bundles.acquire(invocation.bundle) is None:
@@ -224,7 +229,7 @@ class Preparation:
         except OSError:
             return False
 
-    async def prepare(self, staged: StagedAttempt) -> bool | PrepareFailed:
+    async def prepare(self, staged: StagedAttempt) -> bool | PrepareFailed | CacheHit:
         """Fetches what is missing and prepares the attempt. Returns True if it can be launched."""
         trouble = delay = ""
         try:
@@ -232,6 +237,8 @@ class Preparation:
                 await self._wait_for_spark(staged)
                 for wait in retry_delays():
                     try:
+                        if hit := await self._look_up(staged, limit):
+                            return CacheHit(staged.n, hit.use, hit.result)
                         await self._fetch_all(staged, limit)
                         await self._take_dependencies(staged, limit)
                         await self._booked.check_gpus(staged.invocation)
@@ -262,6 +269,30 @@ class Preparation:
         if delay:
             text += f": {delay}"
         return PrepareFailed(staged.n, AttemptState.LOST, text)
+
+    async def _look_up(self, staged: StagedAttempt, limit: asyncio.Timeout) -> Hit | None:
+        """Looks for a cached result. That needs the task's code and packages, but no input."""
+        invocation = staged.invocation
+        assert invocation is not None
+        if invocation.cache is None or staged.miss is not None:
+            return None
+        staged.has_files_folder = True
+        if plan(invocation.spec).task.image is not None:
+            staged.miss = Miss(invocation.cache.key, "tasks in an image can't be cached", None)
+            return None
+        await self._fetch_code(staged)
+        await self._take_dependencies(staged, limit)
+        used = staged.dependencies or NONE
+        project = staged.folder or self.cache.empty_folder(staged.stem)
+        variables = {**self._settings.env, **used.variables}
+        around = surroundings_of(
+            invocation, variables, used.environment, project, str(self._folder.absolute())
+        )
+        found = await self.cache.look_up(invocation.cache, around)
+        if isinstance(found, Hit):
+            return found
+        staged.miss = found
+        return None
 
     def _write_log(self, staged: StagedAttempt, text: str) -> int:
         """Writes the stderr of an attempt that is never launched, and returns its size in bytes."""
@@ -307,6 +338,11 @@ class Preparation:
                 partial(self._fetch_input, staged, limit),
                 self._transfer.path,
             )
+        await self._fetch_code(staged)
+
+    async def _fetch_code(self, staged: StagedAttempt) -> None:
+        invocation = staged.invocation
+        assert invocation is not None
         if invocation.bundle is not None and staged.bundle is None:
             if not self._bundles.is_unpacked(invocation.bundle):
                 await self._needed.fetch_for(staged.n, needed_bundle(invocation, invocation.bundle))
@@ -460,6 +496,11 @@ class Preparation:
             except TaskFailure as error:
                 return PrepareFailed(staged.n, AttemptState.FAILED, str(error))
         self._track(staged, staged.process, staged.folder)
+        if staged.miss is not None:
+            secrets = list(map(os.path.dirname, staged.secret_files.values()))
+            staged.process = self.cache.watch(
+                staged.stem, staged.miss, staged.process, staged.folder, bundle, secrets
+            )
         if staged.process.spec is not None:
             _require_space(self._folder)
         return True
@@ -507,6 +548,7 @@ class Preparation:
         end."""
         staged.has_files_folder = not staged.port
         staged.folder_record = record.folder
+        staged.miss = self.cache.adopt(staged.stem)
         staged.keeps_files = self.tracking.keeps_files(staged.stem)
         if staged.port:
             self._ports.add_used(staged.port)

@@ -25,6 +25,7 @@ from grampus.system.core_dumps import CORE_DUMPS
 from grampus.system.side_work import contained, log_failure
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.core.inputs import (
+    CacheHit,
     PreparationDelayed,
     Prepared,
     PrepareFailed,
@@ -165,6 +166,8 @@ class StagedAttempts:
         staged.task = None
         if self._staged.get(staged.n) is not staged:
             self._release(staged)
+        elif isinstance(answer, CacheHit):
+            self._on_input(answer)
         elif isinstance(answer, PrepareFailed):
             if answer.stderr:
                 self._on_log(staged.n, staged.stem, answer.stderr)
@@ -246,6 +249,7 @@ class StagedAttempts:
     async def _read(self, staged: StagedAttempt, ended: Ended) -> None:
         try:
             read = await self._output.read(staged, ended)
+            read = await self._with_cache_use(staged, ended, read)
         except Exception as error:
             read = _not_read(staged, error)
         if staged.gpus:
@@ -258,6 +262,20 @@ class StagedAttempts:
         staged.task = None
         if self._staged.get(staged.n) is staged:
             self._on_input(read)
+
+    async def _with_cache_use(
+        self, staged: StagedAttempt, ended: Ended, read: ResultRead
+    ) -> ResultRead:
+        if staged.miss is None or (staged.has_secrets and staged.masks is None):
+            return read
+        use = await self._preparation.cache.store(
+            staged.stem,
+            staged.miss,
+            has_succeeded=ended.cause == "exit" and ended.exit == 0 and not read.broken,
+            has_warnings=bool(read.warnings),
+            mask=str if staged.masks is None else staged.masks.mask_text,
+        )
+        return replace(read, cache=use)
 
     def make_environment(self, request: MakeEnvironment) -> None:
         """Makes an environment for attempts that the server will assign when it exists."""
