@@ -39,6 +39,8 @@ EXPECTED = {
     "POST /api/v1/runs/{id}/tasks/{task}/cancel", "POST /api/v1/runs/{id}/tasks/{task}/set",
     "GET /api/v1/runs/{id}/tasks/{task}/elements",
     "GET /api/v1/runs/{id}/metrics",
+    "GET /api/v1/runs/{id}/calls", "POST /api/v1/calls", "PUT /api/v1/calls/arguments/{hash}",
+    "GET /api/v1/calls/{number}/value",
     "GET /api/v1/runs/{id}/tasks/{task}/files",
     "GET /api/v1/runs/{id}/tasks/{task}/files/{name}",
     "GET /api/v1/reservations", "POST /api/v1/reservations", "DELETE /api/v1/reservations",

@@ -52,6 +52,7 @@ from grampus.api.routes.keys import kv, kv_sessions, kv_txn
 from grampus.api.routes.runs import (
     backfills,
     batch,
+    calls,
     control,
     elements,
     files,
@@ -144,7 +145,7 @@ MODULES = (
     publishing, explore, schedules, deliveries, hooks, backfills,
     source_code, deployments, rollback,
     services, traffic, streams, workers, cluster, kv_txn, kv, kv_sessions, overview,
-    grid, elements, metrics, files,
+    grid, elements, calls, metrics, files,
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,
     models, model_rollback, model_files,

@@ -87,6 +87,8 @@ class AttemptCredentials:
 
 
 def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
+    if _is_below(path, ("/api/v1/calls",)):
+        return True  # Those routes only accept the driver of a dynamic run.
     if not _is_below(path, MODEL_PATHS):
         if not attempt.runs_note and not is_interpreter(attempt.workflow):
             return attempt.workflow == WORKBENCH and _is_below(path, WORKBENCH_PATHS)

@@ -93,6 +93,7 @@ class RunNotifier:
     def __init__(self) -> None:
         self._waiters: dict[str, set[RunWaiter]] = {}
         self._closed = False
+        self._drivers = 0
         #: See `last_change`.
         self._last_change: int | None = None
         #: How many changes of users, grants and tokens this server has applied since its start.
@@ -100,7 +101,7 @@ class RunNotifier:
 
     @property
     def streams(self) -> int:
-        return sum(map(len, self._waiters.values()))
+        return sum(map(len, self._waiters.values())) - self._drivers
 
     @property
     def has_waiters(self) -> bool:
@@ -149,17 +150,21 @@ class RunNotifier:
         *,
         has_elements: bool = True,
         topics: frozenset[str] | None = None,
+        is_stream: bool = True,
     ) -> Iterator[RunWaiter]:
         """Registers a stream until the `with` block ends. Events of these types wake it. `run` is
-        "" for events that belong to no run. `has_elements`, `topics`: see `RunWaiter`."""
+        "" for events that belong to no run. `has_elements`, `topics`: see `RunWaiter`. The drivers
+        of dynamic runs don't count as streams, because the scheduler limits them."""
         waiter = RunWaiter(facts, has_elements, topics)
         waiter.closed = self._closed
         waiters = self._waiters.setdefault(run, set())
         waiters.add(waiter)
+        self._drivers += not is_stream
         try:
             yield waiter
         finally:
             waiters.discard(waiter)
+            self._drivers -= not is_stream
             if not waiters and self._waiters.get(run) is waiters:
                 del self._waiters[run]
 

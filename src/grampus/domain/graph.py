@@ -115,6 +115,8 @@ def read_by_tasks(workflow: Workflow) -> tuple[frozenset[str], frozenset[str]]:
         only_files = set(used.folders).difference(used.needed, used.replaced)
         results.update(name for name in used.outputs if name not in only_files)
         files.update(used.folders)
+        if task.dynamic == "called":
+            results.add(task.name)
     return frozenset(results), frozenset(files)
 
 

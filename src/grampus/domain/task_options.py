@@ -71,6 +71,7 @@ TASK_OPTIONS = {
     "max_failed":   Option(5,   False, "flow", True,   False, False),
     "pool":         Option(5,   False, "flow", False,  True,  False),
     "pools":        Option(8,   False, "flow", False,  True,  False),
+    "dynamic":      Option(9,   True,  "no",   True,   False, False),
     "description":  Option(1,   True,  "no",   True,   False, False),
 }  # fmt: skip
 

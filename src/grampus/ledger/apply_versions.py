@@ -67,3 +67,4 @@ TIMED_OUT_NOTEBOOK_VERSION = 9  # A notebook that times out is kept as far as it
 SITE_VERSION = 9  # Equal IDs of machines and folders don't prove that a worker is gone.
 LARGE_VALUE_VERSION = 9  # `blob_ref`, results of up to 64 GiB, lists of references, and `keep`.
 EDIT_LOOP_VERSION = 9  # Trials that begin in the middle, and retries of single elements.
+DYNAMIC_VERSION = 9  # Dynamic workflows.

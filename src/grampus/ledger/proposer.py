@@ -13,6 +13,7 @@ from grampus.ledger.alerts.commands import AfterAlert, AlertCommand
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.backfills.commands import BackfillCommand
 from grampus.ledger.bookings.commands import BookingCommand
+from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.following.commands import FireFollower
@@ -34,6 +35,7 @@ from grampus.ledger.windows.commands import WithWindows
 AnyCommand = (
     Command
     | AccessCommand
+    | AddCalls
     | AlertCommand
     | AnnotateAttempt
     | AnswerTask

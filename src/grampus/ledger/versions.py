@@ -27,6 +27,7 @@ from grampus.ledger.approvals import handlers as approvals
 from grampus.ledger.backfills import handlers as backfills
 from grampus.ledger.backfills.observe import SUCCEEDED_TICKS
 from grampus.ledger.bookings import handlers as bookings
+from grampus.ledger.calls import handlers as calls
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.deployments import handlers as deployments
 from grampus.ledger.following import handlers as following
@@ -55,6 +56,7 @@ RELEASED = 8
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
+    calls.CALLS,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS,
     backfills.BACKFILLS, backfills.REVERSE,
     following.FOLLOWING,
@@ -136,6 +138,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.deployments", "schema_9.sql"),
         ("grampus.ledger.run_warnings", "schema_9.sql"),
         ("grampus.ledger.access", "schema_9.sql"),
+        ("grampus.ledger.calls", "schema_9.sql"),
         ("grampus.ledger.cache", "schema_9.sql"),
         ("grampus.ledger.runs", "schema_9_blobs.sql"),
     ),

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.rules import starts_attempt
-from grampus.ledger.apply_versions import LEASE_VERSION
+from grampus.ledger.apply_versions import DYNAMIC_VERSION, LEASE_VERSION
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
+from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -84,10 +85,22 @@ class StateLoader:
                         "SELECT id, expires FROM run WHERE state IN ('RUNNING', 'PAUSED')"
                         " AND expires IS NOT NULL ORDER BY seq"
                     )
-                ),
+                )
+                + self._cleanup_limits(),
                 hard=self._hard(),
                 pools=self._pools(),
             )
+
+    def _cleanup_limits(self) -> tuple[tuple[str, int], ...]:
+        """Returns when the cancelled dynamic runs have to stop cleaning up."""
+        if self._version() < DYNAMIC_VERSION:
+            return ()
+        return tuple(
+            self._db.query(
+                "SELECT id, expires FROM run r WHERE state = 'CANCELLING' AND hard = 0"
+                " AND EXISTS (SELECT 1 FROM call_history WHERE run = r.id) ORDER BY seq"
+            )
+        )
 
     def _hard(self) -> tuple[str, ...]:
         """Returns the runs whose cancellation also ends the tasks that clean up."""
@@ -203,8 +216,17 @@ class StateLoader:
             )  # fmt: skip
             if task_index(index) in graph.booked and (found := read_booking(self._db, session, n)):
                 attempt = replace(attempt, **found._asdict())
-            live.append(attempt)
+            live.append(self._of_dynamic_run(graph, attempt) if graph.is_dynamic else attempt)
         return tuple(live)
+
+    def _of_dynamic_run(self, graph: Graph, attempt: LiveAttempt) -> LiveAttempt:
+        """A driver has to stop if its worker is draining, and a call if it was cancelled."""
+        if depth := driver_depth(self._db, graph, attempt.run, attempt.index):
+            stops = self._db.value("SELECT draining FROM session WHERE id = ?", (attempt.session,))
+        else:
+            sql = "SELECT cancelled FROM call WHERE run = ? AND idx = ?"
+            stops = self._db.value(sql, (attempt.run, attempt.index))
+        return replace(attempt, depth=depth, stopping=attempt.stopping or bool(stops))
 
     def _ready(self, tail: str, *args: str) -> tuple[ReadyTask, ...]:
         """Returns the tasks that can start, then the elements of `maps`."""
@@ -219,6 +241,8 @@ class StateLoader:
                 task = _ready_task(graph, run, index, attempt, due, bool(retrying), priority)
                 if task_index(index) in graph.booked:
                     task = replace(task, restart=read_restart(self._db, run, index))
+                if depth := driver_depth(self._db, graph, run, index):
+                    task = replace(task, depth=depth)
                 ready.append(task)
         return tuple(ready)
 

@@ -48,7 +48,7 @@ CREATE TABLE attempt (
     attempt INTEGER NOT NULL, state TEXT NOT NULL, slots INTEGER NOT NULL,
     started INTEGER NOT NULL, running INTEGER, ended INTEGER, exit INTEGER, error TEXT NOT NULL,
     stdout INTEGER NOT NULL, stderr INTEGER NOT NULL, token INTEGER NOT NULL,
-    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '',
+    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (session, n)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX attempt_by_task ON attempt (run, task, attempt);
@@ -105,6 +105,32 @@ CREATE TABLE booking (
     share INTEGER NOT NULL, priority INTEGER NOT NULL, since INTEGER NOT NULL,
     stop TEXT NOT NULL DEFAULT '', notice INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (session, n)
+) WITHOUT ROWID;
+
+CREATE TABLE cache_entry (
+    workflow TEXT NOT NULL, key TEXT NOT NULL, trial INTEGER NOT NULL, record TEXT NOT NULL,
+    source TEXT NOT NULL, made INTEGER NOT NULL, token INTEGER NOT NULL,
+    run TEXT NOT NULL, label TEXT NOT NULL, used INTEGER NOT NULL,
+    parts BLOB NOT NULL, result BLOB NOT NULL,
+    PRIMARY KEY (workflow, key, trial, record)
+) WITHOUT ROWID;
+CREATE INDEX cache_entry_by_label ON cache_entry (workflow, label, used);
+CREATE INDEX cache_entry_by_run ON cache_entry (run);
+
+CREATE TABLE call (
+    run TEXT NOT NULL, number INTEGER NOT NULL, idx INTEGER, due INTEGER, end_order INTEGER,
+    cancelled INTEGER NOT NULL, made INTEGER NOT NULL, ended INTEGER,
+    task TEXT NOT NULL, digest TEXT NOT NULL, made_after INTEGER NOT NULL, line TEXT NOT NULL,
+    preview TEXT NOT NULL, inputs BLOB NOT NULL, encoding TEXT NOT NULL, blob TEXT,
+    size INTEGER NOT NULL, data BLOB NOT NULL,
+    PRIMARY KEY (run, number)
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX call_by_element ON call (run, idx);
+CREATE INDEX call_by_end ON call (run, end_order, due);
+
+CREATE TABLE call_history (
+    run TEXT PRIMARY KEY, calls INTEGER NOT NULL, ends INTEGER NOT NULL, cancelled INTEGER,
+    cut INTEGER
 ) WITHOUT ROWID;
 
 CREATE TABLE cluster_result (

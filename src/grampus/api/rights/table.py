@@ -82,6 +82,9 @@ RULES: dict[str, Rule] = {
     **_rows(OPERATOR, On.BODY, "startRun", "startRuns", "startBackfill", "previewBackfill"),
     **_rows(OPERATOR, On.RUN, "cancelRun", "pauseRun", "resumeRun", "retryRun"),
     **_rows(OPERATOR, On.RUN, "cancelTask", "setTask", "declareLost"),
+    **_rows(VIEWER, On.RUN, "listCalls"),
+    # These also require the credential of a dynamic run's live driver.
+    **_rows(OPERATOR, On.ANY, "addCalls", "putCallArguments", "getCallValue"),
     **_rows(VIEWER, On.LIST, "listQuestions"),
     # `domain.access.approvers` decides who may answer: operators, or the viewers that `who` names.
     **_rows(VIEWER, On.RUN, "getQuestion", "answerTask"),

@@ -137,6 +137,8 @@ class FlowRules:
             x is not None for x in self.cleans
         ):
             self._find_handlers(self.order())
+        # A dynamic run can clean up with any task. `open_maps` cancels its calls one by one.
+        self.cleaners.update(number for number in every if tasks[number].dynamic)
         #: An optional approval is SKIPPED after a no. If it ends in another way, it is bad like any
         #: other task, so that nothing runs without a yes.
         self.optional = frozenset(

@@ -25,6 +25,7 @@ from grampus.domain.templates.brace_checks import Names, check_braces, check_key
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, references_in, texts_in, tick_scope
 from grampus.domain.validation.approvals import check_approvals
+from grampus.domain.validation.dynamic import check_dynamic
 from grampus.domain.validation.flow import check_flow, check_references
 from grampus.domain.validation.large import check_large
 from grampus.domain.validation.locations import Locations, with_location
@@ -83,6 +84,7 @@ def check_workflow(workflow: Workflow, places: Locations | None = None) -> list[
         check_own_ticks(workflow),
         check_flow(workflow),
         check_returns(workflow),
+        check_dynamic(workflow),
         check_approvals(workflow),
         check_service(workflow),
     )

@@ -194,6 +194,8 @@ class TaskReady(Event, frozen=True, tag="task.ready", kw_only=True):
     restart: Restart | UnsetType = UNSET
     #: Only for a booked task.
     needs: Needs | UnsetType = UNSET
+    #: Only for the driver of a dynamic run: its level of nesting, from 1.
+    depth: int | UnsetType = UNSET
 
 
 class TaskWork(Event, frozen=True, tag="task.work", kw_only=True):
@@ -288,6 +290,15 @@ class AttemptStarted(Event, frozen=True, tag="attempt.started", kw_only=True):
     #: Only for attempts that StartBooked has started.
     booking: Booking | UnsetType = UNSET
     needs: Needs | UnsetType = UNSET
+    #: Only for the driver of a dynamic run: its level of nesting, from 1.
+    depth: int | UnsetType = UNSET
+
+
+class CallsChanged(Event, frozen=True, tag="calls.changed", kw_only=True):
+    """A dynamic run has a new outcome or timer. It is not stored."""
+
+    #: Only for the run's cancellation: when its time for cleaning up ends.
+    expires: int | None = None
 
 
 class AttemptStopping(Event, frozen=True, tag="attempt.stopping", kw_only=True):
@@ -487,6 +498,7 @@ AnyEvent = (
     | AttemptStarted
     | AttemptRunning
     | AttemptStopping
+    | CallsChanged
     | AttemptFinished
     | AttemptSucceededLate
     | LeaseGranted

@@ -57,8 +57,13 @@ class Graph:
         self.index = {task.name: i for i, task in enumerate(workflow.tasks)}
         #: Indexes of the tasks that need a decision of the leader before they continue.
         self.decided = frozenset(i for i, task in enumerate(workflow.tasks) if needs_decision(task))
-        #: Indexes of the tasks that run once for each element of a list.
-        self.maps = tuple(i for i, task in enumerate(workflow.tasks) if task.map is not None)
+        #: Indexes of the tasks that run once for each element of a list, or for each call.
+        self.maps = tuple(
+            i
+            for i, task in enumerate(workflow.tasks)
+            if task.map is not None or task.dynamic == "called"
+        )
+        self.is_dynamic = any(task.dynamic for task in workflow.tasks)
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
         self.gangs = frozenset(i for i in self.booked if workflow.tasks[i].nodes > 1)
@@ -73,7 +78,7 @@ class Graph:
         #: Indexes of the tasks that have a cleanup task.
         self.cleaned = frozenset(self.index[t.cleanup] for t in workflow.tasks if t.cleanup)
         #: True if a run needs the rules of `domain.flow` from its start.
-        self.is_ruled = bool(self.decided) or any(map(has_rules, workflow.tasks))
+        self.is_ruled = self.is_dynamic or bool(self.decided) or any(map(has_rules, workflow.tasks))
         self.upstream: list[tuple[int, ...]]
         self.downstream: list[tuple[int, ...]]
         if self.is_ruled:

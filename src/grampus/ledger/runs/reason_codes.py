@@ -43,6 +43,8 @@ Code = Literal[
     "environment",  # its worker makes its environment, or waits for its input
     "pool-full",  # the places that it needs in a pool are in use
     "no-free-slot",  # all slots of its group are taken, or too few are free
+    "drivers-full",  # the workers of its group run as many dynamic workflows as they can
+    "call",  # where the workflow function made the call; this is not a reason to wait
     "no-room",  # others have booked or reserved the memory, processors or GPUs that it needs
     "behind-others",  # other tasks come first in the queue of its group
     "unkillable",  # its processes did not end after KILL

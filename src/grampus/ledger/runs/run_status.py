@@ -113,6 +113,9 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     approve: Approve | None = None
     flow: FlowStatus = FlowStatus()
     claims: tuple[PoolClaim, ...] = ()
+    #: In a dynamic run: a call with its line, and whether a task still has no calls.
+    call: str = ""
+    is_uncalled: bool = False
 
 
 class Occupant(Struct, frozen=True):

@@ -25,7 +25,8 @@ def may_start_early(scheduler: Scheduler) -> bool:
     return not scheduler.stopping and not any(
         queue.peek(line)
         for line in queue.slot_lines()
-        if isinstance(line, str) or all(map(scheduler.pools.has_room, line.claims))
+        if isinstance(line, str)
+        or (not line.depth and all(map(scheduler.pools.has_room, line.claims)))
     )
 
 

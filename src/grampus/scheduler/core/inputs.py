@@ -68,6 +68,8 @@ class LiveAttempt(Struct, frozen=True):
     name: str = ""
     #: Wall time in ms of its start.
     started: int = 0
+    #: As in ReadyTask.
+    depth: int = 0
 
     @property
     def key(self) -> tuple[str, int]:
@@ -119,6 +121,7 @@ class PartialLine(NamedTuple):
     #: As in ReadyTask.
     definitions: int = 0
     claims: tuple[PoolClaim, ...] = ()
+    depth: int = 0
 
 
 class BookedLine(NamedTuple):
@@ -176,6 +179,8 @@ class ReadyTask(Struct, frozen=True):
     name: str = ""
     #: UUIDs of the GPUs with which its start is proposed.
     gpus: tuple[str, ...] = ()
+    #: For the driver of a dynamic run, its level of nesting from 1; otherwise 0.
+    depth: int = 0
 
     @property
     def books(self) -> bool:
@@ -213,7 +218,7 @@ class ReadyTask(Struct, frozen=True):
             if self.needs_special_worker or self.definitions or self.claims:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
-                    self.definitions, self.claims,
+                    self.definitions, self.claims, self.depth,
                 )  # fmt: skip
             return self.group
         return self.booked_line

@@ -30,6 +30,11 @@ def check(scheduler: Scheduler) -> None:
             worker.slots,
         )
         _check_bookings(worker, [*scheduler.live.get(session, {}).values(), *proposed])
+        works: list[LiveAttempt | ReadyTask] = [
+            *scheduler.live.get(session, {}).values(),
+            *proposed,
+        ]
+        assert worker.drivers == Counter(each.depth for each in works if each.depth), session
         assert all(n < worker.next_n for n in scheduler.live.get(session, ())), session
     for line, candidates in scheduler.candidates.known.items():
         assert candidates.workers == able_workers(scheduler.workers.values(), line), line

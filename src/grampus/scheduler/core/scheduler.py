@@ -29,6 +29,7 @@ from grampus.ledger.runs.events import (
     AttemptStarted,
     AttemptStopping,
     AttemptSucceededLate,
+    CallsChanged,
     EndpointLimits,
     Event,
     LeaseGranted,
@@ -211,6 +212,7 @@ class Scheduler:
                         event.spark or "", event.notebook is True, event.environment or "",
                         event.secrets is True, event.definitions or 0, event.looking is True,
                         claims_of(event), event.restart or None, event.needs or None, event.task,
+                        depth=event.depth or 0,
                     ),
                 )  # fmt: skip
             case AttemptStarted():
@@ -229,7 +231,7 @@ class Scheduler:
                     self._next_sync.set(event.session, self._uptime)
             case TaskCancelling():
                 self._on_task_cancelling(event)
-            case RunStarted():
+            case RunStarted() | CallsChanged():
                 if event.expires is not None:
                     self.run_timeouts.set(event.run, event.expires)
             case RunPaused():
@@ -393,7 +395,7 @@ class Scheduler:
         worker.next_n = max(worker.next_n, event.n + 1)
         if (self._next_sync.get(event.session) or 0) > self._uptime + SYNC_INTERVAL_MS:
             self._next_sync.set(event.session, self._uptime + SYNC_INTERVAL_MS)
-        if not event.endpoint:
+        if not event.endpoint and not event.depth:
             worker.on_attempt_started(event.n, event.at)
         self._add_live(
             LiveAttempt(
@@ -401,7 +403,7 @@ class Scheduler:
                 event.revision, event.lease, event.endpoint or None, event.cleanup is True,
                 claims=claims_of(event), grows_since=event.at if event.grows is True else None,
                 booking=event.booking or None, needs=event.needs or None, name=event.task,
-                started=event.at,
+                started=event.at, depth=event.depth or 0,
             )
         )  # fmt: skip
         self._send_assign(event.session, event.n)

@@ -31,6 +31,11 @@ async def decide_start(
     if work.started is None:
         return Decision(*key, "fail", f"there is no workflow {action.name}: apply it first")
     items = [] if work.item is None else [msgspec.Raw(work.item)]
+    if work.task.dynamic:
+        try:
+            action, items = _with_params_of_call(action, work.item or b"")
+        except (ValueError, RecursionError) as error:
+            return Decision(*key, "fail", f"the params of the call are invalid: {error}")
     if not work.outputs and is_quick(action.params, work.started):
         values = msgspec.json.decode(msgspec.json.encode(items))
         found = evaluate_start(action.params, decode_scope(scope), work.started, values)
@@ -41,6 +46,16 @@ async def decide_start(
         return Decision(*key, "fail", found.reason)
     start = NewRun(work.started.version, msgspec.json.encode(found.params))
     return Decision(*key, "go", start=start)
+
+
+def _with_params_of_call(
+    action: StartWorkflow, params: bytes
+) -> tuple[StartWorkflow, list[msgspec.Raw]]:
+    """Passes the params of a dynamic call as the item, so that they aren't read as templates."""
+    given = msgspec.json.decode(params, type=dict[str, object])
+    templates = {name: f"{{{{ item[{position}] }}}}" for position, name in enumerate(given)}
+    item = msgspec.Raw(msgspec.json.encode(list(given.values())))
+    return StartWorkflow(action.name, templates), [item]
 
 
 def with_sub_run_windows(command: Command, found: Sequence[OpenWork]) -> Command | WithWindows:

@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, task_index
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
 from grampus.domain.run import INLINE_LIMIT, Encoding, Value
@@ -40,6 +41,7 @@ from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import OUTLINE_VERSION, TRIAL_VERSION
 from grampus.ledger.bookings.queries import read_membership
+from grampus.ledger.calls.queries import CallArguments, read_arguments
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
@@ -175,6 +177,11 @@ class AssignmentBuilder:
             if item is None:
                 return None
             inputs[ITEM_INPUT] = item
+        if task.dynamic == "called":
+            arguments = read_arguments(self._queries, order.run, order.index)
+            if arguments is None:
+                return None
+            inputs = self._inputs_of_call(arguments)
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}
@@ -392,6 +399,20 @@ class AssignmentBuilder:
         if len(data) <= INLINE_LIMIT:
             return Value(encoding, data, None, len(data))
         return self._make_blob(encoding, data)
+
+    def _inputs_of_call(self, arguments: CallArguments) -> dict[str, Value]:
+        """Returns the arguments of a dynamic call, and the results that they refer to."""
+        encoding, data, blob, size, results = arguments
+        own = Value(encoding, None, blob, size) if blob else Value(encoding, data, None, len(data))
+        inputs = {ITEM_INPUT: own}
+        inputs |= {input_name(at): value for at, value in enumerate(results) if value is not None}
+        room = MAX_INLINE_INPUT_BYTES
+        for name, value in inputs.items():
+            if value.data is not None and value.size > min(room, INLINE_LIMIT):
+                inputs[name] = self._make_blob(value.encoding, value.data)
+            elif value.data is not None:
+                room -= value.size
+        return inputs
 
     def _inputs(
         self, order: SendAssign, graph: Graph, mentioned: Iterable[int], states: Mapping[int, str]

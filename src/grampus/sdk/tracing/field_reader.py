@@ -366,6 +366,7 @@ OPTIONS: dict[str, Convert] = {
     "pool": pool,
     "when": condition,
     "optional": boolean,
+    "dynamic": one_of(("driver", "called")),
     "cleanup": text,
     "map": json_value,
     "max_parallel": integer,

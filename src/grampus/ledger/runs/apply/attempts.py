@@ -24,7 +24,12 @@ from grampus.ledger.runs.apply.looks import delete_last_look, end_look, says_not
 from grampus.ledger.runs.apply.maps import is_halted
 from grampus.ledger.runs.apply.pool_places import release_places, take_places
 from grampus.ledger.runs.apply.progress import end_task
-from grampus.ledger.runs.apply.rows.partial_rows import keeps_partial, store_partial
+from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
+from grampus.ledger.runs.apply.rows.partial_rows import (
+    delete_partials,
+    keeps_partial,
+    store_partial,
+)
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, make_ready, read_run, table_of
 from grampus.ledger.runs.apply.task_control import take_cancel
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -202,6 +207,8 @@ def start_attempt(
     lease = lease_of(declared_lease(task)) if room.leased else KEEP
     if graph.is_looking(index):
         delete_last_look(tx, command.run, index, attempt - 1)
+    if graph.is_dynamic and attempt > 1:
+        delete_partials(tx, command.run, [index])  # The exception of the attempt before.
     if not is_member:
         tx.db.execute(
             f"UPDATE {table_of(index)} SET state = 'RUNNING', reason = '', attempt = ?,"
@@ -217,6 +224,7 @@ def start_attempt(
         pool=UNSET if is_member else task.pool or UNSET,
         pools=UNSET if is_member else task.pools or UNSET, booking=booking,
         grows=(tx.version >= LEASE_VERSION and lease != KEEP and has_growing_lease(task)) or UNSET,
+        depth=driver_depth(tx.db, graph, command.run, index) or UNSET,
     )  # fmt: skip
     tx.db.execute(
         "INSERT INTO attempt (session, n, run, task, attempt, state, slots, started, running,"
@@ -435,6 +443,8 @@ def _try_again_or_fail(
             final = TaskState.SKIPPED  # It did not fail by itself.
         elif again:
             first = "too many elements failed" if halted else _what_stopped(tx, row, graph)
+            if graph.is_dynamic:
+                first = "the call was cancelled"
             # Both are reasons, so the first one stands in brackets.
             is_clear = tx.version >= CLEAR_REASON_VERSION
             why = f"not tried again ({first})" if is_clear else f"not tried again: {first}"

@@ -19,6 +19,7 @@ from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, FLOW_VERSION, PARTIAL_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
+from grampus.ledger.runs.apply.calls.rewinding import find_cut, rewind
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
@@ -94,6 +95,9 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
+    named = command.task
+    if graph.is_dynamic:
+        command = replace(command, task="")
     element = _named_element(tx, command, graph)
     if element is not None:
         command = replace(command, task=graph.task(element).name)
@@ -102,6 +106,9 @@ def retry_run(
         refusal = _check_not_deleted(tx, row)
     if refusal is not None:
         return refusal
+    cut = find_cut(tx, row, graph, named) if graph.is_dynamic else None
+    if isinstance(cut, Refusal):
+        return cut
     reset = _tasks_of_round(tx, command, row, graph)
     if not reset and (refusal := _refuse_empty_round(tx, row, graph)):
         return refusal
@@ -120,6 +127,9 @@ def retry_run(
         tx.db.execute("UPDATE element SET round = -1 WHERE run = ? AND idx = ?", (row.id, element))
         _leave_sub_run(tx, row.id, element)
         command = replace(command, task="")
+    names = [graph.tasks[index].name for index in reset]
+    if cut is not None:
+        names = rewind(tx, row.id, graph, cut)
     renewed = _renewed_tasks(tx, command, row, graph, reset)
     _reset_tasks(tx, command.at, row.id, graph, reset)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
@@ -133,7 +143,7 @@ def retry_run(
         start_run(tx, command.at, row)
     elif waiting.cancel_oldest:
         cancel_oldest(tx, command.at, row.workflow, row.id)
-    return number, [graph.tasks[index].name for index in reset]
+    return number, names
 
 
 def _named_element(tx: RunTransaction, command: RetryRun, graph: Graph) -> int | None:
@@ -200,9 +210,9 @@ def _tasks_of_round(
     tx: RunTransaction, command: RetryRun, row: RunRow, graph: Graph
 ) -> dict[int, TaskState]:
     """Returns the tasks to reset with their states, by index in ascending order."""
-    if row.ruled:
+    if row.ruled and not graph.is_dynamic:
         return _tasks_by_rule(tx, command, row, graph)
-    again: set[int] = set()
+    again: set[int] = set(graph.index.values()) if graph.is_dynamic else set()
     if command.task:
         root = graph.index[command.task]
         again = {root, *graph.all_downstream([root])}

@@ -43,6 +43,8 @@ _PARTS = 100
 #: Why no more elements are opened: a user has cancelled the task, another task has failed, or too
 #: many elements have failed.
 CANCELLED, STOPPED, FAILED = "cancel", "stop", "failed"
+#: Marks the map of a task that a dynamic run calls. Each of its elements is halted separately.
+OPEN = "open"
 
 
 class MapRow(NamedTuple):
@@ -305,4 +307,8 @@ def is_halted(tx: RunTransaction, run: str, index: int) -> str:
     without `map`."""
     if index < FIRST_ELEMENT:
         return ""
-    return read_map(tx, run, task_index(index)).halted
+    halted = read_map(tx, run, task_index(index)).halted
+    if halted != OPEN:
+        return halted
+    sql = "SELECT cancelled FROM call WHERE run = ? AND idx = ?"
+    return CANCELLED if tx.db.value(sql, (run, index)) else ""

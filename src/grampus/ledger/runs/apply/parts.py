@@ -120,6 +120,11 @@ def _read_earlier(
     if source.workflow != command.workflow:
         text = f"run {source.id} is one of {source.workflow}, not of {command.workflow}"
         return Refusal("conflict", text)
+    if graph.is_dynamic or tx.graph(source.workflow, source.version).is_dynamic:
+        text = (
+            "a dynamic workflow can't begin in the middle. Use @task(cache=True) to reuse results"
+        )
+        return Refusal("conflict", f"{text}, or `grampus run retry {source.id} --from CALL`")
     if command.task not in graph.index:
         version = f" version {command.version}" if isinstance(command, SubmitPart) else ""
         text = f"{command.workflow}{version} has no task {command.task}"

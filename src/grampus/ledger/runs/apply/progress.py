@@ -15,10 +15,11 @@ from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Shell, Wait
 from grampus.ledger.apply_versions import FLOW_VERSION, LENDING_VERSION
+from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
-from grampus.ledger.runs.apply.rows.partial_rows import copy_partial, keeps_partial
+from grampus.ledger.runs.apply.rows.partial_rows import copy_exception, copy_partial, keeps_partial
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     finish_tasks,
@@ -74,6 +75,9 @@ def _start(tx: RunTransaction, at: int, row: RunRow, why: str) -> bool:
         RunStarted, at=at, run=row.id, workflow=row.workflow, version=row.version,
         priority=row.priority, expires=expires, why=why,
     )  # fmt: skip
+    if graph.is_dynamic:
+        OpenMaps(tx, at, row, graph).begin_round()
+        return False
     first = tx.db.query(
         "SELECT idx, attempt FROM task_run WHERE run = ? AND state = 'WAITING' AND waits = 0"
         " ORDER BY idx",
@@ -98,6 +102,9 @@ def end_task(
     ended_at: int | None = None,
 ) -> None:
     """Ends a task or an element of a `map`, and updates the tasks that depend on it and the run."""
+    if graph.is_dynamic:
+        finish_run_if_done(tx, at, OpenMaps(tx, at, row, graph).end(end, reason, ended_at))
+        return
     index, _, state = end
     if index >= FIRST_ELEMENT:
         over = end_element(tx, at, row, graph, index, state, reason, ended_at)
@@ -214,7 +221,9 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
         why = f"timed out after {limit}: run {row.id} was cancelled"
     else:
         why = f"run {row.id} {_why_not(tx, row, state, reason)}"
-    if state != RunState.SUCCEEDED and keeps_partial(tx, graph, index):
+    if state != RunState.SUCCEEDED and graph.is_dynamic:
+        copy_exception(tx, row, owner, index)
+    elif state != RunState.SUCCEEDED and keeps_partial(tx, graph, index):
         copy_partial(tx, row, owner, index)
     end_task(tx, at, parent, graph, (index, TaskState.RUNNING, after), why)
 

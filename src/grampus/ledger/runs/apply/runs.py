@@ -13,12 +13,14 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
+    DYNAMIC_VERSION,
     FLOW_VERSION,
     FREE_ID_VERSION,
     LARGE_VALUE_VERSION,
     WARNING_VERSION,
     WINDOW_VERSION,
 )
+from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
@@ -209,6 +211,8 @@ def end_unstarted_tasks(
     """Ends the tasks without a live attempt, because the run ends. In a ruled run, cleanup tasks
     continue."""
     graph = tx.graph(row.workflow, row.version)
+    if row.ruled and graph.is_dynamic:
+        return OpenMaps(tx, at, row, graph).cancel_run(reason, was_paused=was_paused)
     if row.ruled:
         flow = Flow(tx, at, row, graph)
         flow.cancel(reason, was_paused=was_paused)
@@ -295,6 +299,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "run_warning", "cache_entry")
     if tx.version >= LARGE_VALUE_VERSION:
         drop_blob_refs_of_run(tx, run)
+    if tx.version >= DYNAMIC_VERSION:
+        newer = (*newer, "call", "call_history")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

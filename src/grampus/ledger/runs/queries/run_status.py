@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.definition.polling import describe_wait
+from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
 from grampus.domain.training.gangs import declared_lease
@@ -115,6 +116,13 @@ def _tasks(
         rows = db.query(sql + " AND idx = ?", (view.id, index))
         rows = list(_with_waiting_elements(db, graph, view.id, rows))
         return tuple(_read_task(db, graphs, graph, view, row) for row in rows), 0
+    if graph.is_dynamic:
+        chosen = _FAILED if view.state in FINAL_RUN else _UNFINISHED
+        rows = db.query(_TASKS + " AND idx = ?" + chosen, (view.id, DRIVER, 1))
+        calls = db.query(_ELEMENTS + chosen, (view.id, MAX_TASKS - 1))
+        unfinished = db.value("SELECT sum(open) FROM map WHERE run = ?", (view.id,)) or 0
+        found = tuple(_read_task(db, graphs, graph, view, row) for row in (*rows, *calls))
+        return found, max(unfinished - len(calls), 0)
     if view.state in FINAL_RUN:
         rows = db.query(_TASKS + (_DECIDED if graph.is_ruled else _FAILED), (view.id, MAX_TASKS))
         return tuple(_read_task(db, graphs, graph, view, row) for row in rows), 0
@@ -213,7 +221,14 @@ def _read_task(
         approve=task.action if isinstance(task.action, Approve) else None,
         flow=read_flow_status(db, graph, view, index, TaskState(state)),
         claims=task.claims,
+        call=_describe_call(db, view.id, index) if graph.is_dynamic else "",
+        is_uncalled=graph.is_dynamic and index in graph.maps and state == TaskState.WAITING,
     )  # fmt: skip
+
+
+def _describe_call(db: Database, run: str, index: int) -> str:
+    row = db.one("SELECT line, task, preview FROM call WHERE run = ? AND idx = ?", (run, index))
+    return "" if row is None else "{} called {}({})".format(*row)
 
 
 def _read_counts(db: Database, run: str, index: int) -> ElementCounts | None:

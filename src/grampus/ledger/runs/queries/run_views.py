@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.flow.calls import DRIVER
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import (
@@ -128,4 +129,5 @@ class RunViews:
             " AND state IN ('WAITING', 'READY', 'RUNNING', 'RETRYING') ORDER BY idx",
             (run,),
         )
-        return tuple(graph.tasks[index].name for (index,) in left if index in graph.rules.cleaners)
+        cleaners = {DRIVER} if graph.is_dynamic else graph.rules.cleaners
+        return tuple(graph.tasks[index].name for (index,) in left if index in cleaners)

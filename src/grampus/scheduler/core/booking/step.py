@@ -9,6 +9,7 @@ from __future__ import annotations
 from grampus.scheduler.core.booking.booked_placement import BookedPlacement
 from grampus.scheduler.core.booking.walk import Placed, Walk
 from grampus.scheduler.core.placement.candidates import CandidateCache, place_group
+from grampus.scheduler.core.placement.drivers import place_drivers
 from grampus.scheduler.core.placement.environment_placement import place_with_environment
 from grampus.scheduler.core.placement.pools import Pools
 from grampus.scheduler.core.ready_queue import ReadyQueue
@@ -36,12 +37,18 @@ def place_tasks(
         for line in queue.slot_lines()
         if isinstance(line, str) or not (line.secrets and secrets_locked)
     }
-    if needs_walk or any(not isinstance(line, str) and line.claims for line in able):
-        return Walk(queue, pools, booked, now).place(able, booked.lines(secrets_locked), limit)
-    if pools.kept:
-        pools.kept = {key: kept for key, kept in pools.kept.items() if queue.is_booked(key)}
     placed: Placed = []
     asked: Placed = []
+    for drivers in [line for line in able if not isinstance(line, str) and line.depth]:
+        started, lacking = place_drivers(queue, drivers, able.pop(drivers).workers, limit, now)
+        placed += started
+        asked += lacking
+    if needs_walk or any(not isinstance(line, str) and line.claims for line in able):
+        walk = Walk(queue, pools, booked, now)
+        more, lacking = walk.place(able, booked.lines(secrets_locked), limit)
+        return [*placed, *more], [*asked, *lacking]
+    if pools.kept:
+        pools.kept = {key: kept for key, kept in pools.kept.items() if queue.is_booked(key)}
     for line, found in able.items():
         if not isinstance(line, str) and line.environment:
             # A worker that lacks the environment is asked to make it.

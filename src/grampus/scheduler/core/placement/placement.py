@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
@@ -47,6 +48,8 @@ class WorkerCapacity:
         self.slots = slots
         self.next_n = next_n
         self.busy_slots = 0
+        #: How many drivers of dynamic runs it has, by their level of nesting.
+        self.drivers = Counter[int]()
         #: Called when it may have more free slots than before.
         self.on_freed: Callable[[WorkerCapacity], None] = lambda worker: None
         #: Called when its bookings have changed, or slots that a booked task waits for.
@@ -122,6 +125,8 @@ class WorkerCapacity:
     def reserve(self, work: ReadyTask | LiveAttempt) -> None:
         """Reserves the slots of an attempt, and what it books."""
         self.busy_slots += work.slots
+        if work.depth:
+            self.drivers[work.depth] += 1
         if work.endpoint is not None or work.needs is not None:
             self.bookings.book(work)
             self.on_booked(self)
@@ -133,6 +138,8 @@ class WorkerCapacity:
 
     def release(self, work: ReadyTask | LiveAttempt) -> None:
         self.busy_slots -= work.slots
+        if work.depth:
+            self.drivers[work.depth] -= 1
         if work.endpoint is not None or work.needs is not None:
             self.bookings.book(work, -1)
             self.on_booked(self)

@@ -42,6 +42,8 @@ def explain(
         # A wait has no `due` before the leader has looked at it.
         if doubt and task.waits_for and (task.due or 0) <= now:
             reasons += (_held_by_clock(doubt),)
+        if task.call:
+            reasons += (Reason(code="call", text=task.call),)
         tasks.append(TaskExplanation(task=task.name, state=task.state, reasons=reasons))
     return Explanation(
         run=run.id,
@@ -157,7 +159,9 @@ def _explain_task(
 def _explain_open_task(
     scheduler: Scheduler | None, status: RunStatus, task: TaskStatus, now: int, count: bool
 ) -> Iterator[Reason]:
-    if task.state == TaskState.RUNNING and task.elements is not None:
+    if task.is_uncalled:
+        yield Reason(code="call", text=f"the workflow function hasn't called {task.name} yet")
+    elif task.state == TaskState.RUNNING and task.elements is not None:
         yield _elements(task.elements)
     elif task.state == TaskState.RUNNING and task.sub_run is not None:
         yield _waits_for_run(task, task.sub_run)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.flow.calls import DRIVERS_PER_DEPTH
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.reason_codes import Reason
 from grampus.ledger.runs.run_status import RunStatus, TaskStatus
@@ -102,6 +103,15 @@ def explain_placement(
     elif entry and entry.books:
         if not is_retrying(task, now):
             yield from _booked(scheduler, status, task, entry, available, now, count)
+    elif (
+        entry
+        and entry.depth
+        and all(w.drivers[entry.depth] >= DRIVERS_PER_DEPTH for w in available)
+    ):
+        text = (
+            f"each worker of group {task.group} already runs {DRIVERS_PER_DEPTH} dynamic workflows"
+        )
+        yield Reason(code="drivers-full", text=text, names=(task.group,))
     elif task.environment and not (having := with_environment(available, task.environment)):
         yield _no_environment(available, task, now)
     elif not is_retrying(task, now):

@@ -2,12 +2,14 @@
 
 Only its cleanup tasks get it, so it is stored only for tasks that have one. The partial output of a
 task with `map` is a list of the results and partial outputs of its elements, without gaps.
+In a dynamic run, the partial output of a failed call or driver is its exception.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
+from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import partial_index, task_index
 from grampus.domain.run import Value
 from grampus.ledger.apply_versions import PARTIAL_VERSION
@@ -18,6 +20,8 @@ from grampus.ledger.runs.graph import Graph
 
 def keeps_partial(tx: RunTransaction, graph: Graph, index: int) -> bool:
     """Returns True if the partial output of a task or element is stored."""
+    if graph.is_dynamic:
+        return True
     return tx.version >= PARTIAL_VERSION and task_index(index) in graph.cleaned
 
 
@@ -49,4 +53,14 @@ def copy_partial(tx: RunTransaction, row: RunRow, owner: str, index: int) -> Non
         (row.id, graph.index[graph.workflow.returns]),
     )
     if found is not None:
+        store_partial(tx, owner, index, Value(*found))
+
+
+def copy_exception(tx: RunTransaction, row: RunRow, owner: str, index: int) -> None:
+    """Passes the exception of a dynamic run to the call that has waited for it."""
+    found = tx.db.one(
+        "SELECT encoding, data, blob, size FROM output WHERE run = ? AND task = ?",
+        (row.id, partial_index(DRIVER)),
+    )
+    if found is not None and not row.expired and tx.graph(row.workflow, row.version).is_dynamic:
         store_partial(tx, owner, index, Value(*found))

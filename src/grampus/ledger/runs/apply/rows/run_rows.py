@@ -16,6 +16,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import RunState, TaskState
 from grampus.ledger.apply_versions import FLOW_VERSION, NOTEBOOK_NEEDS_VERSION
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
+from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
@@ -185,6 +186,7 @@ def emit_ready(
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,
         pool=task.pool or UNSET, pools=task.pools or UNSET, restart=restart or UNSET,
+        depth=driver_depth(tx.db, graph, row.id, index) or UNSET,
     )  # fmt: skip
 
 

@@ -76,6 +76,9 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         return None
     task, window = graph.task(index), read_window(queries, run, graph.workflow, row[3])
     is_element = index >= FIRST_ELEMENT
+    item = map_item(queries, run, index) if is_element else None
+    if graph.is_dynamic:
+        item = db.value("SELECT data FROM call WHERE run = ? AND idx = ?", (run, index))
     action, started, goes_on = task.action, None, False
     expressions: list[Any] = [] if is_element else [task.when, task.map]
     if isinstance(action, StartWorkflow) and (is_element or task.map is None):
@@ -110,5 +113,5 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         window.start,
         started,
         goes_on,
-        map_item(queries, run, index) if is_element else None,
+        item,
     )

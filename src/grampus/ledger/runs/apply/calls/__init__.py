@@ -1,0 +1,1 @@
+"""How dynamic runs begin, proceed, end and are retried."""
