@@ -163,13 +163,14 @@ def paths():
 @pytest.mark.parametrize(
     ("result", "options", "reader", "expected"),
     [
-        ("out", "", "read(value)", "fails"),
-        ("out", "reuse=True", "read(value)", "fails"),
-        ("{'a': [SimpleNamespace(path=out.resolve() / 'a')]}", "", "read(value)", "fails"),
+        ("out", "", "read(value)", "passes"),
+        ("out", "reuse=True", "read(value)", "passes"),
+        ("{'a': [SimpleNamespace(path=out.resolve() / 'a')]}", "", "read(value)", "passes"),
         ("str(out.resolve())", "files=['out']", "read(value)", "fails"),
         ("(str(out.resolve()), 1j)", "", "read(value)", "fails"),
         ("[str(out.resolve()), 'x' * 20_000]", "", "read(value)", "fails"),
-        ("out", "", "", "warns"),
+        ("out", "", "", "passes"),
+        ("str(out.resolve())", "", "", "warns"),
         ("out", "files=['out']", "read(value, files(value))", "passes"),
         ("Path('/usr')", "files=['out']", "read(value)", "passes"),
     ],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import pickle
 from collections import OrderedDict
 from dataclasses import dataclass
@@ -18,9 +19,11 @@ import msgspec
 import pytest
 
 from grampus.domain.flow.conditions import Scope, evaluate_condition, evaluate_list
-from grampus.domain.flow.outline import split_outline
+from grampus.domain.run import Value
+from grampus.domain.values.trailer import read_trailer
+from grampus.scheduler.work.result_list import ResultList
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.value import decode, encode, encode_list, readable_part
+from grampus.tasks.value import decode, encode, readable_part
 
 ALL = "{{ tasks.a.output }}"
 DAYS = [date(2026, 1, 2), date(2026, 1, 1)]
@@ -128,7 +131,10 @@ def test_the_leader_gets_elements_as_json():
 
 
 def test_the_results_of_a_map_can_be_the_list_of_the_next():
-    data = encode_list([encode(DAYS[0], outlined=True), None, encode({"like": 1})])
+    results = ResultList()
+    for encoding, stored in [encode(DAYS[0], outlined=True), encode(None), encode({"like": 1})]:
+        results.contain(Value(encoding, stored, None, len(stored)), stored)
+    data = "pickle", results.encode()
     assert decode(*data) == [DAYS[0], None, {"like": 1}]
     found = evaluate_list(ALL, scope_of(*data), typed=True)
     assert [decode("pickle", item) for item in found.items] == decode(*data)
@@ -160,7 +166,7 @@ def test_what_cannot_be_a_list_says_why(value, typed, reason):
 def test_an_outline_is_written_on_request_and_leaves_the_pickle_readable():
     _, plain = encode(DAYS)
     _, outlined = encode(DAYS, outlined=True)
-    assert split_outline(outlined)[0] == plain
+    assert outlined[: read_trailer(io.BytesIO(outlined)).start] == plain
     assert pickle.loads(outlined) == DAYS
     with pytest.raises(TaskFailure, match="an earlier release has made it"):
         readable_part("a", "pickle", plain)

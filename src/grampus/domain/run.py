@@ -86,6 +86,9 @@ SECRET_IN_RESULT = "grampus:SecretInResult"
 OUTPUT_NOT_KEPT = "grampus:OutputNotKept"
 #: Maximum size of a result, and of the files of an attempt.
 BLOB_LIMIT = 64 * 1024**3
+MAX_KEPT_FILES = 100_000
+#: Takes the place of the hash of files that `keep` has released.
+EXPIRED_FILES = "0" * 64
 #: Maximum size of what is held in memory as a whole, such as a notebook or an HTTP response. Up to
 #: apply version 8, it was the limit of all blobs.
 IN_MEMORY_LIMIT = 256 * 1024 * 1024
@@ -96,6 +99,15 @@ def describe_lost_output(run: str, task: str) -> str:
     return (
         f"the output of {task} is lost: no server has it any more. When the run has ended, run that"
         f" task again: grampus run retry {run} --from {task}"
+    )
+
+
+def describe_expired(run: str, task: str, when: str = "") -> str:
+    """Returns the error for an output that `keep` has released. `apply` stores this text, so it
+    can only change with an apply version."""
+    return (
+        f"the output of {task} expired{when and f' {when}'}, as its `keep` says. To compute it"
+        f" again: grampus run retry {run} --from {task}"
     )
 
 

@@ -58,6 +58,7 @@ TASK_OPTIONS = {
     "files":        Option(8,   True,  "no",   False,  False, False),
     "mlflow":       Option(8,   True,  "no",   False,  False, False),
     "cache":        Option(9,   True,  "no",   False,  False, True),
+    "keep":         Option(9,   False, "no",   True,   True,  True),
     "spark":        Option(3,   True,  "no",   False,  True,  False),
     "requires":     Option(4,   True,  "yes",  False,  False, False),
     "secrets":      Option(4,   True,  "yes",  False,  False, False),

@@ -410,6 +410,8 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     #: It reuses an earlier result if nothing that it read has changed. A number limits the age of
     #: that result, in ms.
     cache: bool | int = False
+    #: Its large result and its files are released so many ms after its run has succeeded.
+    keep: int | None = None
     #: Its part in a dynamic workflow: it runs the workflow function, or that function can call it.
     dynamic: Literal["driver", "called"] | None = None
 

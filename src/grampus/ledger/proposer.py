@@ -20,6 +20,7 @@ from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.notes.commands import NoteCommand
+from grampus.ledger.outputs.commands import OutputCommand
 from grampus.ledger.pools.commands import PoolCommand
 from grampus.ledger.publishing.commands import PublishingCommand
 from grampus.ledger.reservations.commands import ReservationCommand
@@ -38,6 +39,7 @@ AnyCommand = (
     | AddCalls
     | AlertCommand
     | AnnotateAttempt
+    | OutputCommand
     | AnswerTask
     | BackfillCommand
     | BookingCommand

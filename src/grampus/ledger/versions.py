@@ -37,6 +37,7 @@ from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
+from grampus.ledger.outputs import handlers as outputs
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.reservations import handlers as reservations
@@ -70,6 +71,7 @@ SUBJECTS: tuple[Subject, ...] = (
     services.SCOPES,
     deployments.SOURCES,
     run_warnings.WARNINGS,
+    outputs.OUTPUTS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -141,6 +143,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.calls", "schema_9.sql"),
         ("grampus.ledger.cache", "schema_9.sql"),
         ("grampus.ledger.runs", "schema_9_blobs.sql"),
+        ("grampus.ledger.outputs", "schema_9.sql"),
     ),
 }
 

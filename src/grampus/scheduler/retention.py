@@ -19,6 +19,7 @@ from grampus.ledger.access.commands import ForgetAccess
 from grampus.ledger.access.queries import has_forgettable
 from grampus.ledger.notes.commands import ForgetNotes
 from grampus.ledger.notes.queries import has_notes_deleted_before
+from grampus.ledger.outputs.queries import next_release
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Retain
 from grampus.ledger.runs.element_deletion import MAX_TRIMMED, trim_run
@@ -85,6 +86,8 @@ class Retention:
         leads = self._is_leader()
         deleted = await self._delete_old_runs(now) if leads else 0
         if leads:
+            while release := await self._reads.query_with_retries(next_release, now):
+                await self._proposer.propose(release)
             await self._forget_notes(now - KEEP_DELETED_NOTES_MS)
             while await self._reads.query_with_retries(has_forgettable, now):
                 await self._proposer.propose(ForgetAccess(now))

@@ -153,6 +153,7 @@ class TaskFunction(Generic[P, R]):
         files: Sequence[str] | str | None = None,
         mlflow: bool | None = None,
         cache: bool | Duration | None = None,
+        keep: Duration | None = None,
         spark: str | None = None,
         requires: Sequence[str] | str | None = None,
         secrets: Sequence[str] | str | None = None,
@@ -222,6 +223,7 @@ def task(
     files: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
     cache: bool | Duration | None = None,
+    keep: Duration | None = None,
     spark: str | None = None,
     requires: Sequence[str] | str | None = None,
     secrets: Sequence[str] | str | None = None,
@@ -260,6 +262,7 @@ def task(
     files: Sequence[str] | str | None = None,
     mlflow: bool | None = None,
     cache: bool | Duration | None = None,
+    keep: Duration | None = None,
     spark: str | None = None,
     requires: Sequence[str] | str | None = None,
     secrets: Sequence[str] | str | None = None,
@@ -312,6 +315,8 @@ def task(
     `mounts`: paths on the worker to mount in the container. Default: none.
     `files`: patterns for output files to keep with the run. Default: none.
     `mlflow`: sends what the MLflow client logs to this task's metrics and files. Default: False.
+    `keep`: deletes its large result and its files this long after the run succeeds. Default: they
+        last as long as the run.
     `cache`: True reuses an earlier result while the task's code, inputs, environment and the files
         that it read are unchanged. An age limit such as "6h" also allows tasks that use the network
         or the clock. Default: False.

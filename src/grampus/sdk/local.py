@@ -29,7 +29,7 @@ from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.until import until_time
 from grampus.domain.flow.start_params import resolve_given
-from grampus.domain.graph import references_of
+from grampus.domain.graph import read_by_tasks, references_of
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
 from grampus.domain.scalars.database_values import plain_rows
@@ -64,6 +64,7 @@ from grampus.sdk.local_run.command import output_file, run_command
 from grampus.sdk.local_run.decisions import LocalDecisions
 from grampus.sdk.local_run.flow import LocalFlow
 from grampus.sdk.local_run.installed import check_installed
+from grampus.sdk.local_run.results import passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
@@ -281,7 +282,16 @@ class _Worker:
             _variables({**env, **identity, **tracked, "GRAMPUS_OUTPUT": output}),
             ending_mlflow_runs(task),
         ):
-            return self._run_action(task, name, scope)
+            # The times of files come from a coarser clock than Python's.
+            started_ns = os.stat(output).st_ctime_ns
+            result = self._run_action(task, name, scope)
+            if not isinstance(task.action, Python):
+                return result
+            return passed_on(result, started_ns, partial(self._brings_files, task))
+
+    def _brings_files(self, task: Task) -> bool:
+        results, files = read_by_tasks(self.workflow)
+        return task.name in results - files
 
     def _run_action(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
         match task.action:

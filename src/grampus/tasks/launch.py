@@ -75,6 +75,8 @@ class InvocationFields(Protocol):
     @property
     def outlined(self) -> bool: ...
     @property
+    def files_are_read(self) -> bool: ...
+    @property
     def inputs(self) -> dict[str, Value]: ...
     @property
     def refusal(self) -> str: ...
@@ -208,6 +210,7 @@ def prepare(
     folder: str,
     environment: PythonEnvironment | None = None,
     secret_files: Mapping[str, str] | None = None,
+    scratch: str = "",
 ) -> Process:
     """Returns the process to start for an attempt.
 
@@ -216,6 +219,7 @@ def prepare(
     `folder`: the working folder of this attempt alone: a copy of the bundle, or empty without one.
     `environment`: that of the packages that the task requires; None if the worker's own has them.
     `secret_files`: paths of the files that the process finds for `Plan.secret_files`.
+    `scratch`: see `Spec.scratch`.
     Raises TaskFailure or TemplateError when the declaration or its values are wrong, and OSError.
     """
     if invocation.refusal:
@@ -254,7 +258,7 @@ def prepare(
     if not direct:
         warm = _warm(task_plan, bundle) if settings.warm else None
         return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, warm, environment
+            invocation, task_plan, import_folder, blob_path, env, cwd, warm, environment, scratch
         )
     if scope is not None:
         for name, text in task_plan.templated_env.items():
@@ -286,7 +290,7 @@ def prepare(
     # The runner adds the warnings about values to the run.
     if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, None, environment
+            invocation, task_plan, import_folder, blob_path, env, cwd, None, environment, scratch
         )
     return Process(argv, env, cwd, None)
 
@@ -346,11 +350,13 @@ def _with_runner(
     cwd: str,
     warm: tuple[str, str] | None,
     environment: PythonEnvironment | None,
+    scratch: str,
 ) -> Process:
     """Returns the process of an attempt that needs `runner`."""
     is_notebook = isinstance(task_plan.task.action, Notebook)
     if isinstance(task_plan.task.action, Serve):
         raise TaskFailure("the templates of a model service have to be simple references")
+    has_pickles = any(value.encoding == "pickle" for value in invocation.inputs.values())
     spec = Spec(
         run=invocation.run,
         workflow=invocation.workflow,
@@ -365,6 +371,9 @@ def _with_runner(
         states=invocation.states,
         seen=invocation.seen,
         outlined=invocation.outlined,
+        files_are_read=invocation.files_are_read,
+        scratch=scratch,
+        blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",
         # A shared process has the folder of its first attempt, and gets that from its shim.
         bundle=None if task_plan.is_shared else bundle,
         inputs={

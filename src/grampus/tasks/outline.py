@@ -12,13 +12,12 @@ from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
 from pathlib import PosixPath, PurePath
-from typing import Any
+from typing import Any, Protocol
 from uuid import UUID
 
 import msgspec
 
 from grampus.domain.flow.elements import MAX_ELEMENTS, MAX_ITEM_BYTES, MAX_LIST_BYTES
-from grampus.domain.flow.outline import join_outline
 from grampus.domain.templates.value_text import (
     UnwritableError,
     field_names,
@@ -29,6 +28,8 @@ from grampus.domain.templates.value_text import (
 
 #: Parts that are nested deeper are opaque. Each level takes up to four levels of JSON.
 _MAX_DEPTH = 24
+#: Larger arrays are opaque: at first only those that can never fit, then all but small ones.
+_MAX_NUMBERS = {True: MAX_LIST_BYTES // 8, False: 1_000}
 _INT_RANGE = range(-(2**63), 2**64)
 #: Types of which a server makes equal values from their text.
 _TEXTS: dict[type, str] = {
@@ -53,19 +54,44 @@ class _Limited(bytearray):
         self.extend(memoryview(data).tobytes("A"))
 
 
-def with_outline(pickled: bytes, value: Any) -> bytes:
-    """Returns the pickle of `value` with its outline."""
-    try:
-        outline = _Writer().node(value, 0)
-    except _TooLarge:
-        outline = {"opaque": f"{type(value).__name__} of more than {MAX_LIST_BYTES >> 20} MiB"}
-    except Exception:  # Methods of the value may raise anything. Its result is valid nevertheless.
-        outline = {"opaque": type(value).__name__}
-    return join_outline(pickled, msgspec.json.encode(outline))
+class Parts(Protocol):
+    """The parts of a result that the elements of a `map` get by reference."""
+
+    def carries(self, value: object) -> bool:
+        """Returns True for a path that carries its content."""
+        ...
+
+    def add_part(self, value: object) -> int | None:
+        """Returns the number of a new part, or None if the value can't be one."""
+        ...
+
+
+class _PartPickler(pickle.Pickler):
+    parts: Parts | None
+
+    def reducer_override(self, value: Any) -> Any:
+        if self.parts is not None and self.parts.carries(value):
+            raise _TooLarge
+        return NotImplemented
+
+
+def outline_of(value: Any, parts: Parts | None = None) -> bytes:
+    """Returns the outline of a result."""
+    kind = type(value).__name__
+    # Without the numbers in its large arrays, a list of them still fits.
+    for opens_arrays in (True, False):
+        try:
+            return msgspec.json.encode(_Writer(parts, opens_arrays).node(value, 0))
+        except _TooLarge:
+            continue
+        except Exception:  # Methods of the value may raise anything. The result is valid anyway.
+            return msgspec.json.encode({"opaque": kind})
+    return msgspec.json.encode({"opaque": f"{kind} of more than {MAX_LIST_BYTES >> 20} MiB"})
 
 
 class _Writer:
-    def __init__(self) -> None:
+    def __init__(self, parts: Parts | None, opens_arrays: bool) -> None:
+        self._parts, self._opens_arrays = parts, opens_arrays
         #: About how many bytes the outline may still have.
         self._room = MAX_LIST_BYTES
 
@@ -82,6 +108,8 @@ class _Writer:
             return value
         if kind is float and math.isfinite(value):
             return value
+        if self._parts is not None and self._parts.carries(value):
+            return self._stand_in({"opaque": "file or folder"}, value)
         if kind is str or kind in _TEXTS:
             with suppress(UnicodeEncodeError):
                 self._use(len(str(value).encode()))
@@ -92,7 +120,13 @@ class _Writer:
         like = self._like(value, depth + 1) if depth < _MAX_DEPTH else _opaque(value)
         if kind in (list, tuple, dict) and not (isinstance(like, dict) and "opaque" in like):
             return like
-        return {"like": like, "pickle": self._pickle(value)}
+        return self._stand_in(like, value)
+
+    def _stand_in(self, like: Any, value: Any) -> dict[str, Any]:
+        node = {"like": like, "pickle": self._pickle(value)}
+        if node["pickle"] is None and self._parts is not None:
+            node["part"] = self._parts.add_part(value)
+        return node
 
     def _like(self, value: Any, depth: int) -> Any:
         """Returns the node as which expressions see a value."""
@@ -118,6 +152,9 @@ class _Writer:
             case Mapping() | Sequence() | Set():
                 return self._collection(value, depth)
         if getattr(value, "shape", ()) != () and hasattr(value, "dtype"):
+            size = math.prod(value.shape)
+            if len(value) <= MAX_ELEMENTS and size > _MAX_NUMBERS[self._opens_arrays]:
+                return {"opaque": f"{type(value).__name__} of {size} values"}
             return self._collection(value, depth)
         try:
             plain = to_plain(value)
@@ -141,8 +178,10 @@ class _Writer:
 
     def _pickle(self, value: Any) -> str | None:
         file = _Limited()
+        pickler = _PartPickler(file, protocol=5)
+        pickler.parts = self._parts
         try:
-            pickle.dump(value, file, protocol=5)
+            pickler.dump(value)
         except _TooLarge:
             return None
         self._use(len(file) * 4 // 3)

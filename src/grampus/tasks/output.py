@@ -5,6 +5,7 @@ A shell task writes `key=value` lines or one JSON object. The runner writes one 
 body: `\\0grampus json`, `pickle` or `notebook`, or `\\0grampus error` with the reason of a failure.
 What the task itself wrote before it failed follows the line with the reason.
 A failed notebook task has `\\0grampus failed`, one line with the reason, and the executed notebook.
+A large pickle has no header (`tasks.values.writing`).
 The worker decodes only the output of shell tasks, and unpickles nothing.
 """
 
@@ -21,6 +22,8 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.run import BLOB_LIMIT, IN_MEMORY_LIMIT, OUTPUT_NOT_KEPT, Encoding
+from grampus.domain.values.layout import MAPPED
+from grampus.domain.values.references import REFERRING
 from grampus.tasks.failure import TaskFailure, as_utf8
 
 #: Size limit of what a shell task writes, in bytes.
@@ -99,7 +102,7 @@ def _written_by_task(path: str) -> bytes:
             data = file.read(SHELL_LIMIT + 1)
     except OSError:
         return b""
-    return b"\n" + data if data and not data.startswith(_MAGIC) else b""
+    return b"\n" + data if data and not data.startswith((_MAGIC, MAPPED)) else b""
 
 
 def report_failure(reason: str, shown: str, exception: tuple[str, ...]) -> int:
@@ -135,6 +138,8 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
     size = file.seek(0, os.SEEK_END)
     file.seek(0)
     head = file.read(_HEADER_LIMIT)
+    if head.startswith(MAPPED) and not shell and size <= BLOB_LIMIT:
+        return TaskOutput("pickle", size)
     if not head.startswith(_MAGIC):
         if not shell:
             raise MalformedOutput(
@@ -157,7 +162,10 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
         notebook = TaskOutput("notebook", size - offset, offset)
         return msgspec.structs.replace(_error(reason), notebook=notebook)
     encoding = next((each for each in get_args(Encoding) if each.encode() == kind), None)
-    if shell or encoding is None or not newline:
+    file.seek(offset)
+    # References would give access to any blob whose hash the task knows.
+    refers = encoding == "pickle" and file.read(len(REFERRING)) == REFERRING
+    if shell or encoding is None or not newline or refers:
         raise MalformedOutput("$GRAMPUS_OUTPUT starts with a header that only grampus may write")
     if size - offset > (limit := _limit_of(encoding)):
         raise MalformedOutput(f"the result has {size - offset:,} bytes, more than {limit:,}")
@@ -189,7 +197,7 @@ def read_partial(file: BinaryIO, may_keep: Callable[[bytes], bool] = bool) -> Ta
     else:
         file.seek(0)
     data = file.read(SHELL_LIMIT + 1)
-    if data.startswith(_MAGIC):
+    if data.startswith((_MAGIC, MAPPED)):
         return None
     if len(data) > SHELL_LIMIT:
         data = data.rpartition(b"\n")[0]

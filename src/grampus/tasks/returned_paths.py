@@ -1,4 +1,5 @@
-"""Tells the worker which paths in a result point into the attempt's own folder.
+"""Tells the worker which strings and paths in a result point into the attempt's own folder, without
+carrying their content.
 
 That folder is deleted with the attempt. The worker never unpickles, so it can't find them itself.
 """
@@ -8,19 +9,19 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
-import pickle
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from pathlib import PurePath
-from typing import Any
 
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
 
 _MAX_PATHS = 100
 
 
-def record_returned_paths(result: object, folders: Iterable[str | None]) -> None:
-    """Appends the existing paths in `result` that lie in one of `folders` to the metrics stream."""
+def record_returned_paths(
+    result: object, paths: Iterable[PurePath], folders: Iterable[str | None]
+) -> None:
+    """Appends those of `paths`, and of the strings in `result`, that lead into one of `folders` to
+    the metrics stream."""
     inside = tuple(os.path.realpath(folder) + "/" for folder in folders if folder)
     found: dict[str, str] = {}
 
@@ -30,20 +31,11 @@ def record_returned_paths(result: object, folders: Iterable[str | None]) -> None
             if (path + "/").startswith(inside) and path.isprintable():
                 found[given] = path
 
-    class Finder(pickle.Pickler):
-        """Visits exactly what the next task receives, inside any container or object."""
-
-        def reducer_override(self, value: Any) -> Any:
-            if isinstance(value, PurePath):
-                add(str(value))
-            return NotImplemented
-
     for text in _texts_in(result):
         if text.startswith(inside):
             add(text)
-    # A view of a dict can be a result, although it can't be pickled.
-    with open(os.devnull, "wb") as nowhere, suppress(TypeError):
-        Finder(nowhere, protocol=5).dump(result)
+    for path in paths:
+        add(str(path))
     if found and (stream := os.environ.get("GRAMPUS_METRICS")):
         with open(stream, "a") as file:
             file.write(json.dumps({RETURNED_FIELD: found}) + "\n")

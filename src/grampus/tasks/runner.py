@@ -31,7 +31,7 @@ from grampus.tasks.secret_values import SecretValues, held, hold
 from grampus.tasks.spec import Spec, decode_spec, load_inputs, scope_of
 from grampus.tasks.stream_order import ORDER_RECORDER
 from grampus.tasks.user_traceback import user_traceback
-from grampus.tasks.value import encode
+from grampus.tasks.values.writing import write_result
 
 _BOOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "boot.py")
 
@@ -67,13 +67,7 @@ def main(
     try:
         folder = os.getcwd()
         result = _run(spec, arguments, hooks)
-        encoding, data = encode(result, spec.outlined)
-        if b"PosixPath" in data or (spec.bundle or folder).encode(errors="replace") in data:
-            from grampus.tasks.returned_paths import record_returned_paths
-
-            record_returned_paths(result, (folder, spec.bundle))
-        del result  # It may be large.
-        write_value(output, encoding, data)
+        write_result(output, result, spec, folder)
         code = 0
     except SystemExit as error:
         code = _exit(output, error)

@@ -23,6 +23,7 @@ from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Shell, Sql, Task
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.value import decode
+from grampus.tasks.values.reading import ResultReader
 
 
 class Input(Struct, frozen=True, omit_defaults=True):
@@ -62,6 +63,11 @@ class Spec(Struct, frozen=True, kw_only=True):
     seen: str = ""
     #: See `protocol.Invocation`.
     outlined: bool = False
+    files_are_read: bool = False
+    #: A folder for the files of its inputs, which the worker deletes. It may not exist yet.
+    scratch: str = ""
+    #: The worker's blob store, if an input may refer to other results.
+    blobs: str = ""
 
 
 encode_spec = msgspec.json.Encoder().encode
@@ -71,8 +77,11 @@ decode_spec = msgspec.json.Decoder(Spec).decode
 def load_inputs(spec: Spec) -> dict[str, Any]:
     """Returns the outputs of upstream tasks, by name of the task. It unpickles: call it only in the
     process of the task, when the modules of its bundle can be imported."""
-    values = {}
+    values, reader = {}, ResultReader(spec.scratch, spec.blobs)
     for name, item in spec.inputs.items():
+        if item.encoding == "pickle":
+            values[name] = reader.read_input(item.data, item.path)
+            continue
         data = item.data if item.path is None else Path(item.path).read_bytes()
         assert data is not None
         # The user's code gets plain strings, because many libraries refuse subclasses.

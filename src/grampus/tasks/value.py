@@ -15,6 +15,7 @@ from typing import Any
 
 from grampus.domain.run import Encoding
 from grampus.domain.scalars.database_values import encode_marked, has_types
+from grampus.domain.values.trailer import OUTLINE, Trailer, read_trailer, section
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 
 _TO_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
@@ -23,7 +24,7 @@ _TO_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 NOTEBOOK_FIELD = "grampus"
 #: Values that are nested deeper are pickled, because JSON parsers have limits of their own.
 DEPTH_LIMIT = 100
-#: Larger pickles get no outline, and servers do not read larger outputs for their expressions.
+#: `encode` gives larger pickles no outline, and servers read no larger notebooks for expressions.
 MAX_OUTLINED_BYTES = 64 * 1024 * 1024
 _VIEWS: tuple[type[Any], ...] = (type({}.items()), type({}.keys()), type({}.values()))
 #: The integers that msgspec can decode.
@@ -40,29 +41,42 @@ class ExecutedNotebook:
 def encode(value: Any, outlined: bool = False) -> tuple[Encoding, bytes]:
     """Returns the encoding and the bytes of `value`. Raises TaskFailure if it is neither JSON nor
     can be pickled. `outlined`: a server evaluates expressions over it (`outline`)."""
+    value = without_view(value)
+    if plain := encode_plain(value):
+        return plain
+    try:
+        pickled = pickle.dumps(value, protocol=5)
+    except Exception as error:
+        raise not_picklable(value, error) from error
+    if not outlined or len(pickled) > MAX_OUTLINED_BYTES:
+        return "pickle", pickled
+    from grampus.tasks.outline import outline_of
+
+    return "pickle", pickled + section(outline_of(value), OUTLINE)
+
+
+def without_view(value: Any) -> Any:
+    """Turns a view of a dict, which cannot be pickled, into a list."""
+    return list(value) if isinstance(value, _VIEWS) else value
+
+
+def encode_plain(value: Any) -> tuple[Encoding, bytes] | None:
+    """Like `encode`, but returns None for a value that has to be pickled."""
     if value is None:
         return "json", b"null"
     if type(value) is ExecutedNotebook:
         return "notebook", value.content
-    if isinstance(value, _VIEWS):
-        value = list(value)  # They cannot be pickled.
     if is_json(value):
         return "json", _TO_JSON(value).encode()
-    if has_types(value):
-        return "json", encode_marked(value)
-    try:
-        pickled = pickle.dumps(value, protocol=5)
-    except Exception as error:
-        kind = type(value).__qualname__
-        raise TaskFailure(
-            f"the result, a {kind}, cannot be passed on: it is not a JSON value and cannot be "
-            f"pickled ({one_line(error)}); return plain data, or keep a file with `files`"
-        ) from error
-    if not outlined or len(pickled) > MAX_OUTLINED_BYTES:
-        return "pickle", pickled
-    from grampus.tasks.outline import with_outline
+    return ("json", encode_marked(value)) if has_types(value) else None
 
-    return "pickle", with_outline(pickled, value)
+
+def not_picklable(value: object, error: Exception) -> TaskFailure:
+    kind = type(value).__qualname__
+    return TaskFailure(
+        f"the result, a {kind}, cannot be passed on: it is not a JSON value and cannot be "
+        f"pickled ({one_line(error)}); return plain data, or keep a file with `files`"
+    )
 
 
 def decode(encoding: Encoding, data: bytes) -> Any:
@@ -78,43 +92,15 @@ def decode(encoding: Encoding, data: bytes) -> Any:
     try:
         return pickle.loads(data)
     except ModuleNotFoundError as error:
-        raise TaskFailure(
-            f"a result that this task uses needs the module {error.name!r}, which is not installed "
-            "here; let the task that made it return plain data, such as float(x)",
-            class_names(error),
-        ) from error
+        raise missing_module(error) from error
 
 
-class _Stored:
-    """An encoded value within a pickled list. It is decoded with the list."""
-
-    def __init__(self, encoding: Encoding, data: bytes) -> None:
-        self._stored = encoding, data
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        encoding, data = self._stored
-        return (json.loads if encoding == "json" else pickle.loads), (data,)
-
-
-def encode_list(values: list[tuple[Encoding, bytes] | None]) -> tuple[Encoding, bytes]:
-    """Encodes a list of values that are encoded already; None stands for None. Runs no code of
-    users, so any process may call it."""
-    if all(value is None or value[0] == "json" for value in values):
-        return "json", b"[" + b",".join(value[1] if value else b"null" for value in values) + b"]"
-    from grampus.domain.flow.outline import join_outline, split_outline
-
-    stored, outlines = list[_Stored | None](), list[bytes | None]()
-    for value in values:
-        encoding, data = value or ("json", b"null")
-        if encoding == "notebook":
-            encoding, data = "json", _TO_JSON(notebook_result(data)).encode()
-        data, outline = (data, b'{"json":%s}' % data) if encoding == "json" else split_outline(data)
-        stored.append(value and _Stored(encoding, data))
-        outlines.append(outline)
-    pickled = pickle.dumps(stored, protocol=5)
-    if None in outlines or len(pickled) > MAX_OUTLINED_BYTES:
-        return "pickle", pickled
-    return "pickle", join_outline(pickled, b"[%s]" % b",".join(filter(None, outlines)))
+def missing_module(error: ModuleNotFoundError) -> TaskFailure:
+    return TaskFailure(
+        f"a result that this task uses needs the module {error.name!r}, which is not installed "
+        "here; let the task that made it return plain data, such as float(x)",
+        class_names(error),
+    )
 
 
 def readable_part(task: str, encoding: Encoding, data: bytes) -> bytes:
@@ -124,9 +110,14 @@ def readable_part(task: str, encoding: Encoding, data: bytes) -> bytes:
         return _TO_JSON(notebook_result(data)).encode()
     if encoding == "json":
         return data
-    from grampus.domain.flow.outline import split_outline
+    return required_outline(task, read_trailer(io.BytesIO(data), with_outline=True))
 
-    outline = split_outline(data)[1]
+
+def required_outline(task: str, trailer: Trailer) -> bytes:
+    """Returns the outline of a pickled output. Raises TaskFailure if it has none."""
+    if trailer.description.expired:
+        raise TaskFailure(trailer.description.expired)
+    outline = trailer.outline
     if outline is None:
         raise TaskFailure(
             f"the output of {task} is pickled in a form that servers cannot look into, because an"

@@ -360,6 +360,12 @@ CREATE TABLE output (
 ) WITHOUT ROWID;
 CREATE INDEX output_blob ON output (blob) WHERE blob IS NOT NULL;
 
+CREATE TABLE output_expiry (
+    run TEXT NOT NULL, task INTEGER NOT NULL, due INTEGER NOT NULL,
+    PRIMARY KEY (run, task)
+) WITHOUT ROWID;
+CREATE INDEX output_expiry_by_due ON output_expiry (due);
+
 CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
 
 CREATE TABLE person (
@@ -395,6 +401,11 @@ CREATE TABLE restart (
     folder TEXT NOT NULL, checkpoints TEXT NOT NULL, members TEXT NOT NULL, blamed BLOB,
     setbacks INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE result_list (
+    hash TEXT NOT NULL, run TEXT NOT NULL, task INTEGER NOT NULL,
+    PRIMARY KEY (hash, run, task)
 ) WITHOUT ROWID;
 
 CREATE TABLE run (

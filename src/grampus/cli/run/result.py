@@ -6,13 +6,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
+from msgspec.structs import asdict
 
 from grampus.cli.options import Connect, Format, Output, RunArgument, find_run
-from grampus.cli.output import note, print_json, print_result
+from grampus.cli.output import escape, note, print_json, print_result, print_table, short_size
 from grampus.errors import NotFound, Refused
 
 if TYPE_CHECKING:
+    from grampus.domain.values.trailer import Preview
     from grampus.sdk.client import Client
+
+#: A larger result is not downloaded to look for binary data in it.
+_MAX_SEARCHED_BYTES = 16 * 1024 * 1024
 
 
 def result(
@@ -31,7 +36,8 @@ def result(
 ) -> None:
     """Print the result of a task.
 
-    The result is printed as JSON; a string is printed without quotes unless `-o json` is given."""
+    The result is printed as JSON; a string is printed without quotes unless `-o json` is given.
+    For a Python object, such as a data frame, you get its type, size and first rows."""
     with connect() as client:
         view = find_run(client, run)
         found = client.result_info(view.id, task)
@@ -47,13 +53,19 @@ def result(
             )
         if found.encoding == "pickle":
             read = f'Client().result("{view.id}", "{task}", unpickle=True)'
-            if place := _find_bytes(client.result_bytes(view.id, task)):
+            has_bytes = found.preview is None or "bytes" in found.preview.type + found.preview.text
+            is_searched = has_bytes and found.size <= _MAX_SEARCHED_BYTES
+            if is_searched and (place := _find_bytes(client.result_bytes(view.id, task))):
                 where, size = place
                 raise Refused(
                     f"the result of {task} contains {size} bytes of binary data\n"
                     f"to save them: python -c 'from grampus import Client; "
                     f"""open("FILE", "wb").write({read}{where})'"""
                 )
+            if found.preview is not None:
+                _print_preview(found.preview, found.size, output)
+                note(f"this is a preview; to read it in Python: {read}")
+                return
             raise Refused(
                 f"the result of {task} is a pickled Python object of {found.size} bytes: reading "
                 f"it runs code of that workflow\nto read it in Python: {read}"
@@ -63,6 +75,20 @@ def result(
         print_result(value)
     else:
         print_json(value)
+
+
+def _print_preview(preview: Preview, size: int, output: Format) -> None:
+    if output is not Format.text:
+        print_json({"preview": asdict(preview), "size": size})
+        return
+    shape = " x ".join(f"{length:,}" for length in preview.shape)
+    print_result(escape(", ".join(filter(None, (preview.type, shape, short_size(size))))))
+    if preview.text:
+        print_result(escape(preview.text))
+    if preview.columns:
+        names, types = zip(*preview.columns, strict=True)
+        head, *rows = [line for line in (names, types) if any(line)] or [names]
+        print_table(head, [*rows, *preview.rows])
 
 
 def _write_notebook(file: Path, client: Client, run: str, task: str, encoding: str) -> None:

@@ -10,9 +10,12 @@ after the end of a pickle, so workers of all releases can read such an output. A
 | `{"date": "2026-01-31"}` and so on   | a value of a type in `_READERS`                     |
 | `{"opaque": "DataFrame"}`            | a value that only Python tasks can use              |
 | `{"like": node, "pickle": base64}`   | any other value, which expressions see as that node |
+| `{"in": reference, "of": node}`      | a node from that blob; only servers add this        |
 
 The pickle of a part is never loaded here. If the part becomes an element of a `map`, its bytes are
-wrapped into the pickle of that element. `pickle` is null if the part is too large for an element.
+wrapped into the pickle of that element. `pickle` is null if the part is too large for an element,
+or carries files. The element then refers to the blob: `part` is its number in the second pickle
+there, or "all".
 """
 
 from __future__ import annotations
@@ -28,25 +31,20 @@ from pathlib import PosixPath
 from typing import Any, NoReturn
 from uuid import UUID
 
+import msgspec
+from msgspec.structs import replace
+
 from grampus.domain.templates.references import TemplateError
-
-#: The last bytes of an output with an outline. A pickle always ends with a full stop.
-_MARK = b"\0outline"
-_LENGTH_BYTES = 8
+from grampus.domain.values.references import Reference, pickle_references
+from grampus.domain.values.trailer import Description, encode_trailer
 
 
-def join_outline(pickled: bytes, outline: bytes) -> bytes:
-    """Returns the output that consists of a pickle and its outline."""
-    return b"".join((pickled, outline, len(outline).to_bytes(_LENGTH_BYTES), _MARK))
-
-
-def split_outline(data: bytes) -> tuple[bytes, bytes | None]:
-    """Returns the pickle of an output, and its outline if it has one."""
-    end = len(data) - len(_MARK) - _LENGTH_BYTES
-    if end < 0 or not data.endswith(_MARK):
-        return data, None
-    start = end - int.from_bytes(data[end : end + _LENGTH_BYTES])
-    return (data, None) if start < 0 else (data[:start], data[start:end])
+def located(outline: bytes, reference: Reference, is_large: bool = False) -> bytes:
+    """Adds to an outline which blob it describes. If the value `is_large`, an element of a `map`
+    refers to it instead of containing it."""
+    if is_large:
+        outline = b'{"like":%s,"pickle":null,"part":"all"}' % outline
+    return b'{"in":%s,"of":%s}' % (msgspec.json.encode(reference), outline)
 
 
 class Opaque:
@@ -111,7 +109,9 @@ class OutlineReader:
         """`restores`: `pickle_of` will be called."""
         self._restores = restores
         #: The values that stand for others, each with the pickle of the other one, by their id.
-        self._origins: dict[int, tuple[object, str | None]] = {}
+        self._origins: dict[int, tuple[object, str | Reference | None]] = {}
+        #: The blob whose outline is being read.
+        self._blob: Reference | None = None
 
     def read(self, outline: Any) -> Any:
         """Returns the value for an outline. Raises TemplateError if it is invalid."""
@@ -125,8 +125,15 @@ class OutlineReader:
             return [self._read(item) for item in node]
         if not isinstance(node, dict):
             return node
+        if "in" in node:
+            outer, self._blob = self._blob, msgspec.convert(node["in"], Reference)
+            value, self._blob = self._read(node["of"]), outer
+            return value
         if "like" in node:
-            return self._stand_in(self._read(node["like"]), node["pickle"])
+            origin, part = node["pickle"], node.get("part")
+            if part is not None and self._blob is not None:
+                origin = replace(self._blob, part=None if part == "all" else int(part))
+            return self._stand_in(self._read(node["like"]), origin)
         ((kind, content),) = node.items()
         match kind:
             case "tuple":
@@ -137,7 +144,7 @@ class OutlineReader:
                 return _record_type(tuple(content[0]))(*self._read(content[1]))
         return _READERS[kind](content)
 
-    def _stand_in(self, value: Any, pickled: str | None) -> Any:
+    def _stand_in(self, value: Any, pickled: str | Reference | None) -> Any:
         if not self._restores or value is None or isinstance(value, bool):
             return value
         if type(value) in _DISTINCT:
@@ -159,12 +166,15 @@ class OutlineReader:
     def pickle_of(self, value: Any) -> bytes:
         """Returns the pickle of a result of an expression, with the types that the task has
         returned. Raises TemplateError if a part is too large."""
-        return pickle.dumps(self._restored(value), protocol=5)
+        data, description = pickle_references(self._restored(value), Description())
+        return data + encode_trailer(description) if description.references else data
 
     def _restored(self, value: Any) -> Any:
         if (origin := self._origins.get(id(value))) is not None:
             if origin[1] is None:
                 raise TemplateError("an element is too large (allowed: 64 KiB): pass paths instead")
+            if isinstance(origin[1], Reference):
+                return origin[1]
             return _Pickled(base64.b64decode(origin[1]))
         match value:
             case list():

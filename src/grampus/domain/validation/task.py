@@ -109,6 +109,8 @@ def _check_options(task: Task) -> Iterator[Fault]:
     if task.lease is not None and task.lease != KEEP:
         yield from _duration("lease", task.lease, MIN_LEASE_MS)
     yield from _duration("grace", task.grace)
+    if task.keep is not None:
+        yield from _duration("keep", task.keep, 1)
     if task.endpoint is None and task.dynamic != "driver":
         yield from check_range("slots", task.slots, 1, 1024)
     yield from check_range("priority", task.priority, -1000, 1000)

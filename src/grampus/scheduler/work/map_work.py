@@ -5,21 +5,27 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import NamedTuple
 
 import msgspec
 
 from grampus.clock import Clock
-from grampus.domain.flow.elements import MAX_ITEM_BYTES
+from grampus.domain.flow.elements import MAX_ITEM_BYTES, MAX_LIST_BYTES
 from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT, INLINE_LIMIT, Encoding, Value
 from grampus.domain.scalars.size import format_size
+from grampus.domain.templates.template import sole_reference
+from grampus.domain.workflow import Python
+from grampus.ledger.outputs.commands import MAX_HASHES, KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command
 from grampus.ledger.runs.flow_commands import AddItems, CollectMap, FillMap
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.queries.work.elements import (
+    ResultSizes,
     map_counts,
     map_partials,
     map_results,
@@ -27,7 +33,7 @@ from grampus.ledger.runs.queries.work.elements import (
 )
 from grampus.ledger.runs.queries.work.open_work import OpenWork
 from grampus.scheduler.work.outputs import MAX_WAIT_MS, OutputLost, TaskOutputs
-from grampus.tasks.value import encode_list
+from grampus.scheduler.work.result_list import ResultList, trailer_of_json
 
 #: Maximum number of elements in a piece of a list, and the sizes in bytes from which on a piece and
 #: a command are full.
@@ -35,11 +41,22 @@ PIECE_ITEMS, PIECE_BYTES, COMMAND_BYTES = 100, 16 * 1024, 128 * 1024
 #: How long servers that may have the result of an element can be away before the task fails, in ms.
 #: It is long, because all elements are done, and a failure would also skip the tasks that follow.
 MAX_COLLECT_WAIT_MS = 24 * 3_600_000
+#: Pickled results that are larger together are not joined. Their list refers to them.
+MAX_JOINED_BYTES = 1024 * 1024
+_NULL = Value("json", b"null", None, 4)
 _ENCODER = msgspec.json.Encoder()
 
 
 class ItemTooLarge(Exception):
     """An element of a list has more than MAX_ITEM_BYTES."""
+
+
+class LargeLists(NamedTuple):
+    """What it takes to make lists of references, which need apply version 9."""
+
+    proposer: Proposer
+    #: Returns True if all workers can read them.
+    are_readable: Callable[[], bool]
 
 
 async def add_items(
@@ -95,16 +112,22 @@ def _commands(
 
 
 async def do_map_work(
-    reads: RunReaders, clock: Clock, epoch: int, work: OpenWork, outputs: TaskOutputs
+    reads: RunReaders,
+    clock: Clock,
+    epoch: int,
+    work: OpenWork,
+    outputs: TaskOutputs,
+    large: LargeLists | None = None,
 ) -> Command | None:
     """Returns the command for a piece of work of a task with `map` that is RUNNING. Returns None if
     its run was deleted meanwhile."""
     if work.kind == "fill":
         return FillMap(clock.now(), epoch, work.run, work.index, work.opened)
-    size = await reads.query_with_retries(map_results_size, work.run, work.index)
-    if size is None:
+    sizes = await reads.query_with_retries(map_results_size, work.run, work.index)
+    if sizes is None:
         return None
-    output, reason = None, ""
+    refers = large is not None and await _should_refer(reads, work, sizes, large)
+    output, reason, size = None, "", sizes.inline if refers else sizes.total
     if size <= IN_MEMORY_LIMIT:
         try:
             # Results of other lists may be read at the same time.
@@ -112,13 +135,41 @@ async def do_map_work(
                 values = await reads.query_with_retries(_read_results, work)
                 if values is None:
                     return None
-                output = await _store(work, values, outputs)
+                output, needs = await _store(work, values, outputs, refers, large is not None)
+            for start in range(0, len(needs), MAX_HASHES):
+                assert large is not None
+                assert output.blob is not None
+                some = needs[start : start + MAX_HASHES]
+                await large.proposer.propose(
+                    KeepListed(clock.now(), work.run, work.index, output.blob, some)
+                )
         except OutputLost as error:
             # Users read the results too. So this is a failure even if no task uses them.
             reason = str(error)
     elif await reads.query_with_retries(_is_used, work):
         reason = f"the results of {work.task.name} have {format_size(size)} together: return paths"
     return CollectMap(clock.now(), epoch, work.run, work.index, work.opened, output, reason)
+
+
+async def _should_refer(
+    reads: RunReaders, work: OpenWork, sizes: ResultSizes, large: LargeLists
+) -> bool:
+    """Lists that worked with earlier releases stay readable for their workers, and JSON stays JSON
+    as long as that works."""
+    if sizes.total > IN_MEMORY_LIMIT:
+        return True
+    if sizes.pickled:
+        return sizes.total > MAX_JOINED_BYTES and large.are_readable()
+    is_too_large = sizes.largest > MAX_ITEM_BYTES or sizes.total > MAX_LIST_BYTES
+    is_python = isinstance(work.task.action, Python)
+    return is_too_large and is_python and await reads.query_with_retries(_is_mapped, work)
+
+
+def _is_mapped(queries: RunQueries, work: OpenWork) -> bool:
+    """Returns True if the results are the list of another `map`."""
+    graph, whole = queries.graph(work.workflow, work.version), ("tasks", work.task.name, "output")
+    lists = [] if graph is None else [task.map for task in graph.tasks]
+    return any(isinstance(each, str) and sole_reference(each) == whole for each in lists)
 
 
 def _read_results(queries: RunQueries, work: OpenWork) -> list[Value | None] | None:
@@ -137,24 +188,44 @@ def _is_used(queries: RunQueries, work: OpenWork) -> bool:
     return any(work.task.name in references_of(task).tasks for task in tasks)
 
 
-async def _store(work: OpenWork, values: Sequence[Value | None], outputs: TaskOutputs) -> Value:
-    """Returns the list of these values. It is stored as a blob if it is long. Raises OutputLost."""
+async def _store(
+    work: OpenWork,
+    values: Sequence[Value | None],
+    outputs: TaskOutputs,
+    refers: bool,
+    locates: bool,
+) -> tuple[Value, tuple[str, ...]]:
+    """Returns the list of these values, and the blobs that it needs. It is stored as a blob if it
+    is long. `locates`: see `ResultList`. Raises OutputLost."""
     # A cleanup should not wait for a day.
     wait = MAX_WAIT_MS if work.kind == "partial" else MAX_COLLECT_WAIT_MS
+    read = partial(outputs.read, work.run, work.task.name, max_wait=wait)
+    read_end = partial(outputs.read_end, work.run, work.task.name, max_wait=wait)
+    results, listed = [value or _NULL for value in values], ResultList(locates)
     # If one could not be read before, a new try does not read all the others first.
-    for value in values:
-        if value is not None and outputs.is_awaited(work.run, value):
-            await outputs.read(work.run, work.task.name, value, wait)
-    encoded: list[tuple[Encoding, bytes] | None] = []
-    for value in values:
-        if value is None:
-            encoded.append(None)
-        else:
-            data = await outputs.read(work.run, work.task.name, value, wait)
-            encoded.append((value.encoding, data))
-    encoding, content = await asyncio.to_thread(encode_list, encoded)
+    for value in results:
+        if outputs.is_awaited(work.run, value):
+            await (read_end if refers else read)(value)
+    encoding: Encoding
+    if not refers and all(value.encoding == "json" for value in results):
+        parts = [await read(value) for value in results]
+        encoding, content = "json", await asyncio.to_thread(lambda: b"[%s]" % b",".join(parts))
+    else:
+        for number, value in enumerate(results):
+            if value.blob is None:
+                listed.contain(value, value.data or b"")
+            elif not refers or value.encoding == "notebook":
+                await asyncio.to_thread(listed.contain, value, await read(value))
+            elif value.encoding == "pickle":
+                listed.refer(value, await read_end(value))
+            else:
+                data = await read(value) if value.size <= MAX_LIST_BYTES else None
+                listed.refer(value, trailer_of_json(data))
+            if number % PIECE_ITEMS == 0:
+                await asyncio.sleep(0)  # A long list must not hold up the event loop.
+        encoding, content = "pickle", await asyncio.to_thread(listed.encode)
     if len(content) <= INLINE_LIMIT:
-        return Value(encoding, content, None, len(content))
+        return Value(encoding, content, None, len(content)), ()
     hash = await asyncio.to_thread(lambda: hashlib.sha256(content).hexdigest())
     await outputs.put(hash, content)
-    return Value(encoding, None, hash, len(content))
+    return Value(encoding, None, hash, len(content)), tuple(listed.needs)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
-from typing import Protocol
+import io
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from typing import BinaryIO, Protocol
 
 from grampus.clock import Clock
 from grampus.domain.run import IN_MEMORY_LIMIT, Value, describe_lost_output
+from grampus.domain.values.trailer import Trailer, read_trailer
 from grampus.errors import GrampusError, NotFound
 from grampus.scheduler.expressions.evaluator import EvaluationFailed
 
@@ -23,6 +25,7 @@ class Blobs(Protocol):
 
     async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None: ...
     def open(self, hash: str) -> AsyncIterator[bytes]: ...
+    async def open_file(self, hash: str) -> BinaryIO: ...
 
 
 class OutputLost(Exception):
@@ -53,19 +56,35 @@ class TaskOutputs:
         if value.data is not None:
             return value.data
         assert value.blob is not None
+        with self._reading(run, task, value.blob, max_wait):
+            return b"".join([piece async for piece in self._blobs().open(value.blob)])
+
+    async def read_end(
+        self, run: str, task: str, value: Value, max_wait: int = MAX_WAIT_MS
+    ) -> Trailer:
+        """Like `read`, but reads only the trailer of a pickle."""
+        if value.blob is None:
+            return read_trailer(io.BytesIO(value.data or b""), with_outline=True)
+        with (
+            self._reading(run, task, value.blob, max_wait),
+            await self._blobs().open_file(value.blob) as file,
+        ):
+            return await asyncio.to_thread(read_trailer, file, with_outline=True)
+
+    @contextmanager
+    def _reading(self, run: str, task: str, hash: str, max_wait: int) -> Iterator[None]:
         try:
-            data = b"".join([piece async for piece in self._blobs().open(value.blob)])
+            yield
         except NotFound:
             raise OutputLost(describe_lost_output(run, task)) from None
         except GrampusError as error:
             text = f"the output of {task} cannot be read now: {error}"
-            if self._failing_for(run, value.blob) > max_wait:
+            if self._failing_for(run, hash) > max_wait:
                 advice = f"when they are back: grampus run retry {run}"
                 tried = f"tried for {max_wait // 60_000} minutes"
                 raise OutputLost(f"{text}; {tried}; {advice}") from None
             raise EvaluationFailed(text) from error
-        self._failures.pop((run, value.blob), None)
-        return data
+        self._failures.pop((run, hash), None)
 
     @asynccontextmanager
     async def reserve(self, size: int) -> AsyncIterator[None]:

@@ -19,7 +19,9 @@ from grampus.clock import Clock
 from grampus.consensus.interfaces import Stopped
 from grampus.domain.flow.conditions import MAX_INPUT_BYTES, Condition, Scope, evaluate_at_once
 from grampus.domain.flow.elements import MAX_LIST_BYTES, MAX_STARTS
+from grampus.domain.flow.outline import located
 from grampus.domain.flow.rules import runs_on_worker
+from grampus.domain.run import Value
 from grampus.domain.scalars.database_values import (
     MAX_GROWTH,
     has_marks,
@@ -27,8 +29,10 @@ from grampus.domain.scalars.database_values import (
     size_without_marks,
 )
 from grampus.domain.templates.template import is_template
+from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, StartWorkflow
 from grampus.errors import GrampusError
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command, Refusal
 from grampus.ledger.runs.events import TaskWork
@@ -48,11 +52,11 @@ from grampus.scheduler.work.background_work import (
     StillUnderWay,
     WorkKey,
 )
-from grampus.scheduler.work.map_work import ItemTooLarge, add_items, do_map_work
+from grampus.scheduler.work.map_work import ItemTooLarge, LargeLists, add_items, do_map_work
 from grampus.scheduler.work.outputs import Blobs, OutputLost, TaskOutputs
 from grampus.scheduler.work.start_work import decide_start, in_commands, with_sub_run_windows
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.value import MAX_OUTLINED_BYTES, readable_part
+from grampus.tasks.value import MAX_OUTLINED_BYTES, readable_part, required_outline
 
 log = logging.getLogger("grampus.master")
 
@@ -91,10 +95,13 @@ class WorkDriver:
         blobs: Callable[[], Blobs],
         propose: Callable[..., Awaitable[list[object]]],
         delays: dict[WorkKey, str] | None = None,
+        workers_know: Callable[[int], bool] = lambda version: True,
     ) -> None:
         """`queries` are for the event loop. `blobs` returns the blobs of the cluster. `propose` is
         `Leadership.propose_reports`: it also starts the tasks that decisions make ready.
-        `delays` gets the reasons for which pieces of work could not be done yet."""
+        `delays` gets the reasons for which pieces of work could not be done yet. `workers_know`
+        returns True if all workers support an apply version."""
+        self._large_lists = LargeLists(proposer, partial(workers_know, LARGE_VALUE_VERSION))
         self._proposer = proposer
         self._reads = reads
         self._queries = queries
@@ -245,7 +252,8 @@ class WorkDriver:
 
     async def _map_command(self, epoch: int, work: OpenWork) -> Command | None:
         """Returns the result of `do_map_work`. Raises StillUnderWay."""
-        given = self._reads, self._clock, epoch, work, self._outputs
+        large = self._large_lists if self._queries.has_version(LARGE_VALUE_VERSION) else None
+        given = self._reads, self._clock, epoch, work, self._outputs, large
         if work.kind == "fill":  # It reads no outputs.
             return await do_map_work(*given)
         key = work.run, work.index, work.opened
@@ -337,23 +345,28 @@ class WorkDriver:
         """Returns outputs as JSON. Raises InputFailed, OutputLost."""
         found, size = {}, 0
         for name, value in work.outputs.items():
-            # Only the part that expressions see counts.
-            _check_size(
-                value.size,
-                (limit - size) * MAX_GROWTH if value.encoding == "json" else MAX_OUTLINED_BYTES,
-                limit,
-            )
-            data = await self._outputs.read(work.run, name, value)
             try:
-                part = readable_part(name, value.encoding, data)
                 if value.encoding == "pickle":
-                    msgspec.json.decode(part, type=msgspec.Raw)  # It becomes part of a question.
+                    part = await self._read_outline(work.run, name, value)
+                else:
+                    # Only the part that expressions see counts.
+                    is_json = value.encoding == "json"
+                    room = (limit - size) * MAX_GROWTH if is_json else MAX_OUTLINED_BYTES
+                    _check_size(value.size, room, limit)
+                    data = await self._outputs.read(work.run, name, value)
+                    part = readable_part(name, value.encoding, data)
             except (TaskFailure, ValueError) as error:
                 raise InputFailed(str(error)) from None
             size += size_without_marks(part)
             _check_size(size, limit, limit)
             found[name] = msgspec.Raw(part)
         return found
+
+    async def _read_outline(self, run: str, name: str, value: Value) -> bytes:
+        """Raises TaskFailure or ValueError if there is no valid one, and OutputLost."""
+        outline = required_outline(name, await self._outputs.read_end(run, name, value))
+        msgspec.json.decode(outline, type=msgspec.Raw)  # It becomes part of a question.
+        return located(outline, Reference(value.blob, value.size)) if value.blob else outline
 
 
 def _check_size(size: int, room: int, limit: int) -> None:

@@ -189,6 +189,8 @@ class WorkerConnections:
         self.heartbeats = Heartbeats(clock, self.stall_detector, self._on_silent)
         #: Containment of attempts by session.
         self._containments: dict[int, str] = {}
+        #: `Register.definitions`, by session.
+        self._definitions: dict[int, int] = {}
         #: Name and boot ID of each connected worker, by session.
         self._boots: dict[int, tuple[str, str]] = {}
         #: What is left of `Register.results`, by session.
@@ -329,6 +331,7 @@ class WorkerConnections:
             self._loads.pop(session, None)
             self._known_loads.pop(session, None)
             self._containments.pop(session, None)
+            self._definitions.pop(session, None)
             self._boots.pop(session, None)
             self._results.pop(session, None)
             self.gpu_watch.idle_since.pop(session, None)
@@ -372,6 +375,7 @@ class WorkerConnections:
         self.heartbeats.add(connection, message.leased)
         self._boots[answer] = message.name, message.boot
         self._containments[answer] = message.containment
+        self._definitions[answer] = message.definitions
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
         # environment may be lost with the old connection.
@@ -486,6 +490,7 @@ class WorkerConnections:
         self._loads.clear()
         self._known_loads.clear()
         self._containments.clear()
+        self._definitions.clear()
         self._boots.clear()
         self._results.clear()
         self.gpu_watch.idle_since.clear()
@@ -495,6 +500,11 @@ class WorkerConnections:
             else:
                 connection.send(Goodbye(reason))
                 connection.close(reason)
+
+    def all_know(self, version: int, workers: Collection[str]) -> bool:
+        """Returns True if these workers are all connected, and support an apply version."""
+        sessions = (session for session, known in self._definitions.items() if known >= version)
+        return {self._names.get(session) for session in sessions}.issuperset(workers)
 
     def registered(self) -> Collection[str]:
         """Returns the names of the workers that have a control connection."""

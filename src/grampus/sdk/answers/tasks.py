@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct
 
 from grampus.domain.run import AttemptState, TaskState
+from grampus.domain.values.trailer import Preview
 
 
 class Usage(Struct, frozen=True, kw_only=True):
@@ -195,6 +196,7 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     `encoding`: `json`, `pickle` or `none`.
     `value`, `inline`: the decoded value, if `inline` is True.
     `size`: size of the encoded output, in bytes.
+    `preview`: `type`, `shape`, `columns`, first `rows` and `text` of a pickled output.
     """
 
     task: str
@@ -203,3 +205,4 @@ class TaskResult(Struct, frozen=True, kw_only=True):
     value: Any = None
     inline: bool = False
     size: int = 0
+    preview: Preview | None = None

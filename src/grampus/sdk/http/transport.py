@@ -281,13 +281,13 @@ class Transport:
             return
         raise refusal or unreachable_error(tried)
 
-    def download(self, path: str, file: Path) -> int:
+    def download(self, path: str, file: Path, headers: Mapping[str, str] | None = None) -> int:
         """Writes the body of a GET to `file`, readable by its owner only, and returns its size in
         bytes. The file appears when it is complete and synced. Raises GrampusError."""
         partial = file.with_name(file.name + ".part")
         try:
             with (
-                self.stream(path, read_timeout=DOWNLOAD_TIMEOUT_S) as response,
+                self.stream(path, headers=headers, read_timeout=DOWNLOAD_TIMEOUT_S) as response,
                 create_private(partial) as out,
             ):
                 for block in response.iter_bytes():

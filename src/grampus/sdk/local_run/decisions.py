@@ -17,8 +17,9 @@ from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.schedules.window import Window
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Task, Workflow
+from grampus.sdk.local_run.results import LocalParts
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.value import decode, encode, readable_part
+from grampus.tasks.value import encode_plain, readable_part, without_view
 
 
 class LocalDecisions:
@@ -53,25 +54,29 @@ class LocalDecisions:
         """Returns the result of the condition of a task."""
         assert task.when is not None
         try:
-            return evaluate_condition(task.when, self._scope(task, task.when))
+            return evaluate_condition(task.when, self._scope(task, task.when, LocalParts()))
         except TaskFailure as error:
             return Condition("fail", f"when: {error}")
 
     def list_items(self, task: Task) -> list[Any]:
         """Returns the elements for which a task runs. Raises TaskFailure."""
-        found = evaluate_list(task.map, self._scope(task, task.map), runs_on_worker(task))
+        parts = LocalParts()
+        found = evaluate_list(task.map, self._scope(task, task.map, parts), runs_on_worker(task))
         if found.items is None:
             raise TaskFailure(f"{task.name}: {found.reason}")
-        return [decode("pickle", item) for item in found.items] if found.pickled else found.items
+        return [parts.load(item) for item in found.items] if found.pickled else found.items
 
-    def _scope(self, task: Task, value: object) -> Scope:
+    def _scope(self, task: Task, value: object, parts: LocalParts) -> Scope:
         """Returns the values that the expressions in `value` can use. Raises TaskFailure."""
         outputs, outlined, known = {}, [], self.outputs_for(task)
         for name in references_in(value).outputs:
             if name in known:
-                encoding, data = encode(known[name], outlined=True)
-                outputs[name] = decode_marked(readable_part(name, encoding, data))
-                outlined += [name] if encoding == "pickle" else []
+                output = without_view(known[name])
+                plain = encode_plain(output)
+                outputs[name] = decode_marked(
+                    readable_part(name, *plain) if plain else parts.outline(output)
+                )
+                outlined += [] if plain else [name]
         states = {name: str(state) for name, state in self._states.items()}
         window = self._window
         return Scope(

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import pickle
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -17,6 +17,8 @@ from grampus.sdk.http.streams import follow_events, follow_logs
 from grampus.sdk.operations.runs import RunOperations
 from grampus.tasks.value import notebook_result
 
+_AS_BYTES = {"Accept": "application/octet-stream"}
+
 
 class OutputOperations(RunOperations):
     """Results, logs and events of runs."""
@@ -26,7 +28,8 @@ class OutputOperations(RunOperations):
 
         `unpickle`: also decodes an output that was pickled because it isn't valid JSON. This runs
             the workflow's code in your process, so use it only for workflows that you trust.
-            Without it, a pickled output raises Refused.
+            Without it, a pickled output raises Refused. A large one is downloaded to a temporary
+            file and mapped into memory. The files of returned paths last until your process exits.
         """
         found = self.result_info(run, task)
         if found.encoding == "none" or found.inline:
@@ -36,12 +39,26 @@ class OutputOperations(RunOperations):
                 f"the result of {task} is pickled: reading it runs code of that workflow. "
                 "If you trust it, use result(..., unpickle=True)"
             )
-        data = self.result_bytes(run, task)
         if found.encoding == "pickle":
-            return pickle.loads(data)
+            return self._unpickle(run, task, found.size)
+        data = self.result_bytes(run, task)
         if found.encoding == "notebook":
             return notebook_result(data)
         return msgspec.json.decode(data)
+
+    def _unpickle(self, run: AnyRun, task: str, size: int) -> Any:
+        import tempfile
+
+        from grampus.tasks.values.memory import MIN_MAPPED_BYTES, map_file
+        from grampus.tasks.values.reading import ResultReader
+
+        if size < MIN_MAPPED_BYTES:
+            return ResultReader().read(memoryview(bytearray(self.result_bytes(run, task))))
+        path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/result"
+        with tempfile.TemporaryDirectory(prefix="grampus-") as folder:
+            self._transport.download(path, target := Path(folder, "result"), _AS_BYTES)
+            with open(target, "rb") as file:
+                return ResultReader().read(map_file(file))
 
     def result_info(self, run: AnyRun, task: str) -> TaskResult:
         """Returns encoding and size of a task's output, and its `value` if it is small and JSON."""
@@ -49,11 +66,10 @@ class OutputOperations(RunOperations):
         return self._api.get(path, TaskResult)
 
     def result_bytes(self, run: AnyRun, task: str) -> bytes:
-        """Returns the encoded output of a task, at most 256 MiB: JSON, a pickle, or the executed
+        """Returns the encoded output of a task: JSON, a pickle, or the executed
         notebook of a notebook task, even if a cell has failed."""
         path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/result"
-        headers = {"Accept": "application/octet-stream"}
-        return self._transport.request("GET", path, headers=headers).content
+        return self._transport.request("GET", path, headers=_AS_BYTES).content
 
     def logs(
         self,

@@ -360,6 +360,7 @@ OPTIONS: dict[str, Convert] = {
     "files": paths,
     "mlflow": boolean,
     "cache": cache,
+    "keep": duration,
     "spark": text,
     "secrets": names,
     "connections": names,

@@ -14,14 +14,14 @@ from fnmatch import fnmatchcase
 from operator import itemgetter
 from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 
-from grampus.domain.run import BLOB_LIMIT
+from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.outcome import MAX_LEFT_OUT
 
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
 
-MAX_FILES, MAX_BYTES = 100_000, BLOB_LIMIT
+MAX_FILES, MAX_BYTES = MAX_KEPT_FILES, BLOB_LIMIT
 _MAX_NAME_LENGTH = 512
 #: Maximum number of entries of folders that are looked at.
 _MAX_ENTRIES = 500_000

@@ -13,8 +13,8 @@ import stat
 from collections.abc import Iterator
 from contextlib import suppress
 
-#: In ns since the epoch. The value is arbitrary.
-UNMODIFIED_MTIME_NS = 1_000_000_000 * 10**9
+from grampus.system.file_times import UNMODIFIED_MTIME_NS
+
 _CACHE = "__pycache__"
 #: Files by which a folder declares that it is a cache or a virtual environment.
 _CACHE_MARKS = frozenset({"CACHEDIR.TAG", "pyvenv.cfg"})

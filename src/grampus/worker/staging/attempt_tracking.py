@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.run import Value
+from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
@@ -33,7 +33,7 @@ from grampus.tasks.tracking.file_archive import MAX_BYTES, MAX_FILES, Packed, So
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
-from grampus.worker.staging.needed_blobs import NeededBlob
+from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 
 #: Time between two checks of the sizes of metrics files, in seconds.
 CAP_INTERVAL_S = 5.0
@@ -66,6 +66,8 @@ class AttemptTracking:
             # The files of the element `train.3` go to `train/3`.
             task, target = name.partition(".")[0], root / name.replace(".", "/")
             target.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if hash == EXPIRED_FILES:
+                raise BlobLost(describe_expired(invocation.run, task))
             if hash:
                 lost = (
                     f"the files of {name} are lost: no server has them any more. To make them"
@@ -102,6 +104,10 @@ class AttemptTracking:
     def keeps_files(self, stem: str) -> bool:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""
         return os.path.exists(self.folder_of(stem) / _RECORD)
+
+    def scratch_folder(self, stem: str) -> str:
+        """Returns `Spec.scratch`."""
+        return f"{self._folder}/{stem.replace('/', '.')}"
 
     def held_folder(self, stem: str) -> str:
         """Returns where the working directory of an attempt stays if its files can't be kept."""

@@ -13,6 +13,7 @@ import shutil
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from itertools import islice
+from pathlib import PurePath
 
 import msgspec
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ from grampus.domain.definition.polling import NOT_YET_EXIT
 from grampus.domain.run import OUTPUT_NOT_KEPT, Value
 from grampus.domain.templates.template import texts_in
 from grampus.domain.training.outcome import KeptFiles
+from grampus.domain.values.trailer import read_trailer
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.kinds.shell import SCRIPT_FILE
@@ -50,6 +52,8 @@ class FileKeeper:
         set_waiting: Callable[[int, str], None],
     ) -> None:
         self._set_waiting = set_waiting
+        #: The paths whose content is in its result, relative to its folder.
+        self._carried = frozenset[PurePath]()
         self._tracking, self._staged, self._ended = tracking, staged, ended
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._held = tracking.held_folder(staged.stem)
@@ -73,6 +77,7 @@ class FileKeeper:
         `returned` has the paths in a pickled result. `upload` returns False if the blob is gone."""
         with suppress(OSError):  # An earlier process may have moved it just before it died.
             os.rename(self._held, self._folder.path)
+        self._carried = await asyncio.to_thread(_carried_paths, read.output, blobs)
         files, packed = await self._pack_patiently(blobs)
         while files is not None and files.blob is not None and not await upload(files.blob):
             files, packed = await self._pack_patiently(blobs)
@@ -125,6 +130,8 @@ class FileKeeper:
             left_out = [each for each in left_out if each.kind != "unmatched"]
         loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
         leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
+        if self._carried:
+            leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
         if loss and written:
             loss += f". Its files are still on its worker, in {self._hold()}"
         elif leftovers:
@@ -140,6 +147,9 @@ class FileKeeper:
         elif loss:
             warnings.insert(0, loss)
         return replace(read, warnings=(*warnings, *read.warnings))
+
+    def _is_carried(self, path: PurePath) -> bool:
+        return not self._carried.isdisjoint((path, *path.parents))
 
     def _leave(self, leftovers: list[str], is_wanted: bool, has_succeeded: bool) -> list[str]:
         """Returns the warning for files that were not asked for. Holds them if `is_wanted`."""
@@ -181,6 +191,13 @@ class FileKeeper:
             for given, path in paths.items()
             if (found := self._names.match(path))
         }
+
+
+def _carried_paths(output: Value | None, blobs: LocalBlobStore) -> frozenset[PurePath]:
+    if output is not None and output.encoding == "pickle" and output.blob is not None:
+        with suppress(OSError), open(blobs.path(output.blob), "rb") as file:
+            return frozenset(map(PurePath, read_trailer(file).description.carried))
+    return frozenset()
 
 
 def _nothing_kept(reason: str) -> Packed:

@@ -35,8 +35,8 @@ def judge(
     if dangling:
         text = (
             f"its result points to {name_files(dangling, mask)} in its own folder, which other"
-            " tasks can't see. List that in `files`, and pass it on with files(TASK) or"
-            " {{ tasks.TASK.files }}"
+            " tasks can't see. In Python, return an absolute Path, which brings its content. Or"
+            " list it in `files`, and pass it on with files(TASK) or {{ tasks.TASK.files }}"
         )
         if folder.result_is_read:
             losses.append(text)

@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from pathlib import Path
 
 from msgspec import Struct
@@ -62,6 +63,7 @@ from grampus.worker.staging.needed_blobs import (
     needed_inputs,
     needed_model_part,
 )
+from grampus.worker.staging.referenced_inputs import fetch_references, has_references
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 
@@ -225,6 +227,8 @@ class Preparation:
         if self._spark.is_missing(invocation, time.monotonic()):
             return False
         try:
+            if has_references(invocation, self._transfer.path):
+                return False
             return self._take_dependencies_now(staged) and self._build_process(staged)
         except OSError:
             return False
@@ -330,6 +334,9 @@ class Preparation:
             self._shared.set_waiting(staged.n, "")
         for blob in needed_inputs(invocation):
             await self._fetch_input(staged, limit, blob)
+        await fetch_references(
+            invocation, partial(self._fetch_input, staged, limit), self._transfer.path
+        )
         if invocation.files or invocation.earlier_files:
             staged.has_files_folder = True
             staged.invocation = await self.tracking.unpack_inputs(
@@ -453,7 +460,7 @@ class Preparation:
             build = partial(
                 prepare, staged.invocation, bundle=bundle, blob_path=self._transfer.path,
                 folder=staged.folder, environment=used.environment,
-                secret_files=staged.secret_files,
+                secret_files=staged.secret_files, scratch=self.tracking.scratch_folder(staged.stem),
             )  # fmt: skip
             if used.image is None:
                 staged.process = build(self._settings)
@@ -508,7 +515,11 @@ class Preparation:
     def _used_paths(self, staged: StagedAttempt) -> set[Path]:
         """Returns the paths of this worker that an attempt needs in an image."""
         assert staged.invocation is not None
-        inputs = (self._transfer.path(blob.hash) for blob in needed_inputs(staged.invocation))
+        hashes = [
+            *islice(staged.blobs, 1),
+            *(blob.hash for blob in needed_inputs(staged.invocation)),
+        ]
+        inputs = map(self._transfer.path, hashes)
         paths = {self._folder, *(Path(path).parent.parent for path in inputs)}
         if staged.invocation.checkpoints:
             paths.add(self._checkpoints.path(staged.invocation.checkpoints))
@@ -577,6 +588,11 @@ class Preparation:
         """Removes the working directories of earlier processes: all their attempts are over."""
         self._work_folders.remove_old()
 
+    def _has_received_files(self, staged: StagedAttempt) -> bool:
+        inputs = {} if staged.invocation is None else staged.invocation.inputs
+        has_pickles = any(value.encoding == "pickle" for value in inputs.values())
+        return has_pickles and os.path.exists(self.tracking.scratch_folder(staged.stem))
+
     def release(self, staged: StagedAttempt) -> None:
         """Cancels the background task, and releases the bundle and the working directory."""
         if staged.task is not None:
@@ -592,7 +608,7 @@ class Preparation:
                     function = _function(staged) if staged.ran and bundle is not None else ""
                     self._work_folders.release(staged.folder, bundle, function, staged.has_written)
             staged.folder = None
-        if staged.has_files_folder:
+        if staged.has_files_folder or self._has_received_files(staged):
             self.tracking.release(staged.stem)
         self._spark.remove(staged.n, time.monotonic())
         if staged.dependencies is not None:

@@ -18,8 +18,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.worker.process.file_tree import (
-    UNMODIFIED_MTIME_NS,
     copy,
     is_top_unmodified,
     is_unmodified,

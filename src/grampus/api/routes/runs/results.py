@@ -15,9 +15,11 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.responses import respond
+from grampus.api.routes.runs.pickled_results import complete_bytes, describe
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
-from grampus.api.schemas.runs.tasks import INLINE_RESULT, ResultAnswer
+from grampus.api.schemas.runs.tasks import INLINE_RESULT, PreviewAnswer, ResultAnswer
 from grampus.domain.run import Value
+from grampus.domain.values.trailer import Description
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.tasks.value import notebook_result
@@ -52,13 +54,15 @@ async def get_result(
     value = output.value
     if RAW in request.headers.get("accept", ""):
         return await raw_result(backend, value)
+    found = Description() if value is None else await describe(backend, value)
     answer = ResultAnswer(
         task=output.task,
         state=output.state,
         encoding="none" if value is None else value.encoding,
         value=None,
         inline=value is None,
-        size=0 if value is None else value.size,
+        size=found.complete_size,
+        preview=None if found.preview is None else PreviewAnswer.of(found.preview),
     )
     # A value that is nested too deeply for an answer can be read as bytes, like a large one.
     with suppress(RecursionError, PydanticSerializationError):
@@ -90,11 +94,9 @@ async def read_value(backend: Backend, value: Value) -> bytes:
 async def raw_result(backend: Backend, value: Value | None) -> Response:
     if value is None:
         return Response(status_code=204)
-    headers = {"Grampus-Encoding": value.encoding, "Content-Length": str(value.size)}
-    if value.data is not None:
-        return Response(value.data, headers=headers, media_type=RAW)
-    assert value.blob is not None
-    stream = backend.blobs.open(value.blob)
+    size = (await describe(backend, value)).complete_size
+    headers = {"Grampus-Encoding": value.encoding, "Content-Length": str(size)}
+    stream = complete_bytes(backend, value.blob or value.data or b"")
     # Read the first piece before the status is sent, because it can raise NotFound.
     first = await anext(stream, b"")
     return StreamingResponse(_after(first, stream), headers=headers, media_type=RAW)

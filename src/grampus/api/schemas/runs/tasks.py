@@ -154,6 +154,16 @@ class TaskColumns(Answer):
     attempts: list[int] = Field(description="Number of attempts in all rounds.")
 
 
+class PreviewAnswer(Answer):
+    """What a pickled result looks like, as its task has described it."""
+
+    type: str = Field(description="Such as `pandas.DataFrame`.")
+    shape: list[int] = Field(description="The length of each dimension, if it has any.")
+    columns: list[list[str]] = Field(description="Name and type of the first columns.")
+    rows: list[list[str]] = Field(description="The first rows, as text.")
+    text: str = Field(description="The beginning of a value that is not a table.")
+
+
 class ResultAnswer(Answer):
     task: str
     state: TaskState
@@ -169,3 +179,6 @@ class ResultAnswer(Answer):
         "`Accept: application/octet-stream`."
     )
     size: int = Field(description="Size of the encoded result in bytes.")
+    preview: PreviewAnswer | None = Field(
+        None, description="Only for `pickle`, unless an earlier release has made it."
+    )

@@ -14,7 +14,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Shell, Wait
-from grampus.ledger.apply_versions import FLOW_VERSION, LENDING_VERSION
+from grampus.ledger.apply_versions import FLOW_VERSION, LARGE_VALUE_VERSION, LENDING_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
@@ -204,6 +204,8 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     tx.emit(RunFinished, at=at, run=row.id, state=state, reason=reason)
     if tx.version < FLOW_VERSION:
         return
+    if state == RunState.SUCCEEDED and tx.version >= LARGE_VALUE_VERSION:
+        _plan_expiry(tx, at, row)
     waiting = _find_waiting(tx, row.id)
     if waiting is None:
         return
@@ -226,6 +228,14 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     elif state != RunState.SUCCEEDED and keeps_partial(tx, graph, index):
         copy_partial(tx, row, owner, index)
     end_task(tx, at, parent, graph, (index, TaskState.RUNNING, after), why)
+
+
+def _plan_expiry(tx: RunTransaction, at: int, row: RunRow) -> None:
+    """Records when the outputs of the tasks with `keep` are released."""
+    for index, task in enumerate(tx.graph(row.workflow, row.version).tasks):
+        if task.keep is not None:
+            sql = "INSERT OR REPLACE INTO output_expiry (run, task, due) VALUES (?, ?, ?)"
+            tx.db.execute(sql, (row.id, index, at + task.keep))
 
 
 def _find_waiting(tx: RunTransaction, run: str) -> tuple[str, int, int] | None:

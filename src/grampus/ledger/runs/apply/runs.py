@@ -299,6 +299,7 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "run_warning", "cache_entry")
     if tx.version >= LARGE_VALUE_VERSION:
         drop_blob_refs_of_run(tx, run)
+        newer = (*newer, "output_expiry")
     if tx.version >= DYNAMIC_VERSION:
         newer = (*newer, "call", "call_history")
     for table in ("attempt", "output", "task_run", "event", *newer):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from grampus.domain.run import EXPIRED_FILES
 from grampus.storage.sqlite import Database
 
 #: Tables with a column `hash` that refers to blobs, and the apply versions that introduced them.
@@ -35,6 +36,6 @@ def read_named_blobs(db: Database, tables: Sequence[str], after: str, limit: int
         " WHERE v.bundle > ?1 AND (w.deleted = 0 OR EXISTS"
         " (SELECT 1 FROM run r WHERE r.workflow = v.name AND r.version = v.version))"
         f"{more} ORDER BY 1 LIMIT ?2",
-        (after, limit),
+        (max(after, EXPIRED_FILES), limit),
     )
     return [row[0] for row in rows]

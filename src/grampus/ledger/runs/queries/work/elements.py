@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 import msgspec
 
@@ -152,13 +153,27 @@ def map_partials(queries: RunQueries, run: str, index: int) -> list[Value | None
     ]
 
 
-def map_results_size(queries: RunQueries, run: str, index: int) -> int | None:
-    """Returns how many bytes `map_results` or `map_partials` has together at most, including those
-    in blobs. Returns None if the run does not exist any more."""
+class ResultSizes(NamedTuple):
+    """Sizes in bytes of the results of a task's elements."""
+
+    total: int
+    #: Of those that are in the ledger, of those that are pickled, and of the largest one.
+    inline: int
+    pickled: int
+    largest: int
+
+
+def map_results_size(queries: RunQueries, run: str, index: int) -> ResultSizes | None:
+    """Returns upper bounds for `map_results` and `map_partials`. Returns None if the run does not
+    exist any more."""
     if map_counts(queries, run, index) is None:
         return None
-    key = run, index, element_index(index, 0)
-    return int(queries.database.value(f"SELECT sum(o.size) {_MADE}", key) or 0)
+    (row,) = queries.database.query(
+        "SELECT sum(o.size), sum(o.size * (o.blob IS NULL)), sum(o.size * (o.encoding = 'pickle')),"
+        f" max(o.size) {_MADE}",
+        (run, index, element_index(index, 0)),
+    )
+    return ResultSizes(*(size or 0 for size in row))
 
 
 def old_runs_with_elements(

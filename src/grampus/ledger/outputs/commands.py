@@ -1,0 +1,42 @@
+"""Commands that keep and release the blobs of results. They belong to apply version 9."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+#: Maximum number of blobs that one command keeps or releases.
+MAX_HASHES = 1_000
+
+
+class KeepListed(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="keep-listed"
+):
+    """Keeps blobs for as long as an output is the list `owner`. It precedes `CollectMap`."""
+
+    at: int
+    run: str
+    index: int
+    owner: str
+    hashes: Annotated[tuple[str, ...], Meta(max_length=MAX_HASHES)]
+
+
+class ReleaseOutputs(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="release-outputs"
+):
+    """Releases some of the output of a task whose `keep` has ended. The leader repeats it."""
+
+    at: int
+
+
+class ReleaseListed(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="release-listed"
+):
+    """Releases some blobs of a list, unless it is still an output. The leader repeats it."""
+
+    at: int
+    owner: str
+
+
+OutputCommand = KeepListed | ReleaseOutputs | ReleaseListed

@@ -1,0 +1,108 @@
+"""Handlers that keep and release the blobs of results.
+
+An expired result is replaced by a small pickle that says so, and expired files by `EXPIRED_FILES`.
+Whatever copies an output copies that too, so no reader takes it for an empty one.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from grampus.domain.flow.elements import element_index
+from grampus.domain.run import EXPIRED_FILES, RunState, describe_expired
+from grampus.domain.scalars.duration import format_duration
+from grampus.domain.training.outcome import KeptFiles
+from grampus.domain.values.layout import refusing_pickle
+from grampus.domain.values.trailer import Description, encode_trailer
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.notes.history import release, trim_released
+from grampus.ledger.outputs.commands import MAX_HASHES, KeepListed, ReleaseListed, ReleaseOutputs
+from grampus.ledger.outputs.queries import UNUSED_LISTS
+from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.subject import Subject
+
+_OF_TASK = "run = ? AND (task = ? OR task >= ? AND task < ?)"
+
+
+def keep_listed(tx: RunTransaction, command: KeepListed) -> None:
+    key = command.owner, command.run, command.index
+    tx.db.execute("INSERT OR IGNORE INTO result_list VALUES (?, ?, ?)", key)
+    rows = [(hash, command.owner) for hash in command.hashes]
+    tx.db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+
+
+def release_listed(tx: RunTransaction, command: ReleaseListed) -> None:
+    db, owner = tx.db, command.owner
+    if db.one(f"{UNUSED_LISTS} AND l.hash = ? LIMIT 1", (owner,)) is None:
+        return
+    sql = "SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT ?"
+    rows = list(db.query(sql, (owner, MAX_HASHES)))
+    for (hash,) in rows:
+        db.execute("DELETE FROM blob_ref WHERE owner = ? AND hash = ?", (owner, hash))
+        release(tx, command.at, hash)
+    if len(rows) < MAX_HASHES:
+        db.execute("DELETE FROM result_list WHERE hash = ?", (owner,))
+    trim_released(tx, command.at)
+
+
+def release_outputs(tx: RunTransaction, command: ReleaseOutputs) -> None:
+    sql = "SELECT run, task FROM output_expiry WHERE due <= ? ORDER BY due, run, task LIMIT 1"
+    if (due := tx.db.one(sql, (command.at,))) is None:
+        return
+    run, index = due
+    row, hashes = read_run(tx, run), []
+    # A run that is being repeated gets new rows when it succeeds again.
+    if row is not None and row.state == RunState.SUCCEEDED:
+        task = tx.graph(row.workflow, row.version).tasks[index]
+        when = f"{format_duration(task.keep or 0)} after its run succeeded"
+        text = describe_expired(run, task.name, when)
+        key = run, index, element_index(index, 0), element_index(index + 1, 0), MAX_HASHES
+        tx.db.execute(
+            "DELETE FROM cache_entry WHERE run = ?1 AND (label = ?2 OR label GLOB ?2 || '.*')",
+            (run, task.name),
+        )
+        hashes = _expire_results(tx, key, text) or _expire_files(tx, key, text)
+    for hash in hashes:
+        release(tx, command.at, hash)
+    if not hashes:
+        tx.db.execute("DELETE FROM output_expiry WHERE run = ? AND task = ?", (run, index))
+    trim_released(tx, command.at)
+
+
+def _expire_results(
+    tx: RunTransaction, key: tuple[str, int, int, int, int], text: str
+) -> list[str]:
+    sql = f"SELECT task, blob FROM output WHERE {_OF_TASK} AND blob NOT NULL ORDER BY task LIMIT ?"
+    rows = list(tx.db.query(sql, key))
+    data = refusing_pickle(text) + encode_trailer(Description(expired=text))
+    tx.db.executemany(
+        "UPDATE output SET encoding = 'pickle', data = ?, blob = NULL, size = ?"
+        " WHERE run = ? AND task = ?",
+        [(data, len(data), key[0], task) for task, _ in rows],
+    )
+    return [hash for _, hash in rows]
+
+
+def _expire_files(tx: RunTransaction, key: tuple[str, int, int, int, int], text: str) -> list[str]:
+    sql = (
+        f"SELECT task, attempt, hash FROM outcome WHERE hash != ? AND {_OF_TASK}"
+        " ORDER BY task, attempt LIMIT ?"
+    )
+    rows = list(tx.db.query(sql, (EXPIRED_FILES, *key)))
+    files = msgspec.msgpack.encode(KeptFiles(None, 0, 0, text))
+    tx.db.executemany(
+        "UPDATE outcome SET files = ?, hash = ? WHERE run = ? AND task = ? AND attempt = ?",
+        [(files, EXPIRED_FILES, key[0], task, attempt) for task, attempt, _ in rows],
+    )
+    return [hash for _, _, hash in rows]
+
+
+OUTPUTS = Subject(
+    LARGE_VALUE_VERSION,
+    commands={
+        KeepListed: keep_listed,
+        ReleaseListed: release_listed,
+        ReleaseOutputs: release_outputs,
+    },
+)

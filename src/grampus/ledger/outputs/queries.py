@@ -1,0 +1,24 @@
+"""Finds the results whose blobs can be released."""
+
+from __future__ import annotations
+
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.outputs.commands import ReleaseListed, ReleaseOutputs
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: The lists that are no output, and aren't about to become one.
+UNUSED_LISTS = (
+    "SELECT hash FROM result_list l WHERE NOT EXISTS (SELECT 1 FROM output WHERE blob = l.hash)"
+    " AND NOT EXISTS (SELECT 1 FROM result_list s JOIN work w ON w.run = s.run AND w.idx = s.task"
+    " WHERE s.hash = l.hash)"
+)
+
+
+def next_release(queries: RunQueries, now: int) -> ReleaseOutputs | ReleaseListed | None:
+    """Returns the next command that frees space, or None if nothing is due."""
+    if not queries.has_version(LARGE_VALUE_VERSION):
+        return None
+    if queries.database.one("SELECT 1 FROM output_expiry WHERE due <= ? LIMIT 1", (now,)):
+        return ReleaseOutputs(now)
+    unused = queries.database.value(f"{UNUSED_LISTS} LIMIT 1")
+    return None if unused is None else ReleaseListed(now, unused)

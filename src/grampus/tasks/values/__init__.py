@@ -1,0 +1,1 @@
+"""Writes, reads and previews pickled results of any size, in the process of a task."""

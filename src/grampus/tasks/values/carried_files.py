@@ -1,0 +1,192 @@
+"""Lets a returned `Path` carry its content, because the folder of an attempt is deleted.
+
+The files are one buffer of the result: their bytes, a JSON index, and the length of the index.
+Stored pickles name `Archive` and `restore_path`, so these must keep their names and this module.
+"""
+
+from __future__ import annotations
+
+import atexit
+import json
+import os
+import pickle
+import stat
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
+from functools import cache
+from itertools import accumulate, count
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from grampus.domain.run import MAX_KEPT_FILES, OUTPUT_NOT_KEPT
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.values.room import wait_for_room
+
+if TYPE_CHECKING:
+    from grampus.tasks.masking.masks import Masks
+
+#: The top folders in an archive: for the attempt's own folder, and for the files of its inputs.
+OWN, RECEIVED = "own", "received"
+_PIECE_BYTES = 1024 * 1024
+
+
+class CarriedFiles:
+    """Collects the files of the paths in one result. It unpickles as their `Archive`."""
+
+    def __init__(self, roots: Mapping[str, str], travels: Callable[[Path], bool]) -> None:
+        """`roots` has the top folder in the archive for each folder whose paths can travel.
+        `travels` decides about such a path."""
+        self._roots, self._travels = roots, travels
+        #: Each path in the result, with its name in the archive; "" if it stays a plain path.
+        self.names: dict[Path, str] = {}
+        self._members: dict[str, tuple[str, int, int]] = {}
+        #: Takes the place of the archive among the buffers of the pickle.
+        self.placeholder = pickle.PickleBuffer(bytearray(1))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Archive, (self.placeholder,)
+
+    def add(self, path: Path) -> str:
+        """Returns the entry of `names` for a path. Raises TaskFailure if it can't travel."""
+        if path not in self.names:
+            self.names[path] = self._add(path) if os.path.lexists(path) else ""
+        return self.names[path]
+
+    def _add(self, path: Path) -> str:
+        place = Path(os.path.normpath(path.parent.resolve() / path.name))
+        for given, top in self._roots.items():
+            root = os.path.realpath(given)
+            if place.is_relative_to(root) and self._travels(path):
+                for each, status in walk(str(place)):
+                    self._add_member(top + each[len(root) :], each, status)
+                return top + str(place)[len(root) :]
+        return ""
+
+    def _add_member(self, name: str, path: str, status: os.stat_result) -> None:
+        is_folder = stat.S_ISDIR(status.st_mode)
+        if not is_folder and not stat.S_ISREG(status.st_mode):
+            _refuse(name, "it is a link or a special file. Copy or delete it")
+        mode = stat.S_IFMT(status.st_mode) | 0o600 | status.st_mode & stat.S_IXUSR
+        self._members[name] = path, 0 if is_folder else status.st_size, mode
+        if len(self._members) > MAX_KEPT_FILES + 1:
+            _refuse(name, f"a result can have {MAX_KEPT_FILES:,} files. Put them into an archive")
+
+    def own_paths(self) -> tuple[str, ...]:
+        """Returns `Description.carried`."""
+        own = (name for name in self.names.values() if name.startswith(OWN))
+        return tuple(name[len(OWN) + 1 :] for name in own if name.isprintable())
+
+    def check_secrets(self, masks: Masks) -> None:
+        """The worker would refuse the result too, but it can't name the file."""
+        for name in self._members:
+            if secret := masks.find_secret(self._content(name)):
+                _refuse(name, f"it contains the value of {secret}")
+
+    def archive(self) -> tuple[int, Iterator[bytes]]:
+        """Returns the size and the bytes of the archive."""
+        members = sorted((name, size, mode) for name, (_, size, mode) in self._members.items())
+        index = json.dumps(members).encode()
+
+        def pieces() -> Iterator[bytes]:
+            for name, _, _ in members:
+                yield from self._content(name)
+            yield index + len(index).to_bytes(8)
+
+        return sum(size for _, size, _ in members) + len(index) + 8, pieces()
+
+    def _content(self, name: str) -> Iterator[bytes]:
+        path, left, mode = self._members[name]
+        if stat.S_ISDIR(mode):
+            return
+        try:
+            with open(path, "rb") as file:
+                while piece := file.read(min(left, _PIECE_BYTES)):
+                    left -= len(piece)
+                    yield piece
+                if left or file.read(1):
+                    _refuse(name, "something is still writing to it")
+        except OSError as error:
+            _refuse(name, f"it can't be read: {error.strerror}")
+
+
+def walk(top: str) -> Iterator[tuple[str, os.stat_result]]:
+    """Yields a path and everything below it, without following links."""
+    todo = [top]
+    while todo:
+        path = todo.pop()
+        yield path, (status := os.lstat(path))
+        if stat.S_ISDIR(status.st_mode):
+            todo += [f"{path}/{name}" for name in os.listdir(path)]
+
+
+def _refuse(name: str, why: str) -> NoReturn:
+    raise TaskFailure(f"can't return {name.partition('/')[2]}: {why}", (OUTPUT_NOT_KEPT,))
+
+
+class Destination:
+    """Where the archives of one reader are unpacked."""
+
+    def __init__(self, folder: str = "") -> None:
+        """Without a `folder`, the files last until this process exits."""
+        self._folder, self._numbers = folder, count()
+        #: If it is set, paths are collected here instead of being unpacked.
+        self.postponed: dict[Path, tuple[Archive, str]] | None = None
+
+    def new_folder(self) -> Path:
+        # The names aren't random, so that a task which passes a path on returns the same bytes.
+        root = Path(self._folder or _temporary_folder())
+        while True:
+            try:
+                (folder := root / f"input.{next(self._numbers)}").mkdir(0o700, parents=True)
+            except FileExistsError:
+                continue
+            return folder
+
+
+@cache
+def _temporary_folder() -> str:
+    import shutil
+    import tempfile
+
+    folder = tempfile.mkdtemp(prefix="grampus-results-")
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return folder
+
+
+TEMPORARY = Destination()
+DESTINATION: ContextVar[Destination] = ContextVar("destination")
+
+
+class Archive:
+    """The files of a result that is being read."""
+
+    def __init__(self, data: bytearray | memoryview) -> None:
+        self._data = view = memoryview(data)
+        self._members = json.loads(bytes(view[-8 - int.from_bytes(view[-8:]) : -8]))
+        self._starts = [0, *accumulate(size for _, size, _ in self._members)]
+        self.folder = DESTINATION.get(TEMPORARY).new_folder()
+
+    def unpack(self, name: str) -> None:
+        """Writes a file, or a folder with its content."""
+        # "0" is the character after the slash.
+        own, first, end = (bisect_left(self._members, [name + tail]) for tail in ("", "/", "0"))
+        for number in (own, *range(first, end)):
+            member, size, mode = self._members[number]
+            path, start = self.folder / member, self._starts[number]
+            (path if stat.S_ISDIR(mode) else path.parent).mkdir(parents=True, exist_ok=True)
+            if not path.exists():
+                if size > _PIECE_BYTES:
+                    wait_for_room(str(self.folder), size, "its input")
+                path.write_bytes(self._data[start : start + size])
+                path.chmod(stat.S_IMODE(mode))
+
+
+def restore_path(archive: Archive, name: str) -> Path:
+    """Returns the path of the reader's own copy."""
+    path, postponed = archive.folder / name, DESTINATION.get(TEMPORARY).postponed
+    if postponed is None:
+        archive.unpack(name)
+    else:
+        postponed[path] = archive, name
+    return path

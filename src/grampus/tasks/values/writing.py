@@ -1,0 +1,179 @@
+"""Writes the result of an attempt to `$GRAMPUS_OUTPUT`, without a copy of it in memory.
+
+A large pickle has the format of `domain.values.layout` and no header, so that the worker can link
+the file into its store.
+"""
+
+from __future__ import annotations
+
+import os
+import pickle
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, BinaryIO
+
+from grampus.domain.run import INLINE_LIMIT
+from grampus.domain.values import layout
+from grampus.domain.values.trailer import Description, encode_trailer
+from grampus.system.disk_space import FULL_DISK, require_room
+from grampus.system.file_times import UNMODIFIED_MTIME_NS
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.output import check_size, write_value
+from grampus.tasks.secret_values import held
+from grampus.tasks.spec import Spec
+from grampus.tasks.value import encode, encode_plain, not_picklable, without_view
+from grampus.tasks.values.carried_files import OWN, RECEIVED, CarriedFiles, walk
+from grampus.tasks.values.memory import MIN_MAPPED_BYTES
+from grampus.tasks.values.pickler import ResultPickler
+from grampus.tasks.values.preview import preview_of
+from grampus.tasks.values.room import wait_for_room
+
+if TYPE_CHECKING:
+    from grampus.tasks.masking.masks import Masks
+
+#: The disk is checked after this many bytes, because other tasks write to it too.
+_PIECE_BYTES = 16 * 1024 * 1024
+#: How often a result is written while the disk keeps filling up.
+_MAX_TRIES = 100
+
+
+def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
+    """`folder` is where the attempt has started. Raises TaskFailure."""
+    result, paths = without_view(result), list[Path]()
+    own = (spec.bundle or folder).encode(errors="replace")
+    # Workers of earlier releases name no scratch folder, and need a header.
+    if encoded := encode_plain(result) if spec.scratch else encode(result, spec.outlined):
+        if len(encoded[1]) > MIN_MAPPED_BYTES:
+            wait_for_room(os.path.dirname(output), len(encoded[1]), "its result")
+        write_value(output, *encoded)
+        names_folder = own in encoded[1]
+    else:
+        files = _files_of(spec, folder)
+        names_folder = _write_patiently(output, result, files, spec.outlined, own)
+        paths = [path for path, name in files.names.items() if not name]
+    if names_folder or paths:
+        from grampus.tasks.returned_paths import record_returned_paths
+
+        record_returned_paths(result, paths, (folder, spec.bundle))
+
+
+def _files_of(spec: Spec, folder: str) -> CarriedFiles:
+    def travels(path: Path) -> bool:
+        if path.is_absolute():
+            return True
+        # A relative path also names its file among the `files`, or in the reader's own bundle.
+        times = (status.st_mtime_ns for _, status in walk(str(path)))
+        return not spec.files_are_read and any(each != UNMODIFIED_MTIME_NS for each in times)
+
+    own = filter(None, (spec.bundle, folder if spec.task.cwd is None else None))
+    return CarriedFiles({**dict.fromkeys(own, OWN), spec.scratch: RECEIVED}, travels)
+
+
+class _Output:
+    """The output file. Bytes stay in memory until it is clear that the result is large."""
+
+    def __init__(self, path: str, sought: bytes) -> None:
+        self.path, self.small = path, bytearray()
+        self.file: BinaryIO | None = None
+        #: How many bytes the file has, and how many it will have at least.
+        self.size = self.needed = layout.HEAD_BYTES
+        #: A text to look for in the pickle, and whether it was there.
+        self._sought, self.has_found = sought, False
+
+    def write(self, data: Any) -> None:
+        """Adds a part of the inner pickle."""
+        self.has_found = self.has_found or (type(data) is bytes and self._sought in data)
+        view = pickle.PickleBuffer(data).raw()
+        if self.file is None and self.size + len(view) < MIN_MAPPED_BYTES:
+            self.small += view
+            self.size += len(view)
+        else:
+            self.append(view)
+
+    def expect(self, size: int) -> None:
+        self.needed = max(self.needed, self.size + size)
+        check_size(self.needed)
+        if self.needed > MIN_MAPPED_BYTES:
+            require_room(os.path.dirname(self.path), size)
+
+    def append(self, data: bytes | memoryview) -> None:
+        for start in range(0, len(data), _PIECE_BYTES):
+            self.expect(len(data) - start)
+            if self.file is None:
+                self.file = open(os.open(self.path, os.O_WRONLY | os.O_CREAT, 0o600), "wb")
+                self.file.write(layout.head(0) + self.small)
+            self.size += self.file.write(data[start : start + _PIECE_BYTES])
+
+    def finish(self, inner_size: int) -> None:
+        assert self.file is not None
+        with self.file:
+            self.file.truncate()
+            self.file.seek(0)
+            self.file.write(layout.head(inner_size))
+
+    def discard(self) -> None:
+        if self.file is not None:
+            with suppress(OSError):
+                self.file.close()
+            os.truncate(self.path, 0)
+
+
+def _write_patiently(
+    path: str, result: Any, files: CarriedFiles, outlined: bool, sought: bytes
+) -> bool:
+    """Starts over when a full disk has room again. Returns True if the pickle contains `sought`."""
+    for _ in range(_MAX_TRIES):
+        output = _Output(path, sought)
+        try:
+            _write_pickle(output, result, files, outlined)
+            return output.has_found
+        except Exception as error:
+            output.discard()
+            if isinstance(error, TaskFailure):
+                raise
+            if not isinstance(error, OSError) or error.errno not in FULL_DISK:
+                raise not_picklable(result, error) from error
+        wait_for_room(os.path.dirname(path), output.needed + _PIECE_BYTES, "its result")
+    raise TaskFailure("the disk, or the quota on it, has no room for its result")
+
+
+def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: bool) -> None:
+    pickler, outline, masks = ResultPickler(output, files, outlined), None, _masks()
+    pickler.dump(result)
+    if outlined:
+        from grampus.tasks.outline import outline_of
+
+        outline = outline_of(result, pickler)
+        if pickler.parts:
+            pickler.dump(pickler.parts)  # This only points to objects in the first pickle.
+    if masks is not None:
+        files.check_secrets(masks)
+    preview = preview_of(result, str if masks is None else masks.mask_text)
+    description = Description(preview, pickler.library_versions(), files.own_paths())
+    trailer = encode_trailer(description, outline)
+    if output.file is None and not pickler.buffers and not pickler.parts:
+        write_value(output.path, "pickle", bytes(output.small) + trailer)
+        return
+    inner_size = output.size - layout.HEAD_BYTES
+    buffers: list[tuple[int, Iterable[bytes | memoryview]]] = [
+        files.archive() if each is files.placeholder else (len(each.raw()), [each.raw()])
+        for each in pickler.buffers
+    ]
+    output.expect(sum(size for size, _ in buffers))
+    output.append(layout.BUFFERS)
+    for size, pieces in buffers:
+        output.append(layout.buffer_head(output.size, size))
+        for piece in pieces:
+            output.append(piece)
+    # The padding makes it a blob, to which the elements of a `map` can refer.
+    output.append(layout.END.ljust(INLINE_LIMIT - output.size, b"\0") + trailer)
+    output.finish(inner_size)
+
+
+def _masks() -> Masks | None:
+    if not held().values:
+        return None
+    from grampus.tasks.masking.masks import Masks
+
+    return Masks(held().values)

@@ -1,0 +1,86 @@
+"""Lists keep the results that they refer to, and `keep` releases outputs early."""
+
+import pickle
+
+import pytest
+
+from grampus.domain.run import EXPIRED_FILES, AttemptState, Value
+from grampus.domain.workflow import Shell, Task
+from grampus.ledger.notes.sync_queries import released_blobs
+from grampus.ledger.outputs.commands import KeepListed, ReleaseListed
+from grampus.ledger.outputs.queries import next_release
+from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.queries.work.tracking import file_archives, files_of_attempt
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.value import readable_part
+from grampus.tasks.values.reading import ResultReader
+from tests.unit.runs_book import Book
+
+LIST, ELEMENT, FILES = "a" * 64, "b" * 64, "c" * 64
+LARGE = Value("pickle", None, LIST, 20_000)
+
+
+def needed_at(book, now):
+    for _ in range(10):
+        if (command := next_release(book.queries, now)) is None:
+            return book.queries.named_blobs("", 10)
+        book.do(command)
+    raise AssertionError("releasing never ends")
+
+
+def finish(book, run, n, output=LARGE):
+    book.submit(run, request=run)
+    book.start(run)
+    book.end(n, output=output)
+
+
+def test_a_list_keeps_its_elements_as_long_as_any_run_has_it():
+    book = Book(Task("a", Shell("x")))
+    book.do(KeepListed(1, "r1", 0, LIST, (ELEMENT,)))
+    finish(book, "r1", 1)
+    finish(book, "copy", 2)
+    book.do(DeleteRun(99, "r1"))
+    book.do(ReleaseListed(99, LIST))
+    assert needed_at(book, 100) == [LIST, ELEMENT]
+    book.do(DeleteRun(101, "copy"))
+    assert needed_at(book, 102) == []
+
+
+def test_a_list_that_is_being_collected_keeps_its_elements():
+    book = Book(Task("a", Shell("x"), map="{{ [1] }}"))
+    book.submit("r1")
+    book.do(KeepListed(1, "r1", 0, LIST, (ELEMENT,)))
+    assert needed_at(book, 100) == [ELEMENT]
+
+
+def test_keep_releases_large_outputs_and_every_reader_learns_why():
+    book, small = Book(Task("a", Shell("x"), keep=60_000)), Value("json", b"1", None, 1)
+    finish(book, "r1", 1)
+    finish(book, "small", 2, small)
+    book.do(KeepListed(1, "r1", 0, LIST, (ELEMENT,)))
+    queries = book.queries
+    sql = "INSERT INTO outcome (run, task, attempt, hash) VALUES ('r1', 0, 1, ?)"
+    queries.database.execute(sql, (FILES,))
+    assert needed_at(book, 60_000) == [LIST, ELEMENT, FILES]
+    assert needed_at(book, 70_000) == []
+    assert released_blobs(queries, 70_000) == [LIST, ELEMENT, FILES]
+    assert queries.value("small", 0) == small
+    data, why = queries.value("r1", 0).data, "expired 1m after its run succeeded.*r1 --from a"
+    with pytest.raises(TaskFailure, match=why):
+        ResultReader().read_input(data, None)
+    with pytest.raises(TaskFailure, match=why):
+        readable_part("a", "pickle", data)
+    with pytest.raises(SystemExit, match=why):  # As on a worker of an earlier release.
+        pickle.loads(data)
+    assert "expired" in files_of_attempt(queries, "r1", "a", None)[1].left_out
+    graph = queries.graph(*queries.run_inputs("r1")[:2])
+    assert file_archives(queries, graph, "r1", "a", 10) == {"a": EXPIRED_FILES}
+
+
+def test_a_failed_run_keeps_its_outputs():
+    book = Book(Task("a", Shell("x"), keep=1), Task("b", Shell("x"), after=("a",)))
+    finish(book, "r1", 1)
+    book.start("r1", 1)
+    book.end(2, AttemptState.FAILED)
+    assert book.state("r1") == "FAILED"
+    assert needed_at(book, 70_000) == [LIST]

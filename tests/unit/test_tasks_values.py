@@ -1,0 +1,186 @@
+"""Pickled results arrive unchanged, carry their files, and describe themselves."""
+
+import io
+import os
+import pickle
+import tracemalloc
+from dataclasses import dataclass
+from decimal import Decimal
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import pyarrow as pa
+import pytest
+
+from grampus.domain.run import OUTPUT_NOT_KEPT
+from grampus.domain.values.references import REFERRING
+from grampus.domain.values.trailer import read_trailer
+from grampus.domain.workflow import Python, Task
+from grampus.sdk.local_run.results import passed_on
+from grampus.system import disk_space
+from grampus.tasks import secret_values
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.output import MalformedOutput, read_output
+from grampus.tasks.spec import Spec
+from grampus.tasks.values import room
+from grampus.tasks.values.preview import preview_of
+from grampus.tasks.values.reading import ResultReader
+from grampus.tasks.values.writing import write_result
+
+SECRET = "correct horse battery staple"
+
+
+@pytest.fixture
+def store(tmp_path, monkeypatch):
+    """Writes a result as a task does, and returns the file that a worker would store."""
+    (own := tmp_path / "own").mkdir()
+    monkeypatch.chdir(own)
+    spec = Spec(
+        run="r", workflow="w", version=1, task=Task("t", Python("m:f")), attempt=1, fencing_token=1,
+        params={}, tick=0, tz="UTC", bundle=str(own), inputs={}, scratch=str(tmp_path / "scratch"),
+    )  # fmt: skip
+
+    def store(value):
+        path = tmp_path / "output"
+        write_result(str(path), value, spec, str(own))
+        with open(path, "rb") as file:
+            offset = read_output(file, shell=False).offset
+        if offset:
+            path.write_bytes(path.read_bytes()[offset:])
+        return path
+
+    return store
+
+
+def load(path):
+    return ResultReader(str(path.parent / "reader")).read_input(None, str(path))
+
+
+@pytest.mark.parametrize("repeat", [1, 20_000])
+def test_an_awkward_frame_arrives_unchanged_with_any_reader(store, repeat):
+    frame = pd.DataFrame(
+        {
+            "big": pd.Series([2**70, None], dtype=object),
+            "dicts": [{"a": 1}, {"b": Decimal("1.10")}],
+            "text": ["é", None],
+            "kind": pd.Categorical(["b", "a"], ordered=True),
+            "count": pd.array([1, None], dtype="Int64"),
+            "at": pd.to_datetime(["2026-03-29", None]).tz_localize("Europe/Paris"),
+            (1, 2): [1j, np.nan],
+        }
+    ).iloc[[0, 1] * repeat]
+    path = store(frame)
+    for found in (load(path), pickle.loads(path.read_bytes())):
+        assert found.equals(frame)
+        assert found.dtypes.equals(frame.dtypes)
+    assert read_trailer(io.BytesIO(path.read_bytes())).description.preview.rows[0][-1] == "1j"
+
+
+@pytest.mark.parametrize("order", "CF")
+def test_a_large_array_is_not_copied_and_changes_stay_private(store, order):
+    array = np.arange(4_000_000.0).reshape((2000, 2000), order=order)
+    tracemalloc.start()
+    try:
+        found = load(path := store(array))
+        assert tracemalloc.get_traced_memory()[1] < array.nbytes / 10
+    finally:
+        tracemalloc.stop()
+    assert found.ctypes.data % 64 == 0
+    found += 1
+    assert np.array_equal(load(path), array)
+
+
+def test_a_slice_leaves_the_other_rows_behind(store):
+    table = pa.table({"n": np.arange(100_000), "text": ["a", None] * 50_000}).slice(7, 5)
+    assert store(table).stat().st_size < 2_000
+    assert load(store(table)).equals(table)
+
+
+@dataclass
+class Model:
+    folder: Path
+    script: Path
+    elsewhere: list[Path]
+
+
+def test_each_reader_gets_its_own_copy_of_returned_files(store):
+    Path("out/sub").mkdir(parents=True)
+    Path("out/sub/run").write_text("hi")
+    Path("out/sub/run").chmod(0o755)
+    Path("out.txt").touch()
+    others = [Path("/usr"), Path("missing"), Path("..")]
+    path = store(Model(Path("out"), Path("out/sub/run").resolve(), others))
+    load(path).script.write_text("changed")
+    found = load(path)
+    assert found.script == found.folder / "sub/run"
+    assert (found.script.read_text(), found.elsewhere) == ("hi", others)
+    assert os.access(found.script, os.X_OK)
+    assert os.listdir(found.folder.parent) == ["out"]
+
+
+@pytest.mark.parametrize(
+    "make", [os.mkfifo, lambda path: path.symlink_to("x"), lambda path: path.write_text(SECRET)]
+)
+def test_a_file_that_cannot_travel_is_named(store, monkeypatch, make):
+    monkeypatch.setattr(secret_values, "_held", secret_values.SecretValues({"secrets.k": SECRET}))
+    Path("out").mkdir()
+    make(Path("out/odd"))
+    with pytest.raises(TaskFailure, match="can't return out/odd") as failure:
+        store({"folder": Path("out")})
+    assert OUTPUT_NOT_KEPT in failure.value.names
+
+
+def test_a_lazy_frame_is_refused(store):
+    result = {"rows": type("LazyFrame", (), {"__module__": "polars.lazyframe.frame"})()}
+    with pytest.raises(TaskFailure, match=r"call \.collect"):
+        store(result)
+    with pytest.raises(TaskFailure, match=r"call \.collect"):
+        passed_on(result, 0, bool)
+
+
+def test_a_result_waits_for_room(store, monkeypatch, capsys):
+    free = iter([1 << 30, 1 << 30, 0, 0, 0])
+    monkeypatch.setattr(disk_space, "free_and_reserve", lambda _: (next(free, 1 << 30), 0))
+    monkeypatch.setattr(room, "CHECK_INTERVAL_S", 0)
+    monkeypatch.setenv("GRAMPUS_ATTEMPT", "1")
+    assert load(store(np.ones(200_000))).sum() == 200_000
+    assert "no room for its result" in capsys.readouterr().err
+
+
+def test_another_version_of_a_library_is_a_warning(store, monkeypatch, capsys):
+    path = store(np.ones(3))
+    monkeypatch.setattr(np, "__version__", "99.1.0")
+    load(path)
+    assert "has numpy 99.1, but reads a result" in capsys.readouterr().err
+
+
+def test_a_task_cannot_return_references():
+    with pytest.raises(MalformedOutput):
+        read_output(io.BytesIO(b"\0grampus pickle\n" + REFERRING), shell=False)
+
+
+@pytest.mark.parametrize(
+    ("library", "make"), [("pandas", "DataFrame"), ("polars", "DataFrame"), ("pyarrow", "table")]
+)
+def test_the_preview_of_a_table(library, make):
+    table = getattr(pytest.importorskip(library), make)({"n": [*range(30)], "s": ["a\n"] * 30})
+    preview = preview_of(table)
+    assert (preview.shape, len(preview.rows), preview.rows[1]) == ((30, 2), 20, ("1", "a\\n"))
+    assert str(preview.columns[0]).lower() == "('n', 'int64')"
+    assert preview_of(table["n"]).rows[2] == ("2",)
+
+
+def test_the_preview_of_other_values():
+    value = {"mean": np.float64(0.5), "grid": np.ones((3, 2)), "other": object()}
+    assert preview_of(value).text == (
+        "{'mean': 0.5, 'grid': <numpy.ndarray 3 x 2>, 'other': <object>}"
+    )
+    (loop := []).extend([loop] * 50)
+    assert len(preview_of(loop).text) < 2_000
+
+
+def test_a_preview_shows_no_part_of_a_secret(store, monkeypatch):
+    monkeypatch.setattr(secret_values, "_held", secret_values.SecretValues({"secrets.k": SECRET}))
+    # NumPy stores text as UTF-32, so only the preview could reveal it.
+    assert b"correct" not in store(np.array([SECRET, "x" * 45 + SECRET])).read_bytes()
