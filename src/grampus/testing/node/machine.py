@@ -55,6 +55,8 @@ class Machine:
         durations: Sequence[float] = (0.002, 0.2, 2.0, 15.0),
     ) -> None:
         self.world = world
+        #: How many bytes to add to the output of each attempt, to make it a blob.
+        self.output_padding = 0
         self.durations = durations
         self.invariants = invariants
         self.folder = folder

@@ -148,6 +148,7 @@ class SimServer:
         log: SimLog | None = None,
         port: int = NODE_PORT,
         directory: Directory | None = None,
+        blob_handler: BlobHandler | None = None,
     ) -> None:
         self.loop = loop
         self.port = port
@@ -158,7 +159,7 @@ class SimServer:
         self._reports = ReportWriter(self.proposer, world)
         workers = self._workers = NoisyConnections(
             world, "n1", "sim", lambda hello: hello.credential == "secret", self.proposer,
-            self._reports, BlobHandler(blobs), world, directory,
+            self._reports, blob_handler or BlobHandler(blobs), world, directory,
         )  # fmt: skip
         self._leadership = self._workers.leadership = make_leadership(
             world, self._log, self.proposer, workers, disk.ledger.database, folder, boot

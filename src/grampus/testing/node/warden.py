@@ -216,6 +216,8 @@ class Warden:
             return
         rng = random.Random(f"{self.world.seed}/{launch.stem}")
         attempt = self.attempts[launch.n] = Attempt(launch, slot, rng, self.machine.durations)
+        if padding := self.machine.output_padding:
+            attempt.output += f"rows={launch.stem}{'x' * padding}\n".encode()
         self.world.record(f"{self.instance} starts {launch.stem} as {launch.n}")
         self.machine.invariants.on_processes_started(
             attempt.name, self.is_running, self.machine.was_asleep

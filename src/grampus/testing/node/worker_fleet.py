@@ -22,6 +22,7 @@ from grampus.errors import GrampusError
 from grampus.ledger.runs.commands import ApplyWorkflow, Command, SubmitRun, pack_definition
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.versions import FIRST, newest
+from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.testing.node.invariants.node import NodeInvariants, at_rest, check_end, equal_to_replay
 from grampus.testing.node.machine import Machine
 from grampus.testing.node.processes import NODE_PORT, SimServer, SimWorker, simulated
@@ -108,8 +109,13 @@ class WorkerFleet:
         server = self.servers[name] = SimServer(
             loop, self.disk, self.folder / name, name,
             log=log, port=port, directory=ElectionDirectory(self.election),
+            blob_handler=self._blob_handler(name),
         )  # fmt: skip
         loop.start_task(server.run())
+
+    def _blob_handler(self, name: str) -> BlobHandler | None:
+        """Returns a server's handler, if it is to replicate blobs."""
+        return None
 
     def _start_worker(self, name: str) -> None:
         if name in self.workers:
