@@ -41,6 +41,7 @@ NAMES = (
     "gangs",
     "access",
     "deploy",
+    "large_project",
     "submit",
     "images",
     "metrics",

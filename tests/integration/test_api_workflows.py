@@ -256,7 +256,7 @@ def test_a_bundle_that_is_not_what_it_says_leaves_nothing_behind(tmp_path: Path)
         hash = hashlib.sha256(b"right").hexdigest()
         wrong = await node.client.put(f"/api/v1/bundles/{hash}", content=b"wrong")
         problem_of(wrong, 422, "invalid-input")
-        large = await node.client.put(f"/api/v1/bundles/{hash}", content=endless(16 << 20))
+        large = await node.client.put(f"/api/v1/bundles/{hash}", content=endless(256 << 20))
         problem_of(large, 413, "too-large")
         assert (await node.client.head(f"/api/v1/bundles/{hash}")).status_code == 404
         assert [p for p in (node.folder / "blobs").rglob("*") if p.is_file()] == []

@@ -52,7 +52,7 @@ def test_a_folder_that_its_repository_ignores_is_sent(tmp_path):
 def test_a_large_folder_names_what_is_largest(tmp_path):
     write(tmp_path, {"train.py": "x", "data/a": "", "data/b": ""})
     with (tmp_path / "data/a").open("wb") as file:
-        file.truncate(20 << 20)
+        file.truncate(320 << 20)
     with pytest.raises(UsageError, match=r"(?s)20.0 MiB  data/ \(2 files\).*--exclude data/"):
         sent_files.select(tmp_path, [], [])
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import py_compile
 import subprocess
 import sys
 from pathlib import Path
@@ -9,15 +11,18 @@ from pathlib import Path
 import jsonschema
 import pytest
 import yaml
+from uv import find_uv_bin
 
 from grampus.cli.project.template import project_files
 from grampus.domain.required_version import required_apply_version
 from grampus.errors import InvalidInput
+from grampus.sdk.deploying.format_preview import preview_format_2
 from grampus.sdk.deploying.reading import load_project, open_project
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.missing_code import files_of
 from grampus.sdk.loading.yaml.schema import workflow_schema
 from tests.checkouts import git, write_files
+from tests.wheels import make_wheel
 
 FILES = {
     "grampus.yaml": "project: p\nworkflows: [flows]\nformat: 2",
@@ -63,7 +68,9 @@ def test_workflows_are_found_by_importing_or_named_in_a_warning(tmp_path: Path, 
     [
         ("grampus.yaml", "project: p\nformat: 2", "needs the folders"),
         ("grampus.yaml", "project: p\nformat: 3", "not a known format"),
-        ("flows/helper.py", "import no_such_module", "cannot be imported"),
+        ("flows/helper.py", "import no_such_module", "cannot be imported.*inside the task"),
+        ("grampus.yaml", "project: p\nparts: [conf]", "needs the line `format: 2`"),
+        ("grampus.yaml", FILES["grampus.yaml"] + "\nparts: [taems/*]", "matches no folder"),
         ("model.bin", "version https://git-lfs.github.com/spec/v1", "LFS pointer"),
         (
             "flows/s.yaml",
@@ -125,3 +132,87 @@ def test_a_local_run_starts_at_the_root(tmp_path: Path) -> None:
     )
     write_files(tmp_path, FILES | {"flows/w.py": text})
     subprocess.run([sys.executable, "w.py"], cwd=tmp_path / "flows", check=True, timeout=60)
+
+
+def flow(top: str, options: str = "") -> str:
+    return (
+        f"from pathlib import Path\nfrom grampus import task, workflow\n{top}\n"
+        f"@task\ndef a(): pass\n@workflow({options})\ndef w(): a()\n"
+    )
+
+
+@pytest.mark.parametrize(
+    "top",
+    [
+        "import private",
+        "try: import private\nexcept ImportError: pass",
+        "Path('private.py').read_text()",
+        "(Path(__file__).parent / '../private.py').read_bytes()",
+    ],
+)
+def test_an_import_may_only_read_files_that_are_sent(tmp_path: Path, top: str) -> None:
+    files = {".gitignore": "private.py", "private.py": "", "flows/w.py": flow(top)}
+    write_files(tmp_path, FILES | files)
+    py_compile.compile(str(tmp_path / "private.py"))
+    with pytest.raises(InvalidInput, match=r"w\.py.*reads private\.py.*add it to `include`"):
+        load_project(open_project(tmp_path))
+    write_files(tmp_path, {"flows/w.py": flow(top, "include=['private.py']")})
+    assert len(load_project(open_project(tmp_path))) == 2
+
+
+@pytest.mark.parametrize(
+    ("pin", "is_met"),
+    [("3.1", False), ("# old\ncpython@3.9.1", False), ("<3", False), (">=3.9", True),
+     (f"3.{sys.version_info.minor}.99\r\n3.8", True), ("my-env", True)],
+)  # fmt: skip
+def test_the_python_version_is_checked(tmp_path: Path, pin: str, is_met: bool) -> None:
+    write_files(tmp_path, FILES | {"flows/w.py": flow(""), ".python-version": pin})
+    assert ("asks for Python" not in str(load(tmp_path / "flows/w.py")[0].notes)) == is_met
+    write_files(tmp_path, {"pyproject.toml": "project.requires-python = '>=4'"})
+    with pytest.raises(InvalidInput, match="requires Python >=4"):
+        load(tmp_path / "flows/w.py")
+
+
+def test_imported_packages_must_have_the_locked_versions(tmp_path: Path) -> None:
+    pyproject = (
+        "project = {name = 'p', version = '1', dependencies = ['pyyaml']}\n"
+        "tool.uv = {no-index = true, find-links = ['wheels']}"
+    )
+    files = {"pyproject.toml": pyproject, "lib.py": "import yaml", "flows/w.py": flow("import lib")}
+    write_files(tmp_path, FILES | files)
+    make_wheel(tmp_path / "wheels", "pyyaml", "")
+    subprocess.run([find_uv_bin(), "lock", "-p", sys.executable], cwd=tmp_path, check=True)
+    with pytest.raises(InvalidInput, match=r"pyyaml 6.* uv\.lock has 1\.0.*uv run"):
+        load(tmp_path / "flows/w.py")
+    for text in (flow(""), flow("import lib", "requires=[]")):
+        write_files(tmp_path, {"flows/w.py": text})
+        assert load(tmp_path / "flows/w.py")
+
+
+def test_a_part_gets_the_project_without_the_other_parts(tmp_path: Path) -> None:
+    files = {
+        f"flows/{x}/w.yaml": f"workflow: {x}\ntasks: {{t: {{shell: date}}}}" for x in ("a", "ab")
+    }
+    files["grampus.yaml"] = FILES["grampus.yaml"] + "\nparts: [flows/*]"
+    write_files(tmp_path, FILES | files)
+    loaded = load_project(open_project(tmp_path))
+    own = {each.workflow.name: set(files_of(each.bundle)) ^ set(FILES) for each in loaded}
+    assert own == {"a": {"flows/a/w.yaml"}, "ab": {"flows/ab/w.yaml"}, "plain": set()}
+
+
+def test_a_project_that_is_too_large_is_refused_with_its_largest_folders(tmp_path: Path) -> None:
+    write_files(tmp_path, FILES | {"data/a": "", "data/raw/b": ""})
+    os.truncate(tmp_path / "data/a", 17 << 20)
+    assert "data/a" in files_of(load_project(open_project(tmp_path))[0].bundle)
+    os.truncate(tmp_path / "data/raw/b", 240 << 20)
+    with pytest.raises(InvalidInput, match=r"largest: data/ \(2 files, 257 MiB\)"):
+        load_project(open_project(tmp_path))
+
+
+def test_the_preview_of_format_2_lists_what_would_change(tmp_path: Path) -> None:
+    files = {"flows/s.yaml": "workflow: s\ntasks: {a: {shell: cat a.csv}}", "flows/a.csv": ""}
+    write_files(tmp_path, FILES | files | {"grampus.yaml": "project: p"})
+    notes = str(preview_format_2(open_project(tmp_path))[1])
+    assert "tasks of s would find a.csv at flows/a.csv" in notes
+    assert "conf/db.ini would be sent" in notes
+    assert "a.csv would be sent" not in notes

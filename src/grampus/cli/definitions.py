@@ -14,10 +14,10 @@ if TYPE_CHECKING:
     from grampus.sdk.loading.load import Loaded
 
 
-def load_all(files: list[str], *, projects: bool = False) -> list[Loaded]:
+def load_all(files: list[str], *, projects: bool = False, format_2: bool = False) -> list[Loaded]:
     """Returns the workflows that the files declare. Those that other workflows start come first.
     Raises InvalidInput with the problems of all files. `projects`: a folder with a project file is
-    read with its subfolders."""
+    read with its subfolders. `format_2`: projects are read as if they had that format."""
     from grampus.sdk.loading.load import load
     from grampus.sdk.loading.loaded import link_started
 
@@ -26,10 +26,14 @@ def load_all(files: list[str], *, projects: bool = False) -> list[Loaded]:
     if "" in files:
         raise UsageError("the name of a file is empty")
     for path in dict.fromkeys(map(Path, files)):
+        if format_2 and not is_project(path):
+            raise UsageError(f"--format 2 needs a folder with a grampus.yaml, and {path} isn't one")
         try:
             # The user's module may print while it is imported. That is not output of the command.
             with stdout_to_stderr():
-                loaded += _load_project(path) if projects and is_project(path) else load(path)
+                loaded += (
+                    _load_project(path, format_2) if projects and is_project(path) else load(path)
+                )
         except InvalidInput as error:
             problems += error.problems
     places: dict[str, str] = {}
@@ -50,11 +54,17 @@ def load_all(files: list[str], *, projects: bool = False) -> list[Loaded]:
     return loaded
 
 
-def _load_project(folder: Path) -> list[Loaded]:
+def _load_project(folder: Path, format_2: bool) -> list[Loaded]:
+    from grampus.sdk.deploying.format_preview import preview_format_2
     from grampus.sdk.deploying.reading import load_project, open_project
 
-    loaded = load_project(project := open_project(folder))
-    for notice in (*project.notes, *project.skipped):
+    project = open_project(folder)
+    if format_2 and not project.whole:
+        loaded, notices = preview_format_2(project)
+    else:
+        loaded = load_project(project)
+        notices = [*project.notes, *project.skipped]
+    for notice in notices:
         note(f"note: {notice}")
     return loaded
 

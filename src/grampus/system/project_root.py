@@ -15,6 +15,7 @@ _HEAD_BYTES = 64 * 1024
 #: A file of that name can also declare a workflow or service.
 _DECLARATION = re.compile(rb"""^\W{0,5}(workflow|service)["']?\s*:""", re.MULTILINE)
 _is_job: ContextVar[bool] = ContextVar("is_job", default=False)
+_previewed: ContextVar[Path | None] = ContextVar("previewed", default=None)
 
 
 @contextmanager
@@ -26,6 +27,16 @@ def as_job() -> Iterator[None]:
         yield
     finally:
         _is_job.reset(token)
+
+
+@contextmanager
+def as_format_2(root: Path) -> Iterator[None]:
+    """Within the block, the project at `root` is in format 2, whatever its file says."""
+    token = _previewed.set(root)
+    try:
+        yield
+    finally:
+        _previewed.reset(token)
 
 
 def is_project(folder: Path) -> bool:
@@ -50,6 +61,8 @@ def format_2_root(folder: Path) -> Path | None:
     """Returns the root of the project around `folder`, if that project has `format: 2`."""
     if _is_job.get() or (root := find_root(Path(os.path.abspath(folder)))) is None:
         return None
+    if root == _previewed.get():
+        return root
     try:
         return root if _is_format_2((root / PROJECT_FILE).read_bytes()) else None
     except OSError:

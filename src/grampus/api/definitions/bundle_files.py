@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-import io
 import posixpath
-import zipfile
 from collections.abc import Iterator
 
 from grampus.api.backend import Backend
-from grampus.api.requests.bodies import BUNDLE_LIMIT
+from grampus.api.definitions.code import open_code
 from grampus.domain.workflow import Notebook, Sql, Workflow
 from grampus.errors import InvalidInput, Problem
 
@@ -24,12 +21,8 @@ class BundleFiles:
     async def names(self, hash: str) -> frozenset[str]:
         """Returns the names; none if the bundle is not a zip. Raises NotFound."""
         if self._last is None or self._last[0] != hash:
-            data = bytearray()
-            async for piece in self._backend.blobs.open(hash):
-                data += piece
-                if len(data) > BUNDLE_LIMIT:  # A blob of another kind.
-                    return frozenset()
-            self._last = hash, await asyncio.to_thread(_list, bytes(data))
+            code = await open_code(self._backend, hash)
+            self._last = hash, frozenset(map(posixpath.normpath, code.files))
         return self._last[1]
 
     async def check(self, workflow: Workflow) -> None:
@@ -53,11 +46,3 @@ def _needed(workflow: Workflow) -> Iterator[tuple[str, str]]:
                 yield f"tasks.{task.name}.sql.file", file
             case Notebook(file=str(file)):
                 yield f"tasks.{task.name}.notebook.file", file
-
-
-def _list(data: bytes) -> frozenset[str]:
-    try:
-        with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            return frozenset(map(posixpath.normpath, archive.namelist()))
-    except (zipfile.BadZipFile, NotImplementedError, ValueError):
-        return frozenset()

@@ -12,7 +12,7 @@ from zipfile import ZipInfo
 import msgspec
 
 from grampus.api.backend import Backend
-from grampus.api.deployments.code import TEXT_LIMIT, Code, read_code
+from grampus.api.definitions.code import TEXT_LIMIT, Code, read_code
 from grampus.api.responses import definition_fields
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.domain.workflow import Workflow
@@ -99,13 +99,19 @@ class CodeComparison:
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._left = _BUDGET
+        #: The last two bundles. The workflows of a project share theirs.
+        self._opened: dict[str | None, Code | None] = {}
         self._known: dict[tuple[str, _Entry, _Entry], FileDiff] = {}
 
     async def files(self, old: str | None, new: str | None) -> list[FileDiff] | None:
         """Returns the files in which two bundles differ, or None if one of them is not stored."""
         if old == new:
             return []
-        before, after = await read_code(self._backend, old), await read_code(self._backend, new)
+        self._opened = {
+            hash: self._opened.get(hash) or await read_code(self._backend, hash)
+            for hash in (old, new)
+        }
+        before, after = self._opened[old], self._opened[new]
         if before is None or after is None:
             return None
         return await asyncio.to_thread(self._compare, before, after)

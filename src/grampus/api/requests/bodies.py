@@ -21,7 +21,7 @@ from grampus.domain.scalars.strict_json import decode_json
 
 JSON_LIMIT = 1024 * 1024
 WORKFLOW_LIMIT = 8 * 1024 * 1024
-BUNDLE_LIMIT = 16 * 1024 * 1024
+BUNDLE_LIMIT = 256 * 1024 * 1024
 #: Maximum number of values in a body. Each takes up to about 100 bytes of memory.
 PARTS_LIMIT = 1_000_000
 #: Maximum time in seconds between two pieces of a body.

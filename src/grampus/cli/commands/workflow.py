@@ -91,14 +91,24 @@ def apply(
 
 
 @app.command()
-def validate(files: Files, output: Output = Format.text, strict: project.Strict = False) -> None:
+def validate(
+    files: Files,
+    output: Output = Format.text,
+    strict: project.Strict = False,
+    format: Annotated[
+        int | None,
+        typer.Option(
+            min=2, max=2, metavar="2", help="Show what `format: 2` would change in a project."
+        ),
+    ] = None,
+) -> None:
     """Check the workflows of files, without a server.
 
     A folder with a grampus.yaml is read with its subfolders."""
     from grampus.sdk.tracing.strictness import tracing_with
 
     with tracing_with("strict" if strict else "warn"):
-        loaded = load_all(files, projects=True)
+        loaded = load_all(files, projects=True, format_2=format == 2)
     _note_outside_modules(loaded)
     if output is Format.json:
         rows = [

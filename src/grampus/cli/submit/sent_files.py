@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from grampus.errors import InvalidInput, UsageError
-from grampus.sdk.loading.bundle import BUNDLE_LIMIT, FILES_LIMIT, pack
+from grampus.sdk.loading.bundle import FILES_LIMIT, PROJECT_LIMIT, pack
 from grampus.sdk.loading.project.file import read_project_file
 from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed, patterns
 from grampus.sdk.loading.project.git import absent_paths, find_repository, version_files
@@ -75,7 +75,11 @@ class SentFiles:
             return None
         paths = [self.folder / name for name in self.sizes]
         bundle, problems = pack(
-            self.folder, paths, self.folder, generated=version_files(self.folder)
+            self.folder,
+            paths,
+            self.folder,
+            generated=version_files(self.folder),
+            limit=PROJECT_LIMIT,
         )
         if problems:
             raise InvalidInput(problems)
@@ -131,21 +135,21 @@ def select(folder: Path | None, include: Sequence[str], exclude: Sequence[str]) 
 
 def _check_limits(sent: SentFiles, *, is_complete: bool) -> None:
     total, count = sum(sent.sizes.values()), len(sent.sizes)
-    if total <= BUNDLE_LIMIT and count <= FILES_LIMIT:
+    if total <= PROJECT_LIMIT and count <= FILES_LIMIT:
         return
     sizes, counts = Counter[str](), Counter[str]()
     for name, size in sent.sizes.items():
         top = "".join(name.partition("/")[:2])
         sizes[top] += size
         counts[top] += 1
-    largest = [name for name, _ in (sizes if total > BUNDLE_LIMIT else counts).most_common(5)]
+    largest = [name for name, _ in (sizes if total > PROJECT_LIMIT else counts).most_common(5)]
     rows = [
         f"  {_size(sizes[name]):>10}  {name}" + (f" ({counts[name]:,} files)" * name.endswith("/"))
         for name in largest
     ]
     raise UsageError(
         f"the folder has {'' if is_complete else 'more than '}{count:,} files with {_size(total)},"
-        f" but a job can send {FILES_LIMIT:,} files with {_size(BUNDLE_LIMIT)}. The largest:\n"
+        f" but a job can send {FILES_LIMIT:,} files with {_size(PROJECT_LIMIT)}. The largest:\n"
         + "\n".join(rows)
         + f"\nLeave data out with --exclude {largest[0]} or in a file .grampusignore, and let the"
         " job read it from a shared disk or a bucket"

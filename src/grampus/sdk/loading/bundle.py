@@ -17,8 +17,10 @@ from pathlib import Path
 from grampus.errors import Problem
 from grampus.sdk.tracing.trace import display_path
 
-#: Size limit of a bundle, in bytes.
+#: Size limit in bytes of a bundle whose files are inferred from source code.
 BUNDLE_LIMIT = 16 * 1024 * 1024
+#: Size limit in bytes of a project in format 2, and of the folder of a job.
+PROJECT_LIMIT = 256 * 1024 * 1024
 #: Maximum number of files in a bundle.
 FILES_LIMIT = 10_000
 #: Folders that are never packed.
@@ -58,6 +60,7 @@ def pack(
     packages: Iterable[tuple[Path, Path]] = (),
     project: Path | None = None,
     generated: Mapping[str, bytes] | None = None,
+    limit: int = BUNDLE_LIMIT,
 ) -> tuple[bytes | None, list[Problem]]:
     """Returns the bundle and the problems. The bundle is None if there are no files, or if there
     are problems.
@@ -97,7 +100,7 @@ def pack(
         problems.append(Problem(text, at, allowed=f"{FILES_LIMIT} files"))
     if problems or not chosen:
         return None, problems
-    problems += _check_size(chosen, at)
+    problems += _check_size(chosen, at, limit)
     if problems:
         return None, problems
     try:
@@ -105,7 +108,7 @@ def pack(
     except OSError as error:
         text = f"{error.filename} cannot be read: {error.strerror}"
         return None, [Problem(text, at)]
-    if len(data) > BUNDLE_LIMIT:
+    if len(data) > limit:
         return None, [Problem(f"the bundle is too large: {_ADVICE}", at)]
     if project and _LFS_POINTER in data:
         text = "is only a Git LFS pointer: run `git lfs pull`, or add it to `exclude`"
@@ -124,17 +127,17 @@ def fits_bundle(path: Path) -> bool:
     return os.path.isfile(path) and path.stat().st_size <= BUNDLE_LIMIT
 
 
-def _check_size(chosen: dict[str, Path], at: str) -> list[Problem]:
+def _check_size(chosen: dict[str, Path], at: str, limit: int) -> list[Problem]:
     """Returns a problem that names the largest files, if all together are too large."""
     sizes = {name: path.stat().st_size for name, path in chosen.items()}
     total = sum(sizes.values())
-    if total <= BUNDLE_LIMIT:
+    if total <= limit:
         return []
     largest = sorted(sizes, key=lambda name: (-sizes[name], name))[:3]
     listed = ", ".join(f"{name} ({sizes[name] / 1024**2:.1f} MiB)" for name in largest)
     text = f"the bundle is too large: {_ADVICE}. The largest files: {listed}"
     found = f"{total / 1024**2:.1f} MiB"
-    return [Problem(text, at, None, "include", found, f"{BUNDLE_LIMIT // 1024**2} MiB")]
+    return [Problem(text, at, None, "include", found, f"{limit // 1024**2} MiB")]
 
 
 def _zip(chosen: dict[str, Path], generated: Mapping[str, bytes]) -> bytes:

@@ -7,7 +7,7 @@ import contextlib
 import os
 import re
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import msgspec
@@ -35,7 +35,7 @@ from grampus.sdk.loading.project.files import ProjectFiles
 from grampus.sdk.loading.project.format_1 import pack_guessed, unused_lock
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.loading.project.whole import WholeFiles, with_import_path
-from grampus.sdk.loading.required_files import with_digests
+from grampus.sdk.loading.required_files import Digests, with_digests
 from grampus.sdk.loading.score_paths import with_folder
 from grampus.sdk.loading.source_files import SourceFiles
 from grampus.sdk.loading.yaml.dump import dump
@@ -45,6 +45,7 @@ from grampus.sdk.service_declarations.service import ServiceFunction
 from grampus.sdk.tracing.constants import with_main_as
 from grampus.sdk.tracing.declared import recording
 from grampus.sdk.tracing.trace import Traced, display_path
+from grampus.system.file_reads import recording_reads
 from grampus.system.project_root import format_2_root
 from grampus.system.text_files import decode_text, working_in
 
@@ -75,6 +76,8 @@ class _Declaration(Struct, frozen=True):
     stored: str | None = None
     #: See `Loaded`.
     written: dict[str, str] = {}
+    #: In format 2: the files of the project that importing the declaration has read.
+    reads: tuple[Path, ...] = ()
 
     def location(self, found: ModuleLocation) -> ModuleLocation:
         """Returns the location of the declaring file, with the folders that it has added."""
@@ -159,7 +162,7 @@ def _with_whole_project(
     assert whole is not None
     if read.stored or _is_model(read.workflow):
         return _loaded(read, None, path, read.notes), []
-    files = list(whole.files)
+    files = whole.files_for(path)
     is_service = read.workflow.service is not None
     if is_service and read.include:
         files = [file for file in files if file.name in PROJECT_FILES]
@@ -169,11 +172,14 @@ def _with_whole_project(
     for pattern in read.include:
         needed.add_pattern(pattern)
     add_named_files(needed, read.workflow, ())
+    if path.suffix == ".py":
+        needed.check_import(read.workflow, read.reads or [path])
     bundle, wrong = whole.pack(frozenset(needed.files))
     folders = [*read.roots, location.root, *project.module_roots, *location.extra_roots]
     workflow = with_import_path(read.workflow, project.root, folders)
     notes = [*read.all_notes(needed), *whole.notes(needed.files)]
-    loaded = _loaded(msgspec.structs.replace(read, workflow=workflow), bundle, path, notes)
+    read = msgspec.structs.replace(read, workflow=workflow)
+    loaded = _loaded(read, bundle, path, notes, whole.digests)
     return loaded, [*read.file_problems(needed), *wrong]
 
 
@@ -239,7 +245,11 @@ def _load_folder(folder: Path) -> list[Loaded]:
 
 
 def _loaded(
-    read: _Declaration, bundle: bytes | None, path: Path, notes: Iterable[Problem] = ()
+    read: _Declaration,
+    bundle: bytes | None,
+    path: Path,
+    notes: Iterable[Problem] = (),
+    digests_of: Callable[[bytes], Digests] = Digests,
 ) -> Loaded:
     if _is_model(read.workflow):
         bundle = None  # The files of a model are in the registry.
@@ -250,7 +260,8 @@ def _loaded(
             notes = [*notes, with_location(Problem(text, field="bundle"), read.places)]
         workflow, bundle = msgspec.structs.replace(workflow, bundle=read.stored), None
     if bundle is not None:
-        name, tasks = ids.content_hash(bundle), with_digests(workflow.tasks, bundle)
+        digests = digests_of(bundle)
+        name, tasks = digests.whole, with_digests(workflow.tasks, digests)
         workflow = msgspec.structs.replace(workflow, bundle=name, tasks=tasks)
     return Loaded(
         workflow,
@@ -370,9 +381,10 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     first = location.root if is_whole else path.parent
     # What a project declares must not depend on where its command is run.
     at_root = working_in(project.root) if project else contextlib.nullcontext()
+    watching = recording_reads(project.root) if project and is_whole else contextlib.nullcontext(())
     with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
-        with recording() as declared:
+        with recording() as declared, watching as reads:
             module, problems = run_file(path, location)
         roots = tuple(Path(os.path.abspath(root)) for root in sys.path if root not in before)
         if module is None:
@@ -381,7 +393,10 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
         traced = [(flow, flow.trace()) for flow in flows]
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
-    found = [msgspec.structs.replace(_of_traced(each), roots=roots) for _, each in traced]
+    found = [
+        msgspec.structs.replace(_of_traced(each), roots=roots, reads=tuple(reads))
+        for _, each in traced
+    ]
     if not (is_whole or location.package) and any(
         _calls(each.workflow, location.name) for each in found
     ):

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from grampus.domain.definition.project_lines import LOCK
 from grampus.sdk.loading.bundle import fits_bundle
 
 _INSTALLED = frozenset({"site-packages", "dist-packages"})
@@ -194,11 +195,14 @@ def _is_outside_link(path: Path, folder: Path) -> bool:
 
 
 def missing_module_advice(missing: str, path: Path) -> str:
-    """Returns what to do about a module that `path` could not import, if the module is in a folder
-    above it or in a `src` there. Otherwise returns ""."""
+    """Returns what to do about a module that `path` could not import, or ""."""
     # With a dot in the name, such as `company.lib`, the top-level package itself was found.
     for above in path.parents if missing.isidentifier() else ():
         for folder in (above, above / "src"):
             if (folder / f"{missing}.py").is_file() or next(folder.glob(f"{missing}/*.py"), None):
                 return f": it is in {folder}; run the command there, or set PYTHONPATH to it"
-    return ""
+    if not missing.isidentifier():
+        return ""
+    has_lock = any(os.path.isfile(above / LOCK) for above in path.parents)
+    install = "run this command with `uv run`" if has_lock else "install it here too"
+    return f": {install}, or import it inside the task (`requires` applies only to workers)"

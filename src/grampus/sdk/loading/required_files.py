@@ -13,6 +13,7 @@ import zipfile
 
 from msgspec.structs import replace
 
+from grampus import ids
 from grampus.domain.definition.project_lines import (
     LOCK,
     PROJECT_FILES,
@@ -26,17 +27,28 @@ from grampus.sdk.tracing.uv_projects import (
 )
 
 
-def with_digests(tasks: tuple[Task, ...], bundle: bytes) -> tuple[Task, ...]:
-    """Returns the tasks with hashes in their `requires`. `bundle` is the zip with the files."""
-    paths = {path for task in tasks for path in map(local_path, task.requires) if path}
-    if not paths:
-        return tasks
-    with zipfile.ZipFile(io.BytesIO(bundle)) as archive:
-        digests = {path: _digest(archive, path) for path in paths}
+class Digests:
+    """The hashes of a bundle and of paths in it. Workflows that share a bundle share these too."""
+
+    def __init__(self, bundle: bytes) -> None:
+        self._bundle = bundle
+        self.whole = ids.content_hash(bundle)
+        self._known: dict[str, str] = {}
+
+    def of(self, path: str) -> str:
+        if path not in self._known:
+            with zipfile.ZipFile(io.BytesIO(self._bundle)) as archive:
+                self._known[path] = _digest(archive, path)
+        return self._known[path]
+
+
+def with_digests(tasks: tuple[Task, ...], bundle: bytes | Digests) -> tuple[Task, ...]:
+    """Returns the tasks with hashes in their `requires`."""
+    digests = Digests(bundle) if isinstance(bundle, bytes) else bundle
 
     def pinned(line: str) -> str:
         path = local_path(line)
-        return line if path is None else with_digest(line, digests[path])
+        return line if path is None else with_digest(line, digests.of(path))
 
     return tuple(
         replace(task, requires=tuple(map(pinned, task.requires))) if task.requires else task

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tomllib
 from collections.abc import Callable
+from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -78,6 +79,17 @@ def _locked_paths(lock: bytes) -> list[str]:
         return [source[kind] for source in sources for kind in kinds if kind in source]
     except (ValueError, KeyError, TypeError, RecursionError):
         return []
+
+
+def locked_versions(read: Read) -> dict[str, list[str]]:
+    """Returns the versions of the packages that a lock file takes from an index. A package has
+    several if they depend on the platform."""
+    found: dict[str, list[str]] = {}
+    with suppress(ValueError, KeyError, TypeError, RecursionError):  # uv reports a damaged file.
+        for each in tomllib.loads(read(LOCK).decode())["package"]:
+            if "registry" in each["source"] and each["name"] != "grampus":
+                found.setdefault(each["name"], []).append(each["version"])
+    return found
 
 
 def workspace_lock(folder: Path) -> Path | None:

@@ -12,8 +12,8 @@ from typing import Annotated, Literal
 from fastapi import Query
 
 from grampus.api.backend import Backend
+from grampus.api.definitions.code import TEXT_LIMIT, Code, read_code
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.deployments.code import TEXT_LIMIT, Code, read_code
 from grampus.api.deployments.differences import CodeComparison, definition_diff, definition_text
 from grampus.api.problems import responses
 from grampus.api.rights.rights import TheRights

@@ -18,7 +18,7 @@ from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
 
 _SIZE_LIMIT = 1024 * 1024
-_FIELDS = ("project", "format", "workflows", "exclude", "pools", "alerts")
+_FIELDS = ("project", "format", "workflows", "exclude", "parts", "pools", "alerts")
 #: The fields of an alert rule, which are the options of `grampus alert add`, and their names in
 #: the API.
 _RULE = {
@@ -40,6 +40,8 @@ class ProjectFile(Struct, frozen=True):
     places: Locations = {}
     #: In format 2, the project ships whole. In format 1, its source text decides what is sent.
     format: int = 1
+    #: Patterns of folders whose files are sent only with their own workflows.
+    parts: tuple[str, ...] = ()
 
 
 def read_project_file(root: Path) -> ProjectFile:
@@ -70,6 +72,7 @@ def read_project_file(root: Path) -> ProjectFile:
         tuple(map(_as_request, fields.get("alerts", ()))),
         places,
         fields.get("format", 1),
+        tuple(str(PurePosixPath(each)) for each in _listed(fields.get("parts", []))),
     )
 
 
@@ -96,11 +99,13 @@ def _check(fields: dict[str, Any]) -> Iterator[Problem]:
     elif number == 2 and not fields.get("workflows"):
         text = "needs the folders or files to import: add a line such as `workflows: [workflows]`"
         yield Problem(text, field="format")
-    for field in ("workflows", "exclude"):
+    elif number == 1 and "parts" in fields:
+        yield Problem("needs the line `format: 2`", field="parts")
+    for field in ("workflows", "exclude", "parts"):
         for path in _listed(fields.get(field, [])):
             if not isinstance(path, str) or not path or "\0" in path:
                 yield Problem("has to be a path, or a list of paths", field=field, found=repr(path))
-            elif ".." in path.split("/") or (field == "workflows" and path.startswith("/")):
+            elif ".." in path.split("/") or (field != "exclude" and path.startswith("/")):
                 yield Problem("is outside of the project's root", field=field, found=repr(path))
             elif path.startswith("!"):
                 yield Problem("patterns with ! are not supported", field=field, found=repr(path))

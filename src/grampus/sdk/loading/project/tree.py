@@ -59,7 +59,7 @@ class Project:
         self.file = file
         self.rule = FileRule(root, [(root, file.exclude)])
         #: The files of a project in format 2; None in format 1.
-        self.whole = WholeProject(self.rule, file.workflows) if file.format == 2 else None
+        self.whole = WholeProject(self.rule, file) if file.format == 2 else None
         #: The folders from which shared modules are imported.
         self.module_roots = tuple(each for each in (root, root / "src") if each.is_dir())
         #: Folders that could not be searched.

@@ -4,34 +4,43 @@ from __future__ import annotations
 
 import glob
 import os
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cache, cached_property
+from functools import cache, cached_property, partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import IMPORT_PATH
-from grampus.domain.validation.locations import Locations
+from grampus.domain.definition.project_lines import project_line
+from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.workflow import Notebook, Python, Workflow
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import pack
+from grampus.sdk.loading.bundle import FILES_LIMIT, PROJECT_LIMIT, pack
 from grampus.sdk.loading.packages import ModuleLocation
+from grampus.sdk.loading.project.file import ProjectFile
 from grampus.sdk.loading.project.file_rule import FileRule, Selection, is_hidden, listed, patterns
 from grampus.sdk.loading.project.git import absent_paths, version_files
+from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages, unsent_files
+from grampus.sdk.loading.required_files import Digests
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.system.project_root import PROJECT_FILE, find_root
+from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
 from grampus.system.text_files import display_path
 
 
 class WholeProject:
     """The files of a project. Workflows with the same files share one bundle."""
 
-    def __init__(self, rule: FileRule, workflows: Sequence[str]) -> None:
+    def __init__(self, rule: FileRule, file: ProjectFile) -> None:
         self.rule = rule
         self.root = rule.root
-        self._workflows = workflows
+        self._file = file
         self._at = display_path(str(self.root / PROJECT_FILE))
         self.pack = cache(self._pack)
+        self.digests = cache(Digests)
+        self.packages = LockedPackages(self.root)
+        self._without = cache(self._files_without)
         self.matches = cache(self._matches)
 
     @cached_property
@@ -39,7 +48,7 @@ class WholeProject:
         # Listing a path under `workflows` sends it, even if it is generated or hidden.
         named = [
             name
-            for name in self._workflows
+            for name in self._file.workflows
             if name != "." and (is_hidden(name) or self.rule.is_ignored(self.root / name))
         ]
         return self.rule.select([f"/{glob.escape(name)}" for name in named])
@@ -49,11 +58,29 @@ class WholeProject:
         paths = (self.root / name for name in sorted(self._selection.sizes))
         return {path: None for path in paths if not self.rule.is_private(path)}
 
+    @cached_property
+    def _parts(self) -> dict[str, list[Path]]:
+        """The folders that each pattern of `parts` matches."""
+        find = partial(glob.glob, root_dir=self.root, recursive=True)
+        return {x: [self.root / name for name in find(f"{x}/")] for x in self._file.parts}
+
+    def files_for(self, source: Path) -> list[Path]:
+        """Returns the files for the workflows of `source`: all but those of other parts."""
+        parts = (part for found in self._parts.values() for part in found)
+        return self._without(tuple(f"{x}/" for x in parts if not source.is_relative_to(x)))
+
+    def _files_without(self, folders: tuple[str, ...]) -> list[Path]:
+        return [path for path in self.files if not str(path).startswith(folders)]
+
     def files_below(self, folder: Path) -> list[Path]:
         """Returns the files in a folder, without those of projects nested in it."""
         root_of = cache(find_root)
         below = (path for path in self.files if path.is_relative_to(folder))
         return [path for path in below if root_of(path.parent) == root_of(folder)]
+
+    def is_barred(self, path: Path) -> bool:
+        """Returns True if not even `include` sends a file."""
+        return self.rule.is_excluded(path) or self.rule.is_private(path)
 
     def _matches(self, pattern: str) -> list[Path]:
         """Returns the files for a pattern of `include`."""
@@ -61,13 +88,19 @@ class WholeProject:
         return [self.root / name for name in names if not self.rule.is_private(self.root / name)]
 
     def _pack(self, files: frozenset[Path]) -> tuple[bytes | None, list[Problem]]:
+        if too_large := self._check_limits(files):
+            return None, [too_large]
         bundle, problems = pack(
             self.root,
             files,
             self.root / PROJECT_FILE,
             project=self.root,
             generated=version_files(self.root),
+            limit=PROJECT_LIMIT,
         )
+        for pattern in (pattern for pattern, found in self._parts.items() if not found):
+            problem = Problem("matches no folder", field="parts", found=repr(pattern))
+            problems.append(with_location(problem, self._file.places))
         for name in self._selection.links:
             text = f"{name} is a link to a folder, or to a file outside of the project"
             problems.append(Problem(f"{text}: copy it here, or add it to `exclude`", self._at))
@@ -76,6 +109,29 @@ class WholeProject:
             text = f"this checkout lacks {listed(sorted(absent))}: check out the whole project"
             problems.append(Problem(f"{text} with its submodules, or use `exclude`", self._at))
         return bundle, problems
+
+    def _check_limits(self, files: frozenset[Path]) -> Problem | None:
+        is_complete = self._selection.is_complete
+        sizes, counts = Counter[str](), Counter[str]()
+        for path in sorted(files if is_complete else self.files, key=str):
+            top, *below = path.parts[len(self.root.parts) :]
+            name = f"{top}/" if below else top
+            sizes[name] += path.stat().st_size
+            counts[name] += 1
+        is_heavy = sizes.total() > PROJECT_LIMIT
+        if is_complete and not is_heavy and len(files) <= FILES_LIMIT:
+            return None
+        largest = ", ".join(
+            f"{name} ({_amount(counts[name], sizes[name])})"
+            for name, _ in (sizes if is_heavy else counts).most_common(5)
+        )
+        return Problem(
+            "the project is too large: list data under `exclude`, or split the project with"
+            f" `parts`. The largest: {largest}",
+            self._at,
+            found=("" if is_complete else "over ") + _amount(counts.total(), sizes.total()),
+            allowed=_amount(FILES_LIMIT, PROJECT_LIMIT),
+        )
 
     @cached_property
     def _untracked(self) -> list[str]:
@@ -90,6 +146,10 @@ class WholeProject:
         if withheld := [name for name in self._selection.withheld if self.root / name not in sent]:
             text = f"these hidden files are sent only if `include` names them: {listed(withheld)}"
             yield Problem(text, self._at)
+
+
+def _amount(files: int, size: int) -> str:
+    return f"{files:,} {'file' if files == 1 else 'files'}, {size / 1024**2:.0f} MiB"
 
 
 class WholeFiles(SourceFiles):
@@ -140,6 +200,28 @@ class WholeFiles(SourceFiles):
         top = name.partition(".")[0]
         roots = (self._location.root, *self._location.extra_roots)
         return any(self.can_send(f"{root}/{top}{end}") for root in roots for end in (".py", ""))
+
+    def check_import(self, workflow: Workflow, reads: Sequence[Path]) -> None:
+        """Reports how the import of a workflow's file, which has read `reads`, would differ on a
+        worker."""
+        is_imported_again = any(isinstance(task.action, Python) for task in workflow.tasks)
+        for name in unsent_files(self.folder, reads, self.files):
+            text = f"importing this file reads {name}, which isn't sent to workers"
+            if is_hidden(name) or not is_imported_again:
+                # Files such as `.env` are usually meant to be optional.
+                self.add_note("", f"{text}: if tasks need it, add it to `include`")
+            elif self._project.is_barred(self.folder / name):
+                self.add_problem("", f"{text}: remove it from `exclude` or .grampusignore")
+            else:
+                self.add_problem("", f"{text}: add it to `include`")
+        if wanted := unmet_requirement(self.folder):
+            self.add_problem("", f"was imported with Python {THIS_PYTHON}, but {wanted}: {USE_UV}")
+        elif wanted := unmet_pin(self.folder):
+            self.add_note("", f"was imported with Python {THIS_PYTHON}, but {wanted}: {USE_UV}")
+        lines = (project_line(line) for task in workflow.tasks for line in task.requires)
+        if any(line and not line.folder for line in lines):
+            for text in self._project.packages.check(reads):
+                self.add_problem("", text)
 
     def add_pattern(self, pattern: str) -> None:
         if not (found := self._project.matches(pattern)):

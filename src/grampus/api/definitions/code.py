@@ -5,8 +5,12 @@ from __future__ import annotations
 import asyncio
 import codecs
 import io
+import tempfile
+import weakref
 import zipfile
 import zlib
+from contextlib import ExitStack
+from typing import IO
 
 from grampus.api.backend import Backend
 from grampus.api.requests.bodies import BUNDLE_LIMIT
@@ -14,6 +18,8 @@ from grampus.errors import NotFound
 
 #: Maximum number of bytes of a file that are shown.
 TEXT_LIMIT = 1024 * 1024
+#: Larger bundles are read from a temporary file.
+_IN_MEMORY = 16 * 1024 * 1024
 _MAX_FILES = 10_000
 _BROKEN = (zipfile.BadZipFile, zlib.error, RuntimeError, ValueError, EOFError, OSError)
 #: The other methods don't limit how much they unpack at once.
@@ -23,10 +29,13 @@ _METHODS = (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)
 class Code:
     """The files of one bundle. What is not a zip has none."""
 
-    def __init__(self, data: bytes = b"") -> None:
+    def __init__(self, file: IO[bytes] | None = None) -> None:
+        """Takes over `file`, and closes it when this object goes."""
+        file = file or io.BytesIO()
+        weakref.finalize(self, file.close)
         self.files: dict[str, zipfile.ZipInfo] = {}
         try:
-            self._archive = zipfile.ZipFile(io.BytesIO(data))
+            self._archive = zipfile.ZipFile(file)
         except _BROKEN:
             return
         entries = (each for each in self._archive.infolist() if not each.filename.endswith("/"))
@@ -52,12 +61,19 @@ async def read_code(backend: Backend, hash: str | None) -> Code | None:
     """Returns the files of a bundle, or None if it is not stored."""
     if hash is None:
         return Code()
-    data = bytearray()
     try:
-        async for piece in backend.blobs.open(hash):
-            data += piece
-            if len(data) > BUNDLE_LIMIT:  # A blob of another kind.
-                return Code()
+        return await open_code(backend, hash)
     except NotFound:
         return None
-    return await asyncio.to_thread(Code, bytes(data))
+
+
+async def open_code(backend: Backend, hash: str) -> Code:
+    """Returns the files of a bundle. Raises NotFound."""
+    with ExitStack() as stack:
+        file = stack.enter_context(tempfile.SpooledTemporaryFile(_IN_MEMORY))
+        async for piece in backend.blobs.open(hash):
+            if file.tell() + len(piece) > BUNDLE_LIMIT:  # A blob of another kind.
+                return Code()
+            await asyncio.to_thread(file.write, piece)
+        stack.pop_all()
+    return await asyncio.to_thread(Code, file)

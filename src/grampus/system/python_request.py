@@ -1,0 +1,40 @@
+"""Compares this Python with the one that a project asks for."""
+
+from __future__ import annotations
+
+import re
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+from packaging.specifiers import SpecifierSet
+
+from grampus.system.toml_limits import load_toml
+
+THIS_PYTHON = ".".join(map(str, sys.version_info[:3]))
+_MAX_CHARACTERS = 1 << 20
+
+
+def unmet_requirement(folder: Path) -> str:
+    """Describes the project's `requires-python` if this Python doesn't satisfy it; else ""."""
+    with suppress(OSError, ValueError, KeyError, TypeError):  # uv reports a damaged file.
+        wanted = str(load_toml(_read(folder / "pyproject.toml"))["project"]["requires-python"])
+        if THIS_PYTHON not in SpecifierSet(wanted):
+            return f"pyproject.toml requires Python {wanted}"
+    return ""
+
+
+def unmet_pin(folder: Path) -> str:
+    """Describes the project's `.python-version` if it asks for another minor version; else ""."""
+    with suppress(OSError, ValueError):
+        if line := re.search(r"^[ \t]*([^#\s].*)", _read(folder / ".python-version"), re.M):
+            wanted = line[1].strip()
+            exact = re.match(r"(?:[a-z]+[-@]?)?(\d+\.\d+)", wanted)
+            if THIS_PYTHON not in SpecifierSet(f"=={exact[1]}.*" if exact else wanted):
+                return f".python-version asks for Python {wanted}"
+    return ""
+
+
+def _read(path: Path) -> str:
+    with path.open(encoding="utf-8-sig") as file:
+        return file.read(_MAX_CHARACTERS)
