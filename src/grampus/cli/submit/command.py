@@ -128,7 +128,10 @@ def submit(
         Text, _option("DURATION", "How long its worker may be unreachable, or `keep`.")
     ] = None,
     max_lost: Annotated[Count, _option("N", "Restarts after the loss of a worker.")] = None,
-    files: Annotated[Texts, _option("PATTERN", "Keep these output files with the run.")] = None,
+    files: Annotated[Texts, _option("PATTERN", "Keep only these output files.")] = None,
+    max_kept: Annotated[
+        str, _option("SIZE", "Limit for new files and checkpoints that are kept (default: 10G).")
+    ] = "10G",
     mlflow: Annotated[
         bool, typer.Option("--mlflow", help="Record what MLflow's client logs.")
     ] = False,
@@ -139,6 +142,8 @@ def submit(
     It prints the command's output. Ctrl-C leaves the job running. It sends the files that git
     tracks, and new ones that are neither ignored nor hidden. Credential files such as .env need
     --include. If the folder has a uv.lock, the job runs with its packages.
+
+    The files that the job writes are kept. To download them: grampus run files last --to DIR
 
     Exit codes: that of the command; 1 if a part of a sweep failed; 124 after --timeout; 125 if the
     job could not run or was cancelled; 130 after Ctrl-C.
@@ -169,6 +174,7 @@ def submit(
         "max_lost": max_lost, "files": files, "mlflow": mlflow or None,
     }  # fmt: skip
     task = definition.job_task(command, each or [], env or [], secret or [], options)
+    task = definition.with_kept_files(task, max_kept)
     root = sent_files.choose_folder(folder, no_folder, has_patterns=bool(include or exclude))
     sent = sent_files.select(root, include or [], exclude or [])
     task, remarks = job_project.with_packages(task, sent, command[0])

@@ -23,7 +23,9 @@ from grampus import ids
 from grampus.cli.submit.job_project import with_checkout
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
+from grampus.domain.scalars.size import parse_size
 from grampus.domain.templates.template import is_template
+from grampus.domain.training.job_files import MAX_KEPT
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
@@ -113,6 +115,17 @@ def job_task(
     if grid:
         task["map"] = [dict(zip(grid, values, strict=True)) for values in product(*grid.values())]
     return task
+
+
+def with_kept_files(task: dict[str, Any], limit: str) -> dict[str, Any]:
+    """Lets the job keep what it writes. The parts of a sweep share the limit."""
+    if limit == "0":
+        return task
+    try:
+        size = parse_size(limit) // len(task.get("map", [None]))
+    except ValueError:
+        raise UsageError(f"--max-kept {limit}: write a size such as 500M or 20G, or 0") from None
+    return task | {"env": {**task.get("env", {}), MAX_KEPT: str(size)}}
 
 
 def _check_program(program: str) -> None:

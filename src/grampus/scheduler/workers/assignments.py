@@ -23,6 +23,7 @@ from grampus.domain.run import INLINE_LIMIT, Encoding, Value
 from grampus.domain.schedules.window import Window
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import References
+from grampus.domain.training.job_files import max_kept
 from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
@@ -245,7 +246,7 @@ class AssignmentBuilder:
             replace(assign.invocation, **found._asdict()),
             run.graph.task(order.index),
         )
-        if found.checkpoints and (task.files or task.mlflow):
+        if found.checkpoints and (task.files or task.mlflow or max_kept(task.env)):
             archive, lost = files_before_resume(
                 self._queries, order.run, order.index, found.checkpoints
             )

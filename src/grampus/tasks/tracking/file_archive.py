@@ -44,6 +44,14 @@ class Source(NamedTuple):
     is_earlier: bool = False
 
 
+class Extra(NamedTuple):
+    """A file that nobody has asked for. Leaving it out fails no task."""
+
+    name: str
+    path: str
+    status: os.stat_result
+
+
 class LeftOut(NamedTuple):
     name: str
     reason: str
@@ -63,14 +71,17 @@ def pack(
     target: IO[bytes],
     masks: Masks | None = None,
     require_room: Callable[[int], None] = lambda size: None,
+    extras: Iterable[Extra] = (),
 ) -> Packed:
     """Writes the archive to `target`. `masks` has the secrets that no file may contain. It first
     calls `require_room` with the size of the files. Raises OSError."""
     search = _Search()
     for source in sources:
         search.add(source)
+    search.add_extras(extras)
     kept, left_out, room = list[str](), search.left_out, MAX_BYTES - _END_OVERHEAD
-    require_room(min(sum(each[1] for each in search.files.values() if each[1] <= room), room))
+    if search.files:
+        require_room(min(sum(each[1] for each in search.files.values() if each[1] <= room), room))
     with zipfile.ZipFile(target, "w") as archive:
         # Small files go first, so that one checkpoint doesn't push out the report.
         for name, (is_earlier, size, path) in sorted(search.files.items(), key=itemgetter(1)):
@@ -116,6 +127,15 @@ class _Search:
                 self.left_out.append(
                     LeftOut(pattern, "no file in the task's folder matches", "unmatched")
                 )
+
+    def add_extras(self, extras: Iterable[Extra]) -> None:
+        """Add them last. Like the files of earlier attempts, they only fill gaps."""
+        self._is_earlier, before = True, len(self.left_out)
+        taken = {path for _, _, path in self.files.values()}
+        for each in extras:
+            if each.name not in self.files and each.path not in taken:
+                self._add_file(*each)
+        self.left_out[before:] = [each._replace(kind="skipped") for each in self.left_out[before:]]
 
     def _walk(self, root: str, pattern: tuple[str, ...]) -> bool:
         """Adds the matches below `root`, and returns True if there are any."""

@@ -21,6 +21,8 @@ from grampus.domain.run import EXPIRED_FILES, Value, describe_expired
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.summary import summarize
+from grampus.domain.training.job_files import max_kept
+from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.workflow import Task
 from grampus.protocol import Invocation
@@ -29,10 +31,19 @@ from grampus.system.side_work import contained
 from grampus.tasks.launch import Process
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.tracking import mlflow_launch
-from grampus.tasks.tracking.file_archive import MAX_BYTES, MAX_FILES, Packed, Source, pack
+from grampus.tasks.tracking.file_archive import (
+    MAX_BYTES,
+    MAX_FILES,
+    Extra,
+    LeftOut,
+    Packed,
+    Source,
+    pack,
+)
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
+from grampus.worker.staging.job_files import JobFiles
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 
 #: Time between two checks of the sizes of metrics files, in seconds.
@@ -40,6 +51,7 @@ CAP_INTERVAL_S = 5.0
 #: No task has these names.
 _RECORD, _ARCHIVE, _EARLIER = "kept.json", "kept.zip", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
+_JOB = "job.json"
 _unpack = partial(unpack_archive, limits=(MAX_FILES, MAX_BYTES))
 
 
@@ -89,8 +101,10 @@ class AttemptTracking:
             await asyncio.to_thread(_unpack, archive, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files="")
 
-    def prepare(self, stem: str, task: Task, process: Process, folder: str) -> Process:
-        """Returns the process of a task with `files` or `mlflow`, and records what to keep of it.
+    def prepare(
+        self, stem: str, task: Task, process: Process, folder: str, rank: int = 0
+    ) -> Process:
+        """Returns the process of a task that keeps files, and records what to keep of it.
         `folder` is the attempt's own. Raises OSError."""
         sources = [Source(process.cwd, task.files)]
         if task.mlflow:
@@ -98,6 +112,11 @@ class AttemptTracking:
             process = replace(process, argv=mlflow_launch.argv(folder, process.argv), warm=None)
         root = self.folder_of(stem)
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if limit := max_kept(task.env):
+            checkpoints = "" if rank else process.env.get(CHECKPOINTS_VARIABLE, "")
+            own = "" if task.files else folder
+            job = JobFiles(limit, own, checkpoints, task.preemptible is not None)
+            (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
         return process
 
@@ -135,18 +154,20 @@ class AttemptTracking:
         return Summary()
 
     def keep_files(
-        self, stem: str, masks: Masks | None, blobs: LocalBlobStore
+        self, stem: str, masks: Masks | None, blobs: LocalBlobStore, was_stopped: bool = False
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
         root, sources = self.folder_of(stem), self._sources(stem)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(str(root / _EARLIER), patterns, is_expected=False, is_earlier=True)
+        extras, too_large = self._job_files(root, blobs, was_stopped)
         path = root / _ARCHIVE
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
             with open(path, "wb") as archive:
-                packed = pack([earlier, *sources], archive, masks, blobs.require_spare)
+                packed = pack([earlier, *sources], archive, masks, blobs.require_spare, extras)
+            packed.left_out.extend(too_large)
             if not packed.kept:
                 return None, 0, packed
             size, hash = path.stat().st_size, blobs.adopt(str(path))
@@ -154,6 +175,20 @@ class AttemptTracking:
             return hash, size, packed
         finally:
             path.unlink(missing_ok=True)
+
+    def _job_files(
+        self, root: Path, blobs: LocalBlobStore, was_stopped: bool
+    ) -> tuple[list[Extra], list[LeftOut]]:
+        if not (root / _JOB).exists():
+            return [], []
+        job = msgspec.json.decode((root / _JOB).read_bytes(), type=JobFiles)
+        extras, left_out = job.select(str(root / _EARLIER), was_stopped)
+        try:
+            blobs.require_spare(sum(each.status.st_size for each in extras))
+        except OSError:
+            reason = "its worker's disk is too full"
+            return [], left_out + [LeftOut(each.name, reason, "skipped") for each in extras]
+        return extras, left_out
 
     def _sources(self, stem: str) -> list[Source]:
         record = self.folder_of(stem) / _RECORD

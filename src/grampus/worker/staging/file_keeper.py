@@ -104,7 +104,9 @@ class FileKeeper:
             packed = _nothing_kept("the worker could not check them for secrets")
         else:
             try:
-                blob, size, packed = self._tracking.keep_files(staged.stem, staged.masks, blobs)
+                blob, size, packed = self._tracking.keep_files(
+                    staged.stem, staged.masks, blobs, was_stopped=self._ended.cause == "end"
+                )
             except (OSError, msgspec.DecodeError) as error:
                 if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
                     raise

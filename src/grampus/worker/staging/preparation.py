@@ -29,6 +29,7 @@ from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
+from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.workflow import Python
 from grampus.errors import GrampusError, InvalidInput
@@ -541,9 +542,11 @@ class Preparation:
             for lost in staged.invocation.lost_attempts:
                 text = f"resumes without the files of attempt {lost}, which was lost"
                 append_warning(path, text)
-        if task.files or task.mlflow:
+        if task.files or task.mlflow or max_kept(task.env):
             staged.keeps_files = staged.has_files_folder = True
-            staged.process = self.tracking.prepare(staged.stem, task, process, folder)
+            staged.process = self.tracking.prepare(
+                staged.stem, task, process, folder, staged.invocation.rank
+            )
 
     async def _wait_for_spark(self, staged: StagedAttempt) -> None:
         """Waits for a replica that was assigned just before this attempt, and is being prepared

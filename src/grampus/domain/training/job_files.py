@@ -1,0 +1,16 @@
+"""How much a job of `grampus submit` keeps without being asked."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+#: The variable in a task's `env` with the limit for each attempt, in bytes. It is no field of the
+#: task, so that earlier workers still run the job, and leave its files in their folder.
+MAX_KEPT = "_GRAMPUS_MAX_KEPT"
+#: Among the kept files, the checkpoints are in this folder.
+CHECKPOINTS = "_checkpoints"
+
+
+def max_kept(env: Mapping[str, str]) -> int:
+    text = env.get(MAX_KEPT, "")
+    return int(text) if text.isdecimal() else 0
