@@ -45,7 +45,7 @@ from grampus import Client, GrampusError
 
 SERVERS, WORKERS = ("s1", "s2", "s3"), ("w1", "w2")
 #: The leader is killed when so many tasks have succeeded, so that others run and others wait.
-KILL_AFTER = 5
+KILL_AFTER = 3
 #: Seconds until the run has to be over, and until another server has to lead.
 RUN_TIMEOUT, ELECTION_TIMEOUT = 900, 60
 #: Seconds between two looks at the cluster: while times are measured, and otherwise.

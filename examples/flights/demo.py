@@ -2,12 +2,12 @@
 
     python examples/flights/demo.py [--out DIR] [--slots N] [--keep]
 
-Afterwards, a service serves the trained model. In a terminal, the node keeps running so that you
-can look at the curves of the sweep in the web console.
+A second run shows the cache at work, and then a service serves the trained model. In a terminal,
+the node keeps running so that you can look at the curves of the sweep in the web console.
 
 Rule: whatever happens, nothing is left running but what `--keep` asks for, and every wait ends. The
 exit code is that of `grampus run start --wait`; 130 after Ctrl-C. The results, the node's data and
-its log are below `--out` (default: `demo/` of the project): a second demo adds a run to the first.
+its log are below `--out` (default: `demo/` of the project): a second demo adds runs to the first.
 """
 
 from __future__ import annotations
@@ -68,9 +68,13 @@ def main() -> int:
     before = written(report)
     with node(out, options.slots, options.keep) as server:
         say(f"a node is ready at {server}; its log is {shown(out / 'node.log')}")
-        code = run(server, out)
+        cancel_runs(server)
+        say("running examples/flights/flights.py: 336,776 flights")
+        code = run(server, out, "--fresh")
         if code == 0 and written(report) in (None, before):
             raise DemoFailed(f"the run succeeded, but {report} was not written")
+        if code == 0:
+            code = run_again(server, out)
         show_results(out, code)
         if code == 0:
             show_prediction(server)
@@ -173,12 +177,20 @@ def wait_ready(process: subprocess.Popen[str], log: Path) -> str:
     raise DemoFailed(f"the node was not ready after {READY} s:\n{tail(log)}")
 
 
-def run(server: str, out: Path) -> int:
+def run_again(server: str, out: Path) -> int:
+    """Runs the workflow a second time, and lists the results that it has reused."""
+    say("running it again: nothing has changed, so tasks with `cache` reuse their results")
+    code = run(server, out)
+    for line in answer(GRAMPUS, "--server", server, "run", "show", "last").splitlines():
+        if "cached from" in line:
+            print(f"  {line}")
+    return code
+
+
+def run(server: str, out: Path, *options: str) -> int:
     """Runs the workflow, in this terminal; answers the exit code."""
     command = [GRAMPUS, "--server", server, "run", "start", HERE / "flights.py"]
-    command += ["-p", f"out={out}", "--wait"]
-    cancel_runs(server)
-    say("running examples/flights/flights.py: 336,776 flights, month by month")
+    command += ["-p", f"out={out}", "--wait", *options]
     started = time.monotonic()
     release = hold_interrupts()
     process = subprocess.Popen(

@@ -32,13 +32,13 @@ def test_the_workflow_survives_the_leader(tmp_path: Path) -> None:
     out, err = start(ground).communicate(timeout=800)
     told = [
         r"s1 leads.*two workers",
-        r"s  the workflow starts: 25 tasks",
+        r"s  the workflow starts: 12 tasks",
         r"s  kill -9 \d+: s1, the leader, is dead",
         r"s  s[23] leads, \d+\.\d\d s later",
         r"s  \w+ starts on w[12], \d+\.\d\d s after the kill",
         r"s  s1, started again, has everything that it missed",
         r"s  the workflow has ended: SUCCEEDED",
-        r"All 25 tasks succeeded, each exactly once",
+        r"All 12 tasks succeeded, each exactly once",
         r"Report: file://.*/out/report.html",
     ]
     assert re.search(r"(.|\n)*".join(told), out), out + err

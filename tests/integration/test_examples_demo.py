@@ -20,6 +20,7 @@ STANDIN = """#!/bin/sh
 echo "$@" >> "$SEEN"
 case "$*" in
   *" run start "*) eval "$RUN" ;;
+  *" run show last") echo "train  cached from run a1" ;;
   *" run list "*) echo "${RUNS:-[]}" ;;
   *" service show delay -o json") echo '{"url": "http://127.0.0.1:9/services/delay/"}' ;;
   *" service token delay") echo delay.1.secret ;;
@@ -94,11 +95,13 @@ def stage(tmp_path):
 def test_the_demo_starts_a_node_runs_the_workflow_and_stops_the_node(stage):
     code, out, err = stage.go(SOUND, WRITES, "--slots", "3")
     assert code == 0, err
-    up, listed, run, apply, *_ = stage.seen()
+    up, listed, run, again, _, apply, *_ = stage.seen()
     assert listed.endswith("run list --workflow flights --limit 50 -o json")
     assert re.fullmatch(rf"up --data {stage.out}/node --listen 127\.0\.0\.1:\d+ --slots 3", up), up
     assert run.startswith("--server http://127.0.0.1:9 run start ")
-    assert run.endswith(f"flights.py -p out={stage.out} --wait")
+    assert run == f"{again} --fresh"
+    assert "  train  cached from run a1\n" in out
+    assert again.endswith(f"flights.py -p out={stage.out} --wait")
     assert apply.endswith("delay.yaml --wait --timeout 120s")
     assert not stage.node_runs()
     assert (stage.out / "report.html").as_uri() in out

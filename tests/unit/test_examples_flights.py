@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import sqlite3
 import sys
+from contextlib import closing
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -143,10 +144,10 @@ def test_disrupted_is_late_by_half_an_hour_or_cancelled_or_diverted():
 
 def test_the_months_together_have_every_flight_once(published):
     parts = [months.clean(published["flights"], number) for number in range(1, 13)]
-    found = [months.describe(part) for part in parts]
-    assert [row["month"] for row in found] == list(range(1, 13))
-    assert sum(row["flights"] for row in found) == len(published["flights"])
-    assert sum(row["cancelled"] for row in found) == published["flights"].dep_time.isna().sum()
+    year = months.clean(published["flights"])
+    pd.testing.assert_frame_equal(pd.concat(parts), year)
+    assert len(year) == len(published["flights"])
+    assert year.cancelled.sum() == published["flights"].dep_time.isna().sum()
     assert not pd.concat(parts).duplicated(["time_hour", "origin", "carrier", "flight"]).any()
 
 
@@ -169,32 +170,29 @@ def test_a_file_is_replaced_whole_or_not_at_all(tmp_path):
     assert list(path.parent.iterdir()) == [path]
 
 
+def stored(target):
+    with closing(sqlite3.connect(target)) as database:
+        return pd.read_sql_query("SELECT * FROM flights", database)
+
+
 def test_the_warehouse_gives_back_what_was_loaded_and_a_second_try_changes_nothing(june, tmp_path):
-    half = len(june) // 2
-    files = [tmp_path / "2013-06.csv", tmp_path / "2013-07.csv"]
-    for file, rows in zip(files, (june[:half], june[half:]), strict=True):
-        rows.to_csv(file, index=False)
     target = tmp_path / "warehouse.db"
-    assert warehouse.build(files, target) == warehouse.build(files, target) == len(june)
-    pd.testing.assert_frame_equal(warehouse.read(target), june, check_dtype=False)
+    assert warehouse.build(june, target) == warehouse.build(june, target) == len(june)
+    pd.testing.assert_frame_equal(stored(target), june[list(warehouse.COLUMNS)], check_dtype=False)
 
 
-def test_a_month_that_cannot_be_read_leaves_the_old_warehouse(june, tmp_path):
-    good = tmp_path / "good.csv"
-    june[:100].to_csv(good, index=False)
+def test_flights_that_cannot_be_loaded_leave_the_old_warehouse(june, tmp_path):
     target = tmp_path / "warehouse.db"
-    warehouse.build([good], target)
-    with pytest.raises(FileNotFoundError):
-        warehouse.build([good, tmp_path / "missing.csv"], target)
-    assert len(warehouse.read(target)) == 100
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["good.csv", "warehouse.db"]
+    warehouse.build(june[:100], target)
+    with pytest.raises(KeyError):
+        warehouse.build(june.drop(columns="origin"), target)
+    assert len(stored(target)) == 100
+    assert list(tmp_path.iterdir()) == [target]
 
 
 @pytest.mark.parametrize("name", ["summary.sql", "airlines.sql"])
 def test_a_query_counts_every_flight_once(name, june, tmp_path):
-    csv = tmp_path / "06.csv"
-    june.to_csv(csv, index=False)
-    warehouse.build([csv], tmp_path / "warehouse.db")
+    warehouse.build(june, tmp_path / "warehouse.db")
     query = (Path(warehouse.__file__).parents[1] / name).read_text()
     database = sqlite3.connect(tmp_path / "warehouse.db")
     rows = pd.read_sql_query(query, database)

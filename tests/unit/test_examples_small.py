@@ -72,14 +72,14 @@ def test_flights_travels_with_every_file_that_its_tasks_use():
     assert files(loaded) == {"flights.py", "summary.sql", "airlines.sql", *steps}
 
 
-def test_flights_reads_the_months_side_by_side_and_joins_them():
+def test_flights_caches_its_slow_tasks():
     (loaded,) = load(EXAMPLES / "flights" / "flights.py")
     tasks = {task.name: task for task in loaded.workflow.tasks}
-    months = [f"month_{number:02}" for number in range(1, 13)]
-    assert {tasks[name].after for name in months} == {("check_tables",)}
-    assert tasks["warehouse"].after == tasks["count"].after == tuple(months)
+    cached = {name for name, task in tasks.items() if task.cache}
+    assert cached == {"check_tables", "count", "join_weather", "train"}
+    assert tasks["warehouse"].after == tasks["join_weather"].after == ("check_tables",)
     assert tasks["airlines"].retry == Retry(max=2, delay=2000, factor=2.0)
-    assert tasks["report"].after[-1] == "evaluate"
+    assert tasks["report"].after[-1] == "train"
 
 
 def test_flights_is_applied_where_the_demo_extra_is_missing():

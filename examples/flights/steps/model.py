@@ -55,7 +55,7 @@ class Habit:
         return cls({key: float(rate) for key, rate in rates.items()}, mean)
 
     def predict(self, flights: pd.DataFrame) -> np.ndarray:
-        keys = zip(flights.carrier, flights.hour, strict=True)
+        keys = zip(flights.carrier.tolist(), flights.hour.tolist(), strict=True)
         return np.array([self.rates.get(key, self.mean) for key in keys])
 
 
@@ -66,7 +66,7 @@ def split(flights: pd.DataFrame) -> tuple[pd.Series, pd.Series]:
 
 
 def train(
-    table: pd.DataFrame, truth: pd.Series, learning_rate: float = 0.05, leaves: int = 16
+    table: pd.DataFrame, truth: pd.Series, learning_rate: float = 0.1, leaves: int = 16
 ) -> Pipeline:
     """Gradient boosting on the features `table` of past flights; `truth` is 0 or 1."""
     categories = list(features.CATEGORIES)
@@ -75,7 +75,7 @@ def train(
         (encode, categories), remainder="passthrough", verbose_feature_names_out=False
     ).set_output(transform="pandas")
     boosting = HistGradientBoostingClassifier(
-        max_iter=120,
+        max_iter=60,
         learning_rate=learning_rate,
         max_leaf_nodes=leaves,
         min_samples_leaf=500,
@@ -232,15 +232,17 @@ def importance(model: Pipeline, table: pd.DataFrame, truth: np.ndarray) -> list[
     """AUC lost when the columns of a group are shuffled together; the greatest loss first."""
     draw = np.random.default_rng(SEED)
     at = draw.choice(len(truth), min(SAMPLE, len(truth)), replace=False)
-    sample, known = table.iloc[at].reset_index(drop=True), truth[at]
-    whole = roc_auc_score(known, predict(model, sample))
+    sample, known = model[0].transform(table.iloc[at][list(features.COLUMNS)]), truth[at]
+
+    def score(encoded: pd.DataFrame) -> float:
+        return float(roc_auc_score(known, model[-1].decision_function(encoded)))
+
+    whole = score(sample)
     losses = []
     for group, columns in features.GROUPS.items():
         shuffled = sample.copy()
         order = draw.permutation(len(sample))
         for column in columns:
             shuffled[column] = sample[column].to_numpy()[order]
-        losses.append(
-            {"group": group, "loss": float(whole - roc_auc_score(known, predict(model, shuffled)))}
-        )
+        losses.append({"group": group, "loss": whole - score(shuffled)})
     return sorted(losses, key=lambda entry: -entry["loss"])

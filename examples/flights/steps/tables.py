@@ -122,10 +122,10 @@ def _shape(name: str, table: pd.DataFrame) -> list[str]:
 def _references(tables: dict[str, pd.DataFrame]) -> list[str]:
     flights = tables["flights"]
     problems = []
-    strangers = sorted(set(flights.origin) - ORIGINS)
+    strangers = sorted(set(flights.origin.unique()) - ORIGINS)
     if strangers:
         problems.append(f"flights.origin: {', '.join(strangers)} is not a New York airport")
-    nameless = sorted(set(flights.carrier) - set(tables["airlines"].carrier))
+    nameless = sorted(set(flights.carrier.unique()) - set(tables["airlines"].carrier))
     if nameless:
         problems.append(f"flights.carrier: {', '.join(nameless)} is not in airlines")
     # A weather clock in UTC would hand the model the weather of hours to come. The sun tells.
@@ -139,7 +139,7 @@ def _references(tables: dict[str, pd.DataFrame]) -> list[str]:
 def _remarks(tables: dict[str, pd.DataFrame]) -> list[str]:
     flights, weather = tables["flights"], tables["weather"]
     remarks = []
-    unmapped = sorted(set(flights.dest) - set(tables["airports"].faa))
+    unmapped = sorted(set(flights.dest.unique()) - set(tables["airports"].faa))
     if unmapped:
         remarks.append(f"{len(unmapped)} destinations are not in airports ({', '.join(unmapped)}).")
     storms = weather.wind_speed[weather.wind_speed > FASTEST_WIND]
@@ -148,9 +148,8 @@ def _remarks(tables: dict[str, pd.DataFrame]) -> list[str]:
             f"A wind of {storms.max():,.0f} mph is on record; impossible winds "
             f"({len(storms)} in all) are treated as missing."
         )
-    seen = pd.MultiIndex.from_frame(weather[["origin", "time_hour"]])
-    wanted = pd.MultiIndex.from_frame(flights[["origin", "time_hour"]])
-    blind = int((~wanted.isin(seen)).sum())
+    hours = flights.groupby(KEYS["weather"]).size()
+    blind = int(hours[~hours.index.isin(weather.set_index(KEYS["weather"]).index)].sum())
     if blind:
         remarks.append(f"{blind:,} flights have no weather record for their hour of departure.")
     tailless = flights[flights.tailnum.isna()]
