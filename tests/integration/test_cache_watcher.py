@@ -33,7 +33,8 @@ class Task:
         self.roots = {PROJECT: str(self.project)}
         self.edit(
             "for top in $P $D; do mkdir -p $top/v1 $top/v2; cd $top; echo 1 >a; echo 1 >v1/x;"
-            " echo 2 >v2/x; done; ln -s v1 now; mkdir ../node; echo key >../node/token"
+            " echo 2 >v2/x; done; ln -s v1 now; mkdir special ../node;"
+            " echo key >../node/token"
         )
 
     def edit(self, command):
@@ -69,6 +70,7 @@ def task(tmp_path):
         ("cat $D/a", "touch -r $D/a $D/t; echo 2 >$D/a; touch -r $D/t $D/a"),
         ("cat $D/v1/*", "echo 3 >$D/v1/y"),
         ("ls $D/v1", "touch $D/v1/$(printf '\\377')"),
+        ("ls $D/special", "touch $D/special/y"),
         ("cat v1/*", "echo 3 >$P/v1/y"),
         ("test -e $D/b; echo $?", "touch $D/b"),
         ("test -x $D/a; echo $?", "chmod +x $D/a"),
@@ -127,6 +129,13 @@ def test_files_that_are_too_large_to_hash_are_compared_by_version(task, monkeypa
     assert task.change(record) == ""
     task.edit("echo 1 >$D/a")
     assert task.change(record).endswith("/a changed")
+
+
+def test_linking_a_package_into_another_environment_is_no_change(task):
+    task.edit("mv $D/v1 $D/site-packages")
+    task.run("cat $D/site-packages/x")
+    task.edit("ln $D/site-packages/x $D/linked")
+    assert task.change(task.record()) == ""
 
 
 def test_exit_codes_signals_and_the_environment_pass_through(task):

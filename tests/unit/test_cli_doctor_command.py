@@ -31,7 +31,7 @@ def test_it_looks_and_leaves_nothing_behind(tmp_path: Path) -> None:
         *("versions", "kernel", "containment", "pid namespaces", "user namespaces", "cgroup"),
         *("ptrace", "warm python", "packages", "serving extra", "workbench extra", "clock"),
         *("disk", "working copies", "fsync", "open files", "limits", "gpus", "images"),
-        *("node", "roles", "ports"),
+        *("cache", "node", "roles", "ports"),
     ]
     assert list(tmp_path.iterdir()) == []
     assert found["disk"].state in ("ok", "warn")

@@ -6,15 +6,18 @@ check takes a few seconds at most and leaves nothing behind. `node_checks` queri
 
 from __future__ import annotations
 
+import json
 import os
 import platform
 import resource
 import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import NoReturn
@@ -25,6 +28,7 @@ from grampus.cli.doctor.node_checks import check_node, check_ports, check_roles
 from grampus.cli.doctor.resource_checks import check_gpus, check_limits
 from grampus.config import Config
 from grampus.errors import GrampusError
+from grampus.tasks.cache import watcher
 from grampus.tasks.extras import EXTRAS, install_extra
 from grampus.worker.process import cgroup
 from grampus.worker.process.cgroup import Cgroup
@@ -43,7 +47,7 @@ def check_machine(config: Config) -> list[Finding]:
     probes: list[Callable[[Config], Finding]] = [
         *(_versions, _kernel, _containment, _pid_namespaces, _user_namespaces, _cgroup, _ptrace),
         *(_warm, _packages, _serving, _workbench, _clock, _disk, _working_copies, _fsync, _files),
-        *(check_limits, check_gpus, check_images, check_node, check_roles, check_ports),
+        *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
     ]
     return [_run_check(probe, config) for probe in probes]
 
@@ -204,6 +208,18 @@ def _ptrace(config: Config) -> Finding:
         advice = "tasks can read the memory of your processes: set kernel.yama.ptrace_scope = 1"
         return Finding("ptrace", "warn", "kernel.yama.ptrace_scope = 0", advice)
     return Finding("ptrace", "ok", f"kernel.yama.ptrace_scope = {scope}")
+
+
+def _cache(config: Config) -> Finding:
+    with tempfile.TemporaryDirectory() as folder:
+        report = Path(folder, "report")
+        with suppress(subprocess.TimeoutExpired):
+            argv = watcher.argv(str(report), folder, folder, [], ["/bin/true"])
+            subprocess.run(argv, env={}, capture_output=True, timeout=10, check=False)
+        if "doubt" in json.loads(report.read_text()):
+            advice = "tasks with `cache` always run here: allow ptrace and seccomp for this user"
+            return Finding("cache", "warn", "tasks can't be watched", advice)
+    return Finding("cache", "ok", "tasks can be watched")
 
 
 def _warm(config: Config) -> Finding:

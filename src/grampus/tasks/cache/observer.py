@@ -9,7 +9,15 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from grampus.tasks.cache.hints import HINT
-from grampus.tasks.cache.stamps import ABSENT, is_within, listing, stamp, time_to_settle, version
+from grampus.tasks.cache.stamps import (
+    ABSENT,
+    SPECIAL,
+    is_within,
+    listing,
+    stamp,
+    time_to_settle,
+    version,
+)
 from grampus.tasks.cache.system_calls import CALLS
 
 MAX_PATHS = 100_000
@@ -144,7 +152,7 @@ class Observer:
                 if status is not None and (wait := time_to_settle(status)):
                     time.sleep(wait)
                 self._paths[path] = kind, version(status)
-            if is_read and self._paths.get(path, ("",))[0].endswith("special"):
+            if is_read and self._paths.get(path, ("",))[0].endswith(SPECIAL):
                 if not _is_machine_state(os.path.realpath(path)):
                     self.doubt = f"it opened {path}, which is a pipe or a device"
 

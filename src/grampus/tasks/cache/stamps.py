@@ -8,6 +8,8 @@ import stat
 import time
 
 ABSENT = "absent"
+#: A pipe, socket or device. No real path ends like this.
+SPECIAL = "special/"
 
 
 def stamp(path: str) -> tuple[str, os.stat_result | None]:
@@ -23,7 +25,7 @@ def stamp(path: str) -> tuple[str, os.stat_result | None]:
         if stat.S_ISDIR(status.st_mode):
             # Paths relative to an open folder are recorded below its real path.
             return f"{link}folder {status.st_mode & 0o777:o} {real_path(path)}", None
-        return f"{link}special", None
+        return link + SPECIAL, None
     except OSError as error:
         is_absent = error.errno in (errno.ENOENT, errno.ENOTDIR)
         return link + (ABSENT if is_absent else f"error {error.errno}"), None
@@ -44,6 +46,14 @@ def version(status: os.stat_result | None) -> str:
         return ""
     times = f"{status.st_mtime_ns}:{status.st_ctime_ns}"
     return f"{status.st_dev}:{status.st_ino}:{status.st_size}:{times}"
+
+
+def is_untouched(path: str, before: str, status: os.stat_result | None) -> bool:
+    """Returns True if nobody has written a file since it had the version `before`."""
+    if "/site-packages/" in path:
+        # uv links the same files into other environments, which sets their change time.
+        return before.rpartition(":")[0] == version(status).rpartition(":")[0]
+    return before == version(status)
 
 
 def time_to_settle(status: os.stat_result) -> float:

@@ -7,7 +7,7 @@ import os
 import re
 from typing import NamedTuple
 
-from grampus.tasks.cache.stamps import is_within, real_path, time_to_settle, version
+from grampus.tasks.cache.stamps import is_untouched, is_within, real_path, time_to_settle, version
 from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables, used_code
 
 _MAX_REMEMBERED = 100_000
@@ -16,6 +16,10 @@ _MAX_CODE_BYTES = 512 * 1024
 _LIBRARY = re.compile(
     r"/(site-packages|dist-packages|node_modules|lib(64)?/python3[^/]*)/"
     r"|^(/usr)?/(s?bin|lib\w*|share)/"
+)
+#: These get at a module in the same way as an import, but use more of it.
+_READS_SOURCE = re.compile(
+    r"get_?source|linecache|(pkgutil|loader_*)\.get_data|tokenize\.open|runpy"
 )
 _CODE = (".py", ".sql", ".sh", ".bash", ".r", ".js", ".rb", ".pl", ".jl", ".j2", ".jinja")
 
@@ -62,7 +66,7 @@ class FileContents:
                 content = Content(hashlib.file_digest(file, "sha256").hexdigest()[:32])
             else:
                 content = _describe(path, file.read(_MAX_CODE_BYTES + 1), use)
-            if version(os.fstat(descriptor)) != version(status):
+            if not is_untouched(path, version(status), os.fstat(descriptor)):
                 raise NotCacheable(f"{path} was being changed")
         if len(self._known) >= _MAX_REMEMBERED:
             self._known.clear()
@@ -100,5 +104,5 @@ def _describe(path: str, data: bytes, use: ModuleUse | None) -> Content:
     is_code = path.lower().endswith(_CODE) or text.startswith("#!")
     if not is_code or _LIBRARY.search(path):
         return Content(digest, mentioned_variables(text))
-    reads_source = any(word in text for word in ("getsource", "linecache", "get_data", "tokenize."))
+    reads_source = bool(_READS_SOURCE.search(text))
     return Content(digest, mentioned_variables(text), mentioned_clock(text), reads_source)

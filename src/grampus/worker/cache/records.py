@@ -15,7 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.cache.keys import first_difference
-from grampus.tasks.cache.stamps import ABSENT, is_within, listing, stamp, version
+from grampus.tasks.cache.stamps import ABSENT, is_untouched, is_within, listing, stamp, version
 from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse, NotCacheable
 
 #: Beyond this many bytes, the largest outside files are compared by their `version`.
@@ -169,7 +169,7 @@ def without_roots(text: str, roots: dict[str, str]) -> str:
 
 def _unchanged_size(path: str, seen: tuple[str, str]) -> int:
     kind, status = stamp(path)
-    if (kind, version(status)) != seen:
+    if kind != seen[0] or not is_untouched(path, seen[1], status):
         change = "was created" if seen[0] == ABSENT else "changed"
         raise NotCacheable(f"{path} {change} while it ran")
     return 0 if status is None else status.st_size

@@ -42,7 +42,8 @@ def used_code(source: bytes, used: Collection[str], is_home: bool) -> str | None
     except (SyntaxError, ValueError, RecursionError):
         return None
     imported = _imported_from_grampus(module)
-    module.body = [node for node in module.body if not _is_main_block(node)]
+    if any(isinstance(node, _Function) and _is_declared(node, imported) for node in module.body):
+        module.body = [node for node in module.body if not _is_main_block(node)]
     unused = [
         node
         for node in module.body
