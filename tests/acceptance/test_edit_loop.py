@@ -1,5 +1,8 @@
 """Trying an edit, rerunning an element and debugging a task repeat nothing else."""
 
+import subprocess
+import sys
+
 import pytest
 
 from grampus.errors import Refused
@@ -75,3 +78,65 @@ tasks:
         assert client.retry(run, element).tasks == ("fit", "best")
         assert client.wait(run).state == "SUCCEEDED"
         assert [int(each["n"]) for each in client.result(run, "fit")] == attempts
+
+
+def test_a_job_keeps_what_it_writes_and_its_checkpoints(ground, client, tmp_path):
+    (tmp_path / "job.sh").write_text(
+        "mkdir out; echo best > out/model; echo step > $1/epoch; touch 'a\\b'\n"
+        "head -c 2000000 /dev/zero > large\n"
+    )
+    options = ["--folder", str(tmp_path), "--max-kept", "1MiB"]
+    done = ground.cli("submit", *options, "sh", "job.sh", "{checkpoints}")
+    assert done.returncode == 0, done.stderr
+    assert "kept 2 files" in done.stderr
+    assert "large: the limit is 1 MiB" in " ".join(
+        each.text for each in client.run("last").warnings
+    )
+    target = tmp_path / "fetched"
+    ground.cli("run", "files", "last", "--to", str(target))
+    files = {str(x.relative_to(target)): x.read_text() for x in target.rglob("*") if x.is_file()}
+    assert files == {"out/model": "best\n", "_checkpoints/epoch": "step\n"}
+
+
+def debug(ground, *arguments, typed=""):
+    command = [*ground.base_command, "run", "debug", *arguments]
+    return subprocess.run(
+        command, input=typed, env=ground.env, cwd=ground.folder, text=True, capture_output=True
+    )
+
+
+def test_the_debugger_stops_at_the_exception_with_the_real_inputs(ground, client, failed):
+    assert "--yes" in debug(ground, failed.id, "report").stderr
+    done = debug(ground, failed.id, "report", "--yes", typed="p rows, total\nq\n")
+    assert "ZeroDivisionError" in done.stderr
+    assert "({('eu', 1): 20}, 20)" in done.stdout
+    assert done.returncode == 1
+    assert len(client.task(failed, "report").attempts) == 1
+
+
+def test_a_fix_can_be_tried_from_a_script(ground, failed, tmp_path):
+    (tmp_path / "sales.py").write_text(SALES.replace("DIVISOR", "8"))
+    done = debug(ground, failed.id, "report", "--code", tmp_path, "--to", tmp_path / "case")
+    assert done.returncode == 0, done.stderr
+    assert b"2.5" in subprocess.check_output([sys.executable, tmp_path / "case/debug.py"])
+
+
+def test_an_element_of_a_shell_task_gets_its_files_but_not_the_clusters_secrets(
+    ground, client, monkeypatch
+):
+    text = """
+workflow: scripts
+tasks:
+  make: {shell: echo made > a.txt, files: [a.txt]}
+  use:
+    map: [x, y]
+    env: {KEY: "{{ secrets.key }}"}
+    shell: echo {{ item }} $(cat {{ tasks.make.files }}/a.txt) $KEY; false
+"""
+    client.secrets.put("key", "correct horse battery")
+    run = client.start(ground.write("scripts.yaml", text), wait=True)
+    assert "use.0" in debug(ground, run.id, "use", "--yes").stderr
+    assert "SECRET_KEY" in debug(ground, run.id, "use.1", "--yes").stderr
+    monkeypatch.setitem(ground.env, "SECRET_KEY", "mine")
+    done = debug(ground, run.id, "use.1", "--yes", typed="echo in $GRAMPUS_TASK\n")
+    assert done.stdout == "y made mine\nin use.1\n", done.stderr

@@ -19,12 +19,13 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
+from grampus.errors import NotFound
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.reason_codes import Explanation
-from grampus.protocol import LogChunk, ReadLog, ServiceTraffic, Traffic
+from grampus.protocol import Invocation, LogChunk, ReadLog, ServiceTraffic, Traffic
 
 
 class ProposeCommands(Protocol):
@@ -124,6 +125,10 @@ class ReadTraffic(Protocol):
         """Returns counts and latencies of the requests to a service, summed over all gateways; None
         if the leader does not answer. `span`: ms of history to include."""
         ...
+
+
+async def _no_invocation(run: str, task: str) -> Invocation:
+    raise NotFound(f"run {run} has no task {task}")
 
 
 async def _no_answer(path: str, token: str) -> bytes | None:
@@ -374,6 +379,8 @@ class Backend:
     #: Returns the leader's bookings and queue, or, if there are wishes, only their problems. The
     #: result is empty if the leader does not answer.
     read_room: Callable[[Sequence[Wish]], Awaitable[Room]] = _no_room
+    #: Returns what a task of a run gets, without secrets and credentials.
+    read_invocation: Callable[[str, str], Awaitable[Invocation]] = _no_invocation
     #: The runs and attempts that this server has seen end.
     run_counts: RunCounts = field(default_factory=RunCounts)
     #: Returns the size of the copies of logs on this server. Called on a thread.

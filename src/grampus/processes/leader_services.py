@@ -64,6 +64,7 @@ from grampus.scheduler.workers.connections import WorkerConnections
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
 from grampus.scheduler.workers.reports import ReportWriter
+from grampus.scheduler.workers.task_inputs import read_invocation
 from grampus.server.alerts.delivery import Delivery
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from grampus.server.alerts.sender import NotificationSender
@@ -329,6 +330,7 @@ class LeaderServices:
             ask_service=self._gateway.ask,
             traffic=lambda: self._gateway.traffic,
             service_traffic=self.traffic,
+            read_invocation=partial(self._connections.run_readers.query, read_invocation),
             run_counts=self._run_counts,
             log_bytes=lambda: folder_bytes(self._log_folder),
             notes_limit=self._config.notes_limit,

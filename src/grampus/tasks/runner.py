@@ -91,6 +91,11 @@ def main(
     return code
 
 
+def execute(spec: Spec) -> Any:
+    """Returns the task's result, and lets its exceptions pass. It is for debuggers."""
+    return _run(spec, None, None)
+
+
 def receive_secrets(fd: int) -> None:
     """Reads the secrets of this attempt from a descriptor, and closes it, so that no process that
     the task starts can read them there."""

@@ -78,6 +78,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.LIST, "listRuns", "listBackfills"),
     **_rows(VIEWER, On.RUN, "getRun", "listTasks", "getTask", "listElements", "getResult"),
     **_rows(VIEWER, On.RUN, "getStory", "explainRun", "streamEvents", "readLogs"),
+    **_rows(AUTHOR, On.RUN, "getTaskInputs"),
     **_rows(VIEWER, On.RUN, "listRunMetrics", "listTaskFiles", "getTaskFile"),
     **_rows(OPERATOR, On.BODY, "startRun", "startRuns", "startBackfill", "previewBackfill"),
     **_rows(OPERATOR, On.RUN, "cancelRun", "pauseRun", "resumeRun", "retryRun"),

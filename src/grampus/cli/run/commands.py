@@ -24,6 +24,7 @@ from grampus.cli.run.arguments import (
     with_suggestion,
     workflow_file,
 )
+from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.parts import check_like, start_like
 from grampus.cli.run.summary import (
@@ -398,3 +399,4 @@ app.command("logs")(logs.logs)
 app.command("result")(result.result)
 app.command("metrics")(metrics.metrics)
 app.command("files")(files.files)
+app.command("debug")(debug)

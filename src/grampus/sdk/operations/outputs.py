@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from urllib.parse import urlencode
 
 import msgspec
 
@@ -64,6 +65,12 @@ class OutputOperations(RunOperations):
         """Returns encoding and size of a task's output, and its `value` if it is small and JSON."""
         path = f"/runs/{run_segment(run)}/tasks/{segment(task)}/result"
         return self._api.get(path, TaskResult)
+
+    def download_input(self, run: AnyRun, task: str, part: str, name: str, file: Path) -> None:
+        """Saves the code or an input of a task, for `grampus run debug`."""
+        query = urlencode({"part": part, "name": name})
+        path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/inputs?{query}"
+        self._transport.download(path, file)
 
     def result_bytes(self, run: AnyRun, task: str) -> bytes:
         """Returns the encoded output of a task: JSON, a pickle, or the executed

@@ -1,0 +1,122 @@
+"""Saves the code and the inputs of a task in a folder, with a script that runs it."""
+
+from __future__ import annotations
+
+import os
+import pprint
+import tempfile
+from pathlib import Path
+
+import msgspec
+
+from grampus.cli.output import note, short_size
+from grampus.domain.templates.references import FILES_INPUT
+from grampus.domain.templates.template import is_template
+from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
+from grampus.domain.workflow import Python, Shell, Task
+from grampus.errors import Refused
+from grampus.protocol import Invocation
+from grampus.sdk.client import Client
+from grampus.tasks.launch import identity_variables, plan
+from grampus.tasks.spec import Input, Spec, encode_spec
+from grampus.tasks.tracking.file_archive import MAX_BYTES, MAX_FILES
+from grampus.worker.staging.bundles import unpack_archive
+
+#: The folder with the run's version of the workflow.
+CODE = "code"
+_SCRIPT = """\
+# Runs one task with the inputs that it had in its run.
+import os
+import sys
+
+VARIABLES = {variables}
+
+if __name__ == "__main__":
+    from grampus.sdk.local_run.debugging import main
+
+    os.environ.update(VARIABLES)
+    os.environ["PATH"] = os.path.dirname(sys.executable) + os.pathsep + os.environ["PATH"]
+    os.chdir({cwd!r})
+    main()
+"""
+
+
+def read_task(client: Client, run: str, name: str) -> tuple[Invocation, Task]:
+    """Raises Refused for a task that can't run here."""
+    with tempfile.TemporaryDirectory(prefix="grampus-") as folder:
+        client.download_input(run, name, "invocation", "", path := Path(folder, "invocation"))
+        invocation = msgspec.msgpack.decode(path.read_bytes(), type=Invocation)
+    task = plan(invocation.spec).task
+    if not isinstance(task.action, Python | Shell) or task.endpoint is not None:
+        raise Refused(f"only Python and shell tasks can be debugged: see grampus run logs {run}")
+    if task.dynamic == "driver":
+        raise Refused(f"{name} is the workflow's function: name a call, or debug it with local()")
+    return invocation, task
+
+
+def save_case(
+    client: Client, invocation: Invocation, task: Task, folder: Path, code: Path | None
+) -> Path:
+    """Returns the path of the script. `code` takes the place of the run's code."""
+    (folder / "inputs").mkdir(parents=True)
+    (folder / CODE).mkdir()
+    if invocation.bundle is not None:
+        _save_archive(client, invocation, "code", "", folder / CODE)
+    root = str(code or folder / CODE)
+    spec = Spec(
+        run=invocation.run,
+        workflow=invocation.workflow,
+        version=invocation.version,
+        task=task,
+        attempt=invocation.attempt,
+        fencing_token=invocation.fencing_token,
+        params=msgspec.json.decode(invocation.params),
+        tick=invocation.tick,
+        tz=invocation.tz,
+        tick_start=invocation.tick_start,
+        states=invocation.states,
+        bundle=root,
+        inputs=_save_inputs(client, invocation, folder / "inputs"),
+    )
+    (folder / "spec.json").write_bytes(encode_spec(spec))
+    variables = plan(invocation.spec).plain_env | identity_variables(invocation)
+    variables["GRAMPUS_SPEC"] = str(folder / "spec.json")
+    variables["GRAMPUS_OUTPUT"] = str(folder / "output")
+    variables["GRAMPUS_METRICS"] = str(folder / "metrics")
+    if task.checkpoints:
+        note("note: the task starts without its checkpoints")
+        (folder / "checkpoints").mkdir()
+        variables[CHECKPOINTS_VARIABLE] = str(folder / "checkpoints")
+    # The runner enters a folder that is given as a template.
+    cwd = os.path.expanduser(task.cwd) if task.cwd and not is_template(task.cwd) else ""
+    text = _SCRIPT.format(variables=pprint.pformat(variables), cwd=os.path.join(root, cwd))
+    (folder / "debug.py").write_text(text, encoding="utf-8")
+    return folder / "debug.py"
+
+
+def _save_inputs(client: Client, invocation: Invocation, folder: Path) -> dict[str, Input]:
+    inputs = {}
+    for number, (name, value) in enumerate(invocation.inputs.items()):
+        if value.blob is not None:
+            note(f"downloading the result of {name} ({short_size(value.size)})")
+        path = folder / f"{number}.{value.encoding}"
+        client.download_input(invocation.run, invocation.task, "input", name, path)
+        inputs[name] = Input(value.encoding, path=str(path))
+    for name, hash in invocation.files.items():
+        # As on a worker, the files of the element `train.3` go to `train/3`.
+        task, target = name.partition(".")[0], folder.joinpath(*name.split("."))
+        target.mkdir(parents=True, exist_ok=True)
+        if hash:
+            note(f"downloading the files of {name}")
+            _save_archive(client, invocation, "files", name, target)
+        inputs[task + FILES_INPUT] = Input("json", msgspec.json.encode(str(folder / task)))
+    return inputs
+
+
+def _save_archive(
+    client: Client, invocation: Invocation, part: str, name: str, target: Path
+) -> None:
+    archive = target.with_suffix(".zip")
+    client.download_input(invocation.run, invocation.task, part, name, archive)
+    unpack_archive(archive, target.with_suffix(".aside"), target, limits=(MAX_FILES, MAX_BYTES))
+    archive.unlink()
