@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import mmap
 import os
 import stat
 import zipfile
@@ -74,12 +75,7 @@ def test_compiled_files_are_no_modification(bundle: Path) -> None:
     assert is_unmodified(str(bundle))
 
 
-@pytest.mark.parametrize("few", [0, 200], ids=["in a thread", "at once"])
-def test_only_an_unmodified_copy_is_reused(
-    bundle: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, few: int
-) -> None:
-    monkeypatch.setattr(work_folders_module, "_MAX_ENTRIES_INLINE", few)
-
+def test_only_an_unmodified_small_copy_is_reused(bundle: Path, tmp_path: Path) -> None:
     async def story() -> None:
         store, name = (
             WorkFolders(tmp_path / "copies", "one", WriteHistory(tmp_path / "habits")),
@@ -169,3 +165,60 @@ def test_a_modified_bundle_is_unpacked_again(tmp_path: Path) -> None:
     (copied,) = (tmp_path / "copies/one").iterdir()
     assert (copied / "flow.py").read_text() == "x = 1\n"
     assert len(os.listdir(tmp_path / "bundles")) == 1
+
+
+def write_mapped(at: Path) -> None:
+    with (at / "flow.py").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+        mapped[:1] = b"y"
+
+
+def link_folder(at: Path) -> None:
+    (at / "steps").rename(at / "steps-old")
+    (at / "steps").symlink_to("steps-old")
+    (at / "steps/run.sh").write_text("changed")
+
+
+LARGE_CHANGES = CHANGES | {
+    "mapped": write_mapped,
+    "folder linked": link_folder,
+    "replaced": lambda at: (at / "steps/run.sh").rename(at / "flow.py"),
+}
+
+
+def contents(folder: Path) -> dict[Path, object]:
+    return {x.relative_to(folder): x.is_file() and x.read_bytes() for x in folder.rglob("*")}
+
+
+@pytest.mark.parametrize("has_watches", [True, False])
+@pytest.mark.parametrize("change", LARGE_CHANGES)
+def test_a_change_in_a_large_copy_is_noticed_and_undone(
+    bundle: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: str, has_watches: bool
+) -> None:
+    monkeypatch.setattr(work_folders_module, "_MAX_ENTRIES_INLINE", 0)
+    history, name = WriteHistory(tmp_path / "habits"), str(bundle)
+    store = WorkFolders(tmp_path / "copies", "one", history)
+    if not has_watches:
+        store._watch._fd = -1
+
+    async def next_copy(path: str, function: str) -> str | None:
+        store.release(path, name, function)
+        while store._tasks:
+            await asyncio.wait(store._tasks, timeout=10)
+        return store.take(name)
+
+    async def story() -> None:
+        path = await store.create_copy(name)
+        for _ in range(2):
+            assert store.is_written(path, name) != has_watches
+            assert await next_copy(path, "reads") == path
+            LARGE_CHANGES[change](Path(path))
+            assert store.is_written(path, name)
+            if change == "gone" or not has_watches:
+                assert await next_copy(path, "writes") is None
+                return
+            assert await next_copy(path, "writes") == path
+            assert contents(Path(path)) == contents(bundle)
+            assert is_unmodified(path)
+
+    asyncio.run(story())
+    assert [history.never_writes(name, each) for each in ("reads", "writes")] == [True, False]

@@ -112,6 +112,35 @@ def copy(source: str, target: str) -> int:
     return count
 
 
+def is_modified_at(folder: str, paths: set[str]) -> bool:
+    """Returns True if a tree was modified at any of these paths, which start with "/"."""
+    parents = {path.rpartition("/")[0] for path in paths}
+    return not all(is_top_unmodified(folder + path) for path in paths | parents)
+
+
+def repair(source: str, target: str, paths: set[str]) -> None:
+    """Restores these paths of a copy, which start with "/". Raises TreeModified, OSError."""
+    # All sources have the same time, so Python wouldn't notice a stale compiled file.
+    compiled = {f"{path.rpartition('/')[0]}/{_CACHE}" for path in paths if path.endswith(".py")}
+    restored: list[str] = []
+    for path in sorted(paths | compiled, key=lambda path: path.split("/")):
+        if restored and path.startswith(f"{restored[-1]}/"):
+            continue
+        restored.append(path)
+        parent, _, name = path.rpartition("/")
+        if not is_top_unmodified(source + parent):
+            raise TreeModified(source)
+        if os.path.isdir(target + path) and not os.path.islink(target + path):
+            remove(target + path)
+        with suppress(FileNotFoundError):
+            os.unlink(target + path)
+        if os.path.isdir(source + path):
+            (_link_all if name == _CACHE else copy)(source + path, target + path)
+        elif os.path.exists(source + path):
+            _copy_file(source + path, target + path)
+        os.utime(target + parent, ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+
+
 def remove(folder: str) -> None:
     """Removes a tree, including read-only folders such as caches of packages. Ignores errors."""
     import shutil  # Imported late: each fork of a shim would have to map its memory.

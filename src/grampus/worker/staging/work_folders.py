@@ -3,7 +3,8 @@
 It is a copy of the unpacked bundle, from which the attempt also imports, or an empty folder. What
 an attempt writes there is not visible to others and is removed afterwards. A folder that was not
 modified (see `file_tree`) is reused by the next attempt, because one `mkdir` and one `rmdir` for
-each attempt make a large fan-out clearly slower.
+each attempt make a large fan-out clearly slower. The copy of a large bundle is watched instead of
+read, and is repaired where an attempt has changed it.
 
 Attempts of an earlier process of the worker may still use its folders. They are removed when the
 last of these attempts is over.
@@ -15,22 +16,26 @@ import asyncio
 import os
 from collections.abc import Coroutine
 from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.worker.process.file_tree import (
     copy,
+    is_modified_at,
     is_top_unmodified,
     is_unmodified,
     remove,
+    repair,
     subfolders,
 )
+from grampus.worker.staging.copy_watch import CopyWatch
 from grampus.worker.staging.write_history import WriteHistory
 
 #: How many unused folders are kept, for all bundles together.
 MAX_IDLE = 32
-#: Copies of larger bundles are checked for modifications in a thread.
+#: Copies of larger bundles are watched, or else checked in a thread.
 _MAX_ENTRIES_INLINE = 50
 #: Used in place of a bundle for empty folders.
 _NO_BUNDLE = ""
@@ -46,12 +51,14 @@ class WorkFolders:
         self._count = 0
         #: Bundle of each unused folder, the most recently used one last.
         self._idle: dict[str, str] = {}
-        #: Number of entries of each bundle.
-        self._sizes: dict[str, int] = {}
         #: The folders of each large bundle, relative to it.
         self._subfolders: dict[str, list[str]] = {}
         self._history = history
         self._tasks: set[asyncio.Task[None]] = set()
+
+    @cached_property
+    def _watch(self) -> CopyWatch:
+        return CopyWatch()
 
     def remove_old(self) -> None:
         """Removes the folders of earlier processes, because all their attempts are over."""
@@ -65,6 +72,7 @@ class WorkFolders:
             del self._idle[path]
             if os.path.isdir(path):  # Somebody may have removed it, to get room on the disk.
                 return path
+            self._discard(path, bundle)
         return None
 
     def take_empty(self) -> str:
@@ -81,12 +89,14 @@ class WorkFolders:
         was modified."""
         target = self._next()
         try:
-            self._sizes[bundle] = await asyncio.to_thread(copy, bundle, target)
-            if self._sizes[bundle] > _MAX_ENTRIES_INLINE and bundle not in self._subfolders:
+            size = await asyncio.to_thread(copy, bundle, target)
+            if size > _MAX_ENTRIES_INLINE and bundle not in self._subfolders:
                 self._subfolders[bundle] = await asyncio.to_thread(subfolders, target)
         except BaseException:
             self._start_task(_remove(target))
             raise
+        if bundle in self._subfolders:
+            self._watch.start(target, self._subfolders[bundle])
         return target
 
     def _next(self) -> str:
@@ -96,12 +106,11 @@ class WorkFolders:
         return f"{self._current}/{self._count}"
 
     def is_written(self, path: str, bundle: str | None) -> bool:
-        """Returns True if an attempt has changed its folder. The report waits for this, so in the
-        copy of a large bundle, it only notices files that were created, renamed or removed."""
-        names = self._subfolders.get(bundle or _NO_BUNDLE)
-        if names is None:
+        """Returns False if an attempt has certainly not changed its folder. It never reads a large
+        tree, because it runs on the event loop."""
+        if bundle not in self._subfolders:
             return not is_unmodified(path)
-        return not all(is_top_unmodified(path + name) for name in names)
+        return self._watch.changes(path) != set()
 
     def release(
         self, path: str, bundle: str | None, function: str, is_written: bool | None = None
@@ -110,8 +119,12 @@ class WorkFolders:
         function that has run there; "" for other tasks. `is_written` is what that method has
         returned, if it was called."""
         bundle = _NO_BUNDLE if bundle is None else bundle
-        if self._sizes.get(bundle, 0) > _MAX_ENTRIES_INLINE:
-            self._start_task(self._check_in_thread(path, bundle, function))
+        if bundle in self._subfolders:
+            if (changes := self._watch.changes(path)) == set():
+                self._recycle(path, bundle, function, True)
+            else:
+                self._watch.stop(path)
+                self._start_task(self._restore(path, bundle, function, changes))
         elif is_written is not None:
             self._recycle(path, bundle, function, not is_written)
         else:
@@ -122,19 +135,42 @@ class WorkFolders:
         is missing, or was given back with a change at its top."""
         self._recycle(path, bundle or _NO_BUNDLE, "", is_top_unmodified(path))
 
-    async def _check_in_thread(self, path: str, bundle: str, function: str) -> None:
-        self._recycle(path, bundle, function, await asyncio.to_thread(is_unmodified, path))
+    async def _restore(
+        self, path: str, bundle: str, function: str, changes: set[str] | None
+    ) -> None:
+        """Makes the copy of a large bundle ready for the next attempt, or removes it."""
+        if changes is None:
+            is_clean = await asyncio.to_thread(is_unmodified, path)
+            self._record(bundle, function, not is_clean)
+        else:
+            self._record(bundle, function, is_modified_at(path, changes))
+            try:
+                await asyncio.to_thread(repair, bundle, path, changes)
+                is_clean = True
+            except OSError:
+                is_clean = False
+        if is_clean:
+            self._watch.start(path, self._subfolders[bundle])
+        self._recycle(path, bundle, "", is_clean)
 
-    def _recycle(self, path: str, bundle: str, function: str, unmodified: bool) -> None:
+    def _record(self, bundle: str, function: str, has_written: bool) -> None:
         if function:
             with suppress(OSError):  # If this is not remembered, the function starts cold again.
-                self._history.record(bundle, function, not unmodified)
+                self._history.record(bundle, function, has_written)
+
+    def _recycle(self, path: str, bundle: str, function: str, unmodified: bool) -> None:
+        self._record(bundle, function, not unmodified)
         if unmodified:
             self._idle[path] = bundle
             if len(self._idle) <= MAX_IDLE:
                 return
             path = next(iter(self._idle))
-            del self._idle[path]
+            bundle = self._idle.pop(path)
+        self._discard(path, bundle)
+
+    def _discard(self, path: str, bundle: str) -> None:
+        if bundle in self._subfolders:
+            self._watch.stop(path)
         self._start_task(_remove(path))
 
     def _start_task(self, removal: Coroutine[Any, Any, None]) -> None:
