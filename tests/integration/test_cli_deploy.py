@@ -157,3 +157,16 @@ def test_a_deployment_without_git_says_what_it_lacks(grampus, monkeypatch):
     commit("Start")
     monkeypatch.setenv("PATH", "/nonexistent")
     assert "git is not installed" in grampus("deploy")
+
+
+def test_versions_that_only_change_project_files_are_folded(grampus):
+    for name in "abc":
+        Path(f"workflows/{name}.yaml").write_text(PLAIN.format(name))
+    for size in (1, 2, 17 << 20):
+        Path("data").write_bytes(bytes(size))
+        said = grampus("deploy")
+    assert "changed 4 workflows (only their files)\nDeployed" in said
+    assert "data: changed" in grampus("workflow diff a")
+    for flag, shown in (("", "31"), ("--all", "321")):
+        rows = grampus(f"workflow versions a {flag}").splitlines()[1:]
+        assert "".join(row[0] for row in rows) == shown

@@ -6,6 +6,7 @@ import pytest
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.deployments.commands import (
     Deployment,
@@ -34,7 +35,7 @@ def member(text):
         text = f"workflow: {text}\ntasks: {{a: {{shell: x}}}}"
     ((declared,), problems) = read_yaml(text, "f.yaml")
     assert not problems
-    workflow = declared.workflow
+    workflow = msgspec.structs.replace(declared.workflow, bundle=declared.bundle)
     needs, packed = required_apply_version(workflow), pack_definition(workflow.content())
     if workflow.service is None:
         return apply_workflow_command(1, workflow.name, needs, packed)
@@ -217,3 +218,18 @@ def test_a_pruned_workflow_that_is_rolled_back_can_be_pruned_again(site):
     assert site.names() == "abc"
     site.deploy("a", "b")
     assert site.names() == "ab"
+
+
+@pytest.mark.parametrize("is_whole", [True, msgspec.UNSET])
+def test_old_unused_versions_that_only_changed_files_are_deleted(is_whole):
+    site = Site()
+    for version in range(1, 31):
+        task = f"{{shell: {'x' if version < 7 else 'y'}, requires: ['./.#sha256={version:032}']}}"
+        text = f"workflow: w\nschedule: '0 * * * *'\nbundle: a{version:063}\ntasks: {{a: {task}}}"
+        site.deploy(text, is_whole=is_whole)
+        if version == 5:
+            site.do(SubmitRun(1, "k3v9x2m4q7ab", "w", 3, b"{}", "request", 0, 1))
+            site.do(StartBackfill(1, "b", "w", "w", 5, b"{}", "all", 0, 0, 1, 1, 1, "ann"))
+    kept = [1, 3, 5, 7, *range(11, 31)] if is_whole is True else range(1, 31)
+    assert site.query("SELECT version FROM workflow_version ORDER BY 1") == [(v,) for v in kept]
+    assert site.query("SELECT version FROM schedule") == [(30,)]

@@ -1,4 +1,4 @@
-import { useMemo } from "react"
+import { useMemo, useState } from "react"
 import { address } from "../api/http"
 import { usePages } from "../api/pages"
 import { CALM_MS, useRead } from "../api/queries"
@@ -30,11 +30,18 @@ export function VersionsTab({ name, current, chosen, base }: VersionsTabProps) {
   const { items } = versions
   const shown = chosen ?? current ?? items?.[0]?.version
   const previous = items?.find(({ version, trial }) => !trial && version < (shown ?? 0))?.version
+  const [isUnfolded, setUnfolded] = useState(false)
+  // Of consecutive versions that only changed project files, the newest stands for all.
+  const listed = items?.filter(
+    ({ version, origin }, at) =>
+      isUnfolded || version === shown || !(origin?.files_only && items[at - 1]?.origin?.files_only),
+  )
+  const folded = (items?.length ?? 0) - (listed?.length ?? 0)
   return (
     <div className="versions-tab">
       <div>
         <ProblemText error={versions.error} />
-        {items?.map(({ version, applied_at, trial, author, origin }) => (
+        {listed?.map(({ version, applied_at, trial, author, origin }) => (
           <a
             key={version}
             className="versions-tab-row"
@@ -53,6 +60,11 @@ export function VersionsTab({ name, current, chosen, base }: VersionsTabProps) {
             </span>
           </a>
         ))}
+        {folded > 0 && (
+          <button type="button" className="button plain" onClick={() => setUnfolded(true)}>
+            Show {number(folded)} more that only changed files
+          </button>
+        )}
         {versions.more && (
           <button type="button" className="button plain" onClick={versions.more}>
             Older versions

@@ -32,10 +32,6 @@ def definition_text(workflow: Workflow | None) -> str:
     return "" if workflow is None else dump(msgspec.convert(definition_fields(workflow), Workflow))
 
 
-def differs_beyond_files(old: Workflow, new: Workflow) -> bool:
-    return msgspec.structs.replace(old, bundle=new.bundle).content() != new.content()
-
-
 def definition_diff(old: Workflow | None, new: Workflow) -> str:
     return text_diff(definition_text(old), definition_text(new))
 

@@ -10,10 +10,10 @@ from grampus.api.definitions.remarks import remarks_on
 from grampus.api.deployments.differences import (
     CodeComparison,
     definition_diff,
-    differs_beyond_files,
 )
 from grampus.api.schemas.workflows.deployments import DeploymentChange
 from grampus.domain.access.visible import Visible
+from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Workflow
 from grampus.ledger.deployments.commands import Published
 from grampus.ledger.deployments.queries import read_origin

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
-from itertools import islice
+from itertools import groupby, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -213,7 +213,14 @@ def show(
 
 
 @app.command()
-def versions(connect: Connect, name: Name, output: Output = Format.text) -> None:
+def versions(
+    connect: Connect,
+    name: Name,
+    output: Output = Format.text,
+    unfolded: Annotated[
+        bool, typer.Option("--all", help="Don't fold versions that only changed files.")
+    ] = False,
+) -> None:
     """List the versions of a workflow, newest first.
 
     `grampus workflow show NAME --version N` shows one of them."""
@@ -233,11 +240,22 @@ def versions(connect: Connect, name: Name, output: Output = Format.text) -> None
             ago(each.applied_at, now),
             each.author or "",
             *([commit_text(each.origin), each.origin.branch if each.origin else ""] * has_commits),
-            _version_note(each),
+            f"{_version_note(each)} {_folded_note(older)}".strip(),
         )
-        for each in found
+        for each, *older in ([[each] for each in found] if unfolded else _folded(found))
     ]
     print_table(("VERSION", "APPLIED", "BY", *(["COMMIT", "BRANCH"] * has_commits), "NOTE"), rows)
+
+
+def _folded(versions: list[WorkflowVersion]) -> Iterator[list[WorkflowVersion]]:
+    """Groups consecutive versions that only changed the files of their project."""
+    for files_only, group in groupby(versions, lambda each: each.origin and each.origin.files_only):
+        members = list(group)
+        yield from [members] if files_only else ([each] for each in members)
+
+
+def _folded_note(older: list[WorkflowVersion]) -> str:
+    return f"[and {len(older)} more that only changed files: see --all]" if older else ""
 
 
 def _version_note(version: WorkflowVersion) -> str:

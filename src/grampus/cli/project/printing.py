@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from grampus.sdk.answers import Deployment, DeploymentChange, FileDiff
 
 _COUNTED = {"files": "with changed files", "same": "unchanged"}
+#: If more workflows than this only get new files, they share one line.
+_MAX_UNFOLDED = 3
 _COLOURS = {"+": "SUCCEEDED", "-": "FAILED", "@": "RUNNING"}
 
 
@@ -44,11 +46,19 @@ def _hunks(diff: str) -> Iterator[str]:
 def print_deployment(result: Deployment) -> None:
     """Prints a line for all that changes, in a plan with the differences, and a summary."""
     lines, shown = list[str](), set["FileDiff"]()
+    folded = [each for each in result.items if _has_only_new_files(each)]
+    is_folded = len(folded) > _MAX_UNFOLDED
     for each in result.items:
+        if is_folded and _has_only_new_files(each):
+            continue
         if each.change != "same" or each.notes:
             lines.append(_headline(each))
             lines += (f"    {escape(text)}" for text in each.notes)
             lines += (f"    {text}" for text in diff_lines(each.definition, each.files, shown))
+    if is_folded:
+        lines.append(f"changed {len(folded)} workflows (only their files)")
+        files = list(dict.fromkeys(file for each in folded for file in each.files))
+        lines += (f"    {text}" for text in diff_lines("", files, shown))
     counts = Counter(each.change for each in result.items)
     summary = ", ".join(f"{count} {_COUNTED.get(name, name)}" for name, count in counts.items())
     commit = f" at {result.commit[:8]}" if result.commit else ""
@@ -60,6 +70,10 @@ def print_deployment(result: Deployment) -> None:
         note("what is gone from the project keeps running; to remove it, add --prune")
     if result.dry_run and not result.refusals:
         note("this was a dry run: nothing was changed")
+
+
+def _has_only_new_files(item: DeploymentChange) -> bool:
+    return item.kind == "workflow" and item.change == "files" and not item.notes
 
 
 def _headline(item: DeploymentChange) -> str:

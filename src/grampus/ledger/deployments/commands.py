@@ -43,6 +43,8 @@ class Deployment(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: The ancestors of the commit, as far as the client knows them. Unset below ANCESTRY_VERSION,
     #: where servers cannot decode it, and if the client has sent none.
     ancestors: tuple[str, ...] | UnsetType = UNSET
+    #: True for a project in format 2. Otherwise unset, as it must be below ANCESTRY_VERSION.
+    is_whole: bool | UnsetType = UNSET
 
 
 class Deploy(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="deploy"):

@@ -15,7 +15,7 @@ import msgspec
 from grampus.ledger.access import audit
 from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION
 from grampus.ledger.commands import Refusal
-from grampus.ledger.deployments import guards, origins, settings
+from grampus.ledger.deployments import files_versions, guards, origins, settings
 from grampus.ledger.deployments.commands import (
     Changed,
     Deploy,
@@ -146,6 +146,8 @@ def _publish(
         )
         if created:
             origins.store_origin(tx, name, version, source, file, deployment.checkout)
+            if deployment.is_whole is True and before and tx.version >= ANCESTRY_VERSION:
+                files_versions.on_new_version(tx, name, before, version)
         results.append(Published(version, created, before, changes))
     return results
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import DEPLOYMENT_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION, TRIAL_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -19,6 +19,7 @@ class OriginView(Struct, frozen=True):
     committed_at: int | None
     dirty: int
     restored: int | None
+    files_only: int
 
 
 class MemberView(Struct, frozen=True):
@@ -38,9 +39,14 @@ def read_origins(queries: RunQueries, name: str, first: int, last: int) -> dict[
     """Returns the origins of these versions of a workflow, as far as they are known."""
     if not queries.has_version(DEPLOYMENT_VERSION):
         return {}
+    marked = (
+        "EXISTS (SELECT 1 FROM files_version WHERE workflow = o.workflow AND version = o.version)"
+    )
+    files_only = marked if queries.has_version(ANCESTRY_VERSION) else "0"
     rows = queries.database.query(
         "SELECT version, source, file, commit_id, branch, author, message, committed_at, dirty,"
-        " restored FROM version_origin WHERE workflow = ? AND version BETWEEN ? AND ?",
+        f" restored, {files_only} FROM version_origin o"
+        " WHERE workflow = ? AND version BETWEEN ? AND ?",
         (name, first, last),
     )
     return {version: OriginView(*fields) for version, *fields in rows}

@@ -29,6 +29,7 @@ class Origin(Struct, frozen=True, kw_only=True):
     `author`, `message`: those of the commit.
     `dirty`: whether files had changes that were not committed.
     `restored`: for a rollback, the version that it has brought back.
+    `files_only`: whether it differs from the version before only in the files of its project.
     """
 
     source: str = ""
@@ -40,6 +41,7 @@ class Origin(Struct, frozen=True, kw_only=True):
     committed_at: datetime | None = None
     dirty: bool = False
     restored: int | None = None
+    files_only: bool = False
 
 
 class WorkflowVersion(Struct, frozen=True, kw_only=True):

@@ -86,6 +86,7 @@ def deploy(
     }  # fmt: skip
     if source.takes_ancestors:
         options["ancestors"] = list_ancestors(project.root, checkout.commit, source.commit)
+        options["whole"] = project.whole is not None
     files = [_as_text(project.name_of(each.source)) for each in loaded]
     stored = {each.bundle for each in source.members}
     answer = _send(transport, loaded, files, options, dry_run, stored, file)

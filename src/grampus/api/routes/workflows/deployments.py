@@ -133,6 +133,8 @@ async def _deploy(
     await require_version(backend, DEPLOYMENT_VERSION, "deploying a project")
     if asked.ancestors is not None:
         await require_version(backend, ANCESTRY_VERSION, "a deployment with `ancestors`")
+    if asked.whole:
+        await require_version(backend, ANCESTRY_VERSION, "a deployment with `whole`")
     problems, caller, at = Problems(), uploads.rights.caller, backend.clock.now()
     workflows, members = await read_members(backend, uploads, items, author, problems)
     if not members:
@@ -147,6 +149,7 @@ async def _deploy(
         after=asked.after, older=asked.older, prune=asked.prune, take_over=asked.take_over,
         confirmed=asked.confirmed, by=author, barred=caller.barred,
         ancestors=msgspec.UNSET if asked.ancestors is None else tuple(asked.ancestors),
+        is_whole=asked.whole or msgspec.UNSET,
         patterns=(EVERYTHING,) if caller.is_admin else caller.patterns(Role.AUTHOR),
         is_admin=caller.is_admin and _may_configure(uploads, dry_run),
     )  # fmt: skip

@@ -70,6 +70,11 @@ class DeploymentOptions(Request):
         description="Ancestors of the commit, nearest first. They take precedence over times."
         " Send them only if the source has `takes_ancestors`.",
     )
+    whole: bool = Field(
+        False,
+        description="The bundles hold a whole project, so old, unused versions that only changed"
+        " files are deleted. Send it only if the source has `takes_ancestors`.",
+    )
 
 
 class DeploymentRequest(DeploymentOptions):

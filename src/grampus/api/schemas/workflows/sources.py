@@ -23,6 +23,7 @@ class OriginAnswer(Answer):
     committed_at: Time | None
     dirty: bool = Field(description="True if files had changes that were not committed.")
     restored: int | None = Field(description="For a rollback: the version that it brought back.")
+    files_only: bool = Field(description="True if only the files of its project have changed.")
 
 
 class DefinitionText(Answer):

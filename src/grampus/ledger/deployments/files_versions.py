@@ -1,0 +1,36 @@
+"""Marks the versions that only bring new project files, and deletes old ones that nothing uses.
+
+In format 2, every edit gives each workflow a version, which would keep its bundle forever.
+"""
+
+from __future__ import annotations
+
+from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.ledger.runs.apply.transaction import RunTransaction
+
+#: Number of the newest published versions that always stay.
+KEPT_VERSIONS = 20
+_UNUSED = """
+SELECT version FROM files_version f WHERE workflow = ?1
+AND version <= (SELECT version FROM workflow_version WHERE name = ?1 AND trial = 0
+    ORDER BY version DESC LIMIT 1 OFFSET ?2)
+AND version NOT IN (SELECT version FROM backfill WHERE workflow = ?1)
+AND NOT EXISTS (SELECT 1 FROM run r INDEXED BY run_by_workflow
+    WHERE r.workflow = ?1 AND r.seq > f.run_seq AND r.version = f.version)
+ORDER BY version
+"""
+
+
+def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> None:
+    workflow = tx.graph(name, version).workflow
+    if workflow.service is not None:
+        return  # See `services.old_versions`.
+    if not differs_beyond_files(tx.graph(name, before).workflow, workflow):
+        tx.db.execute(
+            "INSERT INTO files_version (workflow, version, run_seq)"
+            " SELECT ?, ?, value FROM meta WHERE key = 'run_seq'",
+            (name, version),
+        )
+    for (unused,) in tx.db.query(_UNUSED, (name, KEPT_VERSIONS)):
+        tx.db.execute("DELETE FROM workflow_version WHERE name = ? AND version = ?", (name, unused))
+        tx.forget_graph(name, unused)
