@@ -98,8 +98,11 @@ def test_a_repository_runs_as_it_is(tmp_path, index):
 
     with ground.up():
         assert submit() == f"company shop=1.0 tool=1.0 {commit}"
+        write_files(root, {".python-version": "3.99"})
+        commit = commit_all(root)
         cli("deploy", root)
         cli("run", "start", "reads", "--wait")
+        assert ".python-version asks for Python 3.99" in cli("run", "show", "last")
         for task in ("read", "reused"):
             result = json.loads(cli("run", "result", "last", task))
             assert result == ["company shop=1.0 tool=1.0", "team", ["sql/a.sql"]]

@@ -216,3 +216,38 @@ def test_the_preview_of_format_2_lists_what_would_change(tmp_path: Path) -> None
     assert "tasks of s would find a.csv at flows/a.csv" in notes
     assert "conf/db.ini would be sent" in notes
     assert "a.csv would be sent" not in notes
+
+
+def test_a_local_run_warns_about_files_that_stay_behind(tmp_path: Path) -> None:
+    body = "Path('c.csv').write_text(''); [Path(f'{x}.csv').read_text() for x in 'abc']"
+    text = flow("", "include=['b.csv']").replace("pass", body) + "w.local()"
+    files = {"flows/w.py": text, ".gitignore": "*.csv", "a.csv": "", "b.csv": ""}
+    write_files(tmp_path, FILES | files)
+    argv = [sys.executable, "flows/w.py"]
+    done = subprocess.run(argv, cwd=tmp_path, check=True, capture_output=True, timeout=60)
+    assert b"read a.csv, which workers don't get" in done.stderr
+
+
+def test_a_service_also_gets_what_its_packages_are_built_from(tmp_path: Path) -> None:
+    needed = {
+        "pyproject.toml": "project = {name = 'my-shop', dependencies = ['core']}\n"
+        "tool.uv = {package = true, sources.core.path = 'libs/core'}",
+        "flows/s.yaml": "service: s\nshell: serve\ninclude: [conf]\nrequires: pyproject.toml",
+        "README.md": "", "libs/core/core.py": "", "src/my_shop/__init__.py": "",
+    }  # fmt: skip
+    write_files(tmp_path, FILES | needed | {"libs/core2/a.py": ""})
+    sent = files_of(load(tmp_path / "flows/s.yaml")[0].bundle)
+    assert set(sent) == {*needed, "conf/db.ini", "setup.py"}
+
+
+@pytest.mark.parametrize("requires", ["pyproject.toml", "requirements.txt"])
+@pytest.mark.parametrize("field", ["dependencies = ['six']", "dynamic = ['dependencies']"])
+def test_uv_reads_its_own_settings(tmp_path: Path, requires: str, field: str) -> None:
+    files = {
+        "pyproject.toml": f"project.{field}\ntool.uv.override-dependencies = ['six<2']",
+        "requirements.txt": "-r pyproject.toml",
+        "flows/w.py": flow("", f"requires={requires!r}"),
+    }
+    write_files(tmp_path, FILES | files)
+    (line,) = load(tmp_path / "flows/w.py")[0].workflow.tasks[0].requires
+    assert line.startswith("./pyproject.toml#sha256=")

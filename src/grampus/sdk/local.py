@@ -15,7 +15,7 @@ import os
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import chdir, contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from datetime import date
@@ -58,6 +58,7 @@ from grampus.domain.workflow import (
 from grampus.errors import InvalidInput, UsageError
 from grampus.ids import run_id
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
+from grampus.sdk.loading.project.local_reads import in_project
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file, run_command
@@ -165,7 +166,7 @@ def run_local(
     folder = Path(os.path.abspath(flow.source)).parent
     root = format_2_root(folder)
     with (
-        chdir(root) if root else nullcontext(),
+        in_project(root, flow.source, traced.include) if root else nullcontext(),
         local_secrets(workflow, secrets or {}, connections or {}) as values,
         LocalTracking(run.metrics) as tracking,
     ):

@@ -14,7 +14,6 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
-from grampus.domain.definition.project_lines import PROJECT_FILES
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
@@ -165,7 +164,7 @@ def _with_whole_project(
     files = whole.files_for(path)
     is_service = read.workflow.service is not None
     if is_service and read.include:
-        files = [file for file in files if file.name in PROJECT_FILES]
+        files = sorted(set(files).intersection(whole.files_to_install(read.workflow)))
     needed = WholeFiles(whole, [*files, path], location, read.task_places)
     if is_service and not read.include:
         needed.add_note("", "any change in the project restarts it: list its files in `include`")

@@ -23,6 +23,7 @@ from grampus.domain.definition.project_lines import (
 from grampus.domain.definition.requirements import local_path, with_digest
 from grampus.domain.workflow import Task
 from grampus.sdk.tracing.uv_projects import (
+    has_dynamic_dependencies,
     local_paths,
 )
 
@@ -68,6 +69,8 @@ def _digest(archive: zipfile.ZipFile, path: str) -> str:
         paths = [os.path.normpath(folder + name) for name in (*PROJECT_FILES, *local_paths(read))]
         if not read(LOCK) and b"workspace" in read(PYPROJECT):
             paths = ["."]  # Only a lock file lists the folders of the members.
+        if not read(LOCK) and has_dynamic_dependencies(read):
+            paths = ["."]  # The build may read them from any file.
     for name in names:
         if any(each in (".", name) or name.startswith(f"{each}/") for each in paths):
             content = hashlib.sha256(archive.read(name)).digest()

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
 
@@ -54,17 +54,23 @@ _FOREIGN = {
     r"pylock(\.\w+)?\.toml|(pixi|uv)\.toml|pixi\.lock|conda-lock\.ya?ml": _BY_HAND,
     r".*\.(py|ipynb|json|cfg|ini)": _BY_HAND,
 }
+#: Returns the line that hands a file to uv on the workers, or None if it has to be read here.
+ForUv = Callable[[Path], str | None]
 
 
 def read_requirements(
-    path: Path, *, with_paths: bool = False, notes: list[Problem] | None = None
+    path: Path,
+    *,
+    with_paths: bool = False,
+    notes: list[Problem] | None = None,
+    for_uv: ForUv | None = None,
 ) -> tuple[str, ...]:
     """Returns the requirements of a file in canonical form. The name of a `pyproject.toml` may end
     with `[extras]` or `:group`. `with_paths`: whether a requirement may be a file or folder.
-    Warnings are added to `notes`.
+    Warnings are added to `notes`. `for_uv` is asked about this file and those that it includes.
 
     Raises InvalidInput with all problems."""
-    reader = _Reader(with_paths, [] if notes is None else notes)
+    reader = _Reader(with_paths, [] if notes is None else notes, for_uv)
     found = reader.read_file(path, 0, False)
     if reader.problems:
         raise InvalidInput(reader.problems)
@@ -98,7 +104,8 @@ def check_requirement(line: str, with_paths: bool = False) -> str:
 class _Reader:
     """Reads one file with all that it includes, and collects their problems."""
 
-    def __init__(self, with_paths: bool, notes: list[Problem]) -> None:
+    def __init__(self, with_paths: bool, notes: list[Problem], for_uv: ForUv | None) -> None:
+        self._for_uv = for_uv
         self._with_paths = with_paths
         self._notes = notes
         self._files = 0
@@ -108,6 +115,8 @@ class _Reader:
         """Returns the requirements of a file. With `is_constraint` each only limits what others
         require."""
         self._files += 1
+        if self._for_uv and not is_constraint and (line := self._for_uv(path)):
+            return [line]
         file = Path(without_selection(str(path)))
         place, found = display_path(str(file)), []
         for number, text in self._lines(file, _SELECTION.fullmatch(str(path)), place):

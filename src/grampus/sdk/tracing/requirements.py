@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -99,18 +100,25 @@ def _expand(
         if not os.path.isfile(base / file):
             where = "in the project's root" if root else "beside the workflow's"
             raise ValueError(f"there is no file {file} {where}")
-        home = (base / file).parent
-        path = os.path.relpath(base / name, base)
-        project = project_line(f"./{path}") if has_bundle and not path.startswith("../") else None
-        if project and not (home / LOCK).exists() and (lock := workspace_lock(home)):
-            notes.append(Problem(f"{lock} isn't used: require it from the root of the workspace"))
-        if project and is_uv_project(home):
-            notes += map(Problem, check_project(home, project))
-            yield f"./{path}"
-        else:
-            yield from read_requirements(base / name, with_paths=True, notes=notes)
+        for_uv = partial(_line_for_uv, base, root is not None, notes) if has_bundle else None
+        yield from read_requirements(base / name, with_paths=True, notes=notes, for_uv=for_uv)
+        project = project_line(f"./{os.path.relpath(base / name, base)}") if has_bundle else None
         if root and project and not project.folder and not project.group and is_package(root):
             yield ITSELF
+
+
+def _line_for_uv(base: Path, has_all_files: bool, notes: list[Problem], file: Path) -> str | None:
+    """Returns the line that hands a project below `base` to uv, if `file` belongs to one."""
+    path = os.path.relpath(file, base)
+    if path.startswith("../") or not (project := project_line(f"./{path}")):
+        return None
+    home = base / project.folder
+    if not (home / LOCK).exists() and (lock := workspace_lock(home)):
+        notes.append(Problem(f"{lock} isn't used: require it from the root of the workspace"))
+    if not is_uv_project(home, has_all_files=has_all_files):
+        return None
+    notes += map(Problem, check_project(home, project))
+    return f"./{path}"
 
 
 def _named_file(line: str, folder: Path) -> str | None:

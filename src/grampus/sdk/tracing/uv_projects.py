@@ -39,14 +39,28 @@ def _table(data: bytes, *keys: str) -> dict[str, Any]:
         return {}
 
 
-def is_uv_project(folder: Path) -> bool:
-    """Returns True if a project has a lock file, or settings for uv."""
+def is_uv_project(folder: Path, *, has_all_files: bool = False) -> bool:
+    """Returns True if a project has a lock file, or settings for uv. `has_all_files`: whether
+    workers get the whole project."""
     read = reader_of(folder)
     if read(LOCK):
         return True
-    if "dependencies" in str(_table(read(PYPROJECT), "project").get("dynamic")):
+    if has_dynamic_dependencies(read) and not has_all_files:
         return False  # uv would have to build the project, whose files may not be in the bundle.
     return bool(read("uv.toml") or _table(read(PYPROJECT), "tool", "uv"))
+
+
+def has_dynamic_dependencies(read: Read) -> bool:
+    return "dependencies" in str(_table(read(PYPROJECT), "project").get("dynamic"))
+
+
+def build_paths(folder: Path) -> list[str]:
+    """Returns the files and folders that build backends read by convention."""
+    name = str(_table(reader_of(folder)(PYPROJECT), "project").get("name"))
+    module = re.sub(r"[-.]", "_", name).lower()
+    patterns = ("README*", "LICEN[CS]E*", "setup.*", "requirements*")
+    found = [path.name for pattern in patterns for path in folder.glob(pattern)]
+    return [*found, module, f"{module}.py", f"src/{module}"]
 
 
 def is_package(folder: Path) -> bool:

@@ -16,8 +16,8 @@ from grampus.tasks.value import ExecutedNotebook
 
 _INSTALL = "pip install nbclient nbformat ipykernel"
 _INCLUDE = (
-    "to send a file with the workflow, add its path from the workflow's folder to `include`, such"
-    " as include: [data/*.csv]"
+    "cells start in the notebook's folder unless the task has `cwd`. If the file wasn't sent with"
+    " the workflow, add it to `include`, such as include: [data/*.csv]"
 )
 _NO_FOLDER = "cells see the files next to the notebook if its task has `folder: read` and no `cwd`"
 

@@ -55,6 +55,7 @@ from grampus.worker.staging.environment import api_environment, endpoint_environ
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies, SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
 from grampus.worker.staging.environments.images.image_launch import prepare_in_image
+from grampus.worker.staging.environments.project_python import python_warning
 from grampus.worker.staging.model_files import BadModel
 from grampus.worker.staging.needed_blobs import (
     BlobLost,
@@ -541,6 +542,10 @@ class Preparation:
             )
             for lost in staged.invocation.lost_attempts:
                 text = f"resumes without the files of attempt {lost}, which was lost"
+                append_warning(path, text)
+            if staged.bundle and (
+                text := python_warning(task, self._bundles.folder(staged.bundle))
+            ):
                 append_warning(path, text)
         if task.files or task.mlflow or max_kept(task.env):
             staged.keeps_files = staged.has_files_folder = True

@@ -12,7 +12,8 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from grampus.domain.definition.import_path import IMPORT_PATH
-from grampus.domain.definition.project_lines import project_line
+from grampus.domain.definition.project_lines import PROJECT_FILES, is_itself, project_line
+from grampus.domain.definition.requirements import local_path
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.workflow import Notebook, Python, Workflow
 from grampus.errors import Problem
@@ -24,6 +25,7 @@ from grampus.sdk.loading.project.git import absent_paths, version_files
 from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages, unsent_files
 from grampus.sdk.loading.required_files import Digests
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
+from grampus.sdk.tracing.uv_projects import build_paths, local_paths, reader_of
 from grampus.system.project_root import PROJECT_FILE, find_root
 from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
 from grampus.system.text_files import display_path
@@ -71,6 +73,20 @@ class WholeProject:
 
     def _files_without(self, folders: tuple[str, ...]) -> list[Path]:
         return [path for path in self.files if not str(path).startswith(folders)]
+
+    def files_to_install(self, workflow: Workflow) -> list[Path]:
+        """Returns the files that workers need to install a workflow's `requires`."""
+        paths = {".python-version"}
+        for line in {line for task in workflow.tasks for line in task.requires}:
+            if project := project_line(line):
+                members = local_paths(reader_of(self.root / project.folder))
+                paths.update(os.path.normpath(project.folder + name) for name in members)
+            elif is_itself(line):
+                paths.update(build_paths(self.root))
+            elif path := local_path(line):
+                paths.add(path)
+        tops = tuple(f"{self.root / path}/" for path in paths)
+        return [x for x in self.files if x.name in PROJECT_FILES or f"{x}/".startswith(tops)]
 
     def files_below(self, folder: Path) -> list[Path]:
         """Returns the files in a folder, without those of projects nested in it."""
@@ -140,7 +156,9 @@ class WholeProject:
         return [os.path.relpath(x, self.root) for x in self.files if not self.rule.is_tracked(x)]
 
     def notes(self, sent: dict[Path, None]) -> Iterator[Problem]:
-        """Yields how the files that are sent differ from those in git."""
+        """Yields how the files that are sent differ from those in git, and other warnings."""
+        if wanted := unmet_pin(self.root):
+            yield Problem(f"this is Python {THIS_PYTHON}, but {wanted}: {USE_UV}", self._at)
         if untracked := [name for name in self._untracked if self.root / name in sent]:
             yield Problem(f"sending files that git doesn't track: {listed(untracked)}", self._at)
         if withheld := [name for name in self._selection.withheld if self.root / name not in sent]:
@@ -216,8 +234,6 @@ class WholeFiles(SourceFiles):
                 self.add_problem("", f"{text}: add it to `include`")
         if wanted := unmet_requirement(self.folder):
             self.add_problem("", f"was imported with Python {THIS_PYTHON}, but {wanted}: {USE_UV}")
-        elif wanted := unmet_pin(self.folder):
-            self.add_note("", f"was imported with Python {THIS_PYTHON}, but {wanted}: {USE_UV}")
         lines = (project_line(line) for task in workflow.tasks for line in task.requires)
         if any(line and not line.folder for line in lines):
             for text in self._project.packages.check(reads):

@@ -1,0 +1,24 @@
+"""Finds out whether a task runs with another Python than its project asks for."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from pathlib import Path
+
+from grampus.domain.workflow import Notebook, Python, Task
+from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
+
+
+def python_warning(task: Task, bundle: str) -> str:
+    """Returns a warning for the run, or "". `bundle` is the folder of the unpacked bundle."""
+    uses_python = task.requires or isinstance(task.action, Python | Notebook)
+    return _warning(bundle) if uses_python and not (task.image or task.python) else ""
+
+
+@lru_cache(maxsize=64)
+def _warning(bundle: str) -> str:
+    wanted = unmet_requirement(Path(bundle)) or unmet_pin(Path(bundle))
+    return wanted and (
+        f"runs with the worker's Python {THIS_PYTHON}, but {wanted}: start the worker with that"
+        " version, or use a container image"
+    )
