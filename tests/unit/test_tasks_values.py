@@ -1,5 +1,6 @@
 """Pickled results arrive unchanged, carry their files, and describe themselves."""
 
+import asyncio
 import io
 import os
 import pickle
@@ -7,6 +8,8 @@ import tracemalloc
 from dataclasses import dataclass
 from decimal import Decimal
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import numpy as np
 import pandas as pd
@@ -27,6 +30,8 @@ from grampus.tasks.values import room
 from grampus.tasks.values.preview import preview_of
 from grampus.tasks.values.reading import ResultReader
 from grampus.tasks.values.writing import write_result
+from grampus.worker.staging.staged_attempts import RunningAttempt
+from grampus.worker.staging.waiting_results import WaitingResults
 
 SECRET = "correct horse battery staple"
 
@@ -139,13 +144,20 @@ def test_a_lazy_frame_is_refused(store):
         passed_on(result, 0, bool)
 
 
-def test_a_result_waits_for_room(store, monkeypatch, capsys):
-    free = iter([1 << 30, 1 << 30, 0, 0, 0])
+def test_a_result_waits_for_room_and_the_worker_says_so(store, tmp_path, monkeypatch, capsys):
+    free, reasons = iter([1 << 30, 1 << 30, 0, 0, 0]), {}
+    running, transfer = [RunningAttempt(7, "scratch", 0)], AsyncMock()
+    worker = WaitingResults(running.copy, tmp_path.joinpath, transfer, reasons.__setitem__)
     monkeypatch.setattr(disk_space, "free_and_reserve", lambda _: (next(free, 1 << 30), 0))
-    monkeypatch.setattr(room, "CHECK_INTERVAL_S", 0)
+    clock = SimpleNamespace(monotonic=float, sleep=lambda _: asyncio.run(worker.check()))
+    monkeypatch.setattr(room, "time", clock)
     monkeypatch.setenv("GRAMPUS_ATTEMPT", "1")
     assert load(store(np.ones(200_000))).sum() == 200_000
     assert "no room for its result" in capsys.readouterr().err
+    assert "no room for its result" in reasons[7]
+    asyncio.run(worker.check())
+    assert reasons == {7: ""}
+    transfer.make_room.assert_awaited_once()
 
 
 def test_another_version_of_a_library_is_a_warning(store, monkeypatch, capsys):

@@ -14,6 +14,7 @@ import logging
 import os
 import sys
 from collections.abc import Callable, Coroutine, Sequence
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -67,6 +68,7 @@ from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempts import StagedAttempts
 from grampus.worker.staging.unused_copies import remove_unused_copies
+from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 from grampus.worker.task_logs.log_sender import LogSender
@@ -189,6 +191,9 @@ class Worker:
             self._handle_inputs,
             self._on_log_without_launch,
             self._gpus,
+        )
+        self._waiting_results = WaitingResults(
+            self._staged.running, self._tracking.scratch_folder, transfer, self._shared.set_waiting
         )
         self._health = WorkerHealth(preparation.trouble)
         self._journal = Journal.open(folder / JOURNAL_FILE)
@@ -313,7 +318,10 @@ class Worker:
                         self._health.run(self._report_health),
                         keep_running("sending logs", self._log_sender.run),
                         keep_running("recording the times of logs", self._time_recorder.run),
-                        keep_running("limiting metrics", self._tracking.enforce_caps),
+                        keep_running(
+                            "watching the disk use of attempts",
+                            partial(self._tracking.enforce_caps, self._waiting_results.check),
+                        ),
                         keep_running("removing files of deleted runs", self._deleted_runs.run),
                         keep_running(
                             "removing unused working copies",

@@ -27,7 +27,7 @@ from grampus.tasks.values.carried_files import OWN, RECEIVED, CarriedFiles, walk
 from grampus.tasks.values.memory import MIN_MAPPED_BYTES
 from grampus.tasks.values.pickler import ResultPickler
 from grampus.tasks.values.preview import preview_of
-from grampus.tasks.values.room import wait_for_room
+from grampus.tasks.values.waiting_result import wait_with_result
 
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
@@ -45,12 +45,12 @@ def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
     # Workers of earlier releases name no scratch folder, and need a header.
     if encoded := encode_plain(result) if spec.scratch else encode(result, spec.outlined):
         if len(encoded[1]) > MIN_MAPPED_BYTES:
-            wait_for_room(os.path.dirname(output), len(encoded[1]), "its result")
+            wait_with_result(os.path.dirname(output), len(encoded[1]), spec.scratch)
         write_value(output, *encoded)
         names_folder = own in encoded[1]
     else:
         files = _files_of(spec, folder)
-        names_folder = _write_patiently(output, result, files, spec.outlined, own)
+        names_folder = _write_patiently(output, result, files, spec, own)
         paths = [path for path, name in files.names.items() if not name]
     if names_folder or paths:
         from grampus.tasks.returned_paths import record_returned_paths
@@ -120,13 +120,13 @@ class _Output:
 
 
 def _write_patiently(
-    path: str, result: Any, files: CarriedFiles, outlined: bool, sought: bytes
+    path: str, result: Any, files: CarriedFiles, spec: Spec, sought: bytes
 ) -> bool:
     """Starts over when a full disk has room again. Returns True if the pickle contains `sought`."""
     for _ in range(_MAX_TRIES):
         output = _Output(path, sought)
         try:
-            _write_pickle(output, result, files, outlined)
+            _write_pickle(output, result, files, spec.outlined)
             return output.has_found
         except Exception as error:
             output.discard()
@@ -134,7 +134,7 @@ def _write_patiently(
                 raise
             if not isinstance(error, OSError) or error.errno not in FULL_DISK:
                 raise not_picklable(result, error) from error
-        wait_for_room(os.path.dirname(path), output.needed + _PIECE_BYTES, "its result")
+        wait_with_result(os.path.dirname(path), output.needed + _PIECE_BYTES, spec.scratch)
     raise TaskFailure("the disk, or the quota on it, has no room for its result")
 
 

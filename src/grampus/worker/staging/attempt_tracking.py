@@ -206,11 +206,12 @@ class AttemptTracking:
                 if (stem := name.replace(".", "/", 1)) not in known:
                     self.release(stem)
 
-    async def enforce_caps(self) -> None:
-        """Limits the size of metrics files, until it is cancelled."""
+    async def enforce_caps(self, check_more: Callable[[], Awaitable[None]]) -> None:
+        """Limits the size of metrics files and calls `check_more`, until it is cancelled."""
         while True:
             await asyncio.sleep(CAP_INTERVAL_S)
             await asyncio.to_thread(self.metrics.enforce_caps)
+            await check_more()
 
     def folder_of(self, stem: str) -> Path:
         return self._folder / stem.replace("/", ".")
