@@ -33,6 +33,7 @@ NAMES = (
     "workers",
     "logs",
     "flows",
+    "dynamic",
     *("checksum", "commands", "console", "gateway", "serving", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
@@ -47,6 +48,7 @@ NAMES = (
     "metrics",
 )
 BRIEF = {
+    "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],
     "nightly": ["1"],
     "workers": ["--workers", "200"],

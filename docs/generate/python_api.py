@@ -19,6 +19,7 @@ _SECTIONS = {
     "Task types": "shell http sql notebook score wait sleep approve start",
     "Dependencies": "either failed ended state default",
     "Schedules": "cron every after on_event template",
+    "Dynamic workflows": "Future now TaskFailed Cancelled",
     "Services": "service model_service",
     "Errors": "GrampusError InvalidInput",
     "Inside a task": "context Context NotYet",

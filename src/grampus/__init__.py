@@ -19,6 +19,9 @@ Declare a workflow with `workflow`, and its tasks with `task`, `shell`, `http`, 
 workflow. To branch on how other tasks ended, use `either`, `failed`, `ended`, `state` and
 `default`.
 
+`@workflow(dynamic=True)` runs as plain Python on real results. See `Future`, `now`, `TaskFailed`
+and `Cancelled`.
+
 Schedule a workflow with `cron`, `every`, `after` or `on_event`. Configure retries with `Retry`, and
 alerts with `Notify` and `Deadline`.
 
@@ -46,6 +49,8 @@ if TYPE_CHECKING:
     from grampus.sdk.declarations.timing import after, cron, every, on_event, template
     from grampus.sdk.declarations.upstream import default, either, ended, failed, files, state
     from grampus.sdk.declare import Retry, task
+    from grampus.sdk.dynamic.current import now
+    from grampus.sdk.dynamic.futures import Cancelled, Future, TaskFailed
     from grampus.sdk.fetched_folders import fetch_folder
     from grampus.sdk.flow import Deadline, Notify, workflow
     from grampus.sdk.service_declarations.model_service import model_service
@@ -55,14 +60,17 @@ if TYPE_CHECKING:
     from grampus.tasks.tracking.metric_writer import log_metric, log_metrics
 
 __all__ = [
+    "Cancelled",
     "Client",
     "Context",
     "Deadline",
+    "Future",
     "GrampusError",
     "InvalidInput",
     "NotYet",
     "Notify",
     "Retry",
+    "TaskFailed",
     "after",
     "approve",
     "context",
@@ -80,6 +88,7 @@ __all__ = [
     "model_service",
     "models",
     "notebook",
+    "now",
     "on_event",
     "score",
     "service",
@@ -97,14 +106,17 @@ __all__ = [
 
 #: The module of each public name.
 _MODULES = {
+    "Cancelled": "grampus.sdk.dynamic.futures",
     "Client": "grampus.sdk.client",
     "Context": "grampus.sdk.context",
     "Deadline": "grampus.sdk.flow",
+    "Future": "grampus.sdk.dynamic.futures",
     "GrampusError": "grampus.errors",
     "InvalidInput": "grampus.errors",
     "NotYet": "grampus.tasks.failure",
     "Notify": "grampus.sdk.flow",
     "Retry": "grampus.sdk.declare",
+    "TaskFailed": "grampus.sdk.dynamic.futures",
     "after": "grampus.sdk.declarations.timing",
     "approve": "grampus.sdk.approvals",
     "context": "grampus.sdk.context",
@@ -125,6 +137,7 @@ _MODULES = {
     "service": "grampus.sdk.service_declarations.service",
     "shell": "grampus.sdk.calls",
     "notebook": "grampus.sdk.calls",
+    "now": "grampus.sdk.dynamic.current",
     "on_event": "grampus.sdk.declarations.timing",
     "should_stop": "grampus.sdk.stop_notice",
     "sleep": "grampus.sdk.calls",

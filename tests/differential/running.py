@@ -36,7 +36,7 @@ def imported(path: Path, grampus: str = "grampus"):
 def plain_results(path: Path, other_params: bool) -> list[str]:
     plain_grampus.calls.clear()
     with imported(path, plain_grampus.__name__) as module:
-        module.flow(**(module.OTHER if other_params else {}))
+        plain_grampus.run(module.flow, module.OTHER if other_params else {})
     return [result for name, result in plain_grampus.calls if name == "show"]
 
 

@@ -8,6 +8,7 @@ import { useNow } from "../parts/time"
 import { useTitle } from "../parts/title"
 import { RunQuestions } from "../questions/question_form"
 import { go, runPath, useHashSearch } from "../routes/hash"
+import { Calls } from "../run/calls"
 import { Graph } from "../run/graph"
 import { Head } from "../run/head"
 import { Inspector } from "../run/inspector"
@@ -92,7 +93,11 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
       <ProblemText error={isDeleted ? null : tasksError} />
       {rows && (
         <div className={rows.length === 1 ? "run-parts run-single" : "run-parts"}>
-          <Graph run={run} tasks={rows} selected={selected} onSelect={select} now={now} />
+          {rows[0]?.rules?.includes("dynamic") ? (
+            <Calls key={run.id} run={run} selected={element} onSelect={select} now={now} />
+          ) : (
+            <Graph run={run} tasks={rows} selected={selected} onSelect={select} now={now} />
+          )}
           <TaskPanel run={run} tasks={rows} selected={selected} onSelect={select} now={now} />
           {task && (
             <Inspector

@@ -24,6 +24,8 @@ export interface Tasks {
   error: Problem | null
 }
 
+const isUncalled = (task: Task) => task.rules?.includes("called") && !task.elements?.total
+
 /** Reads the tasks of a run. `asked` is the task in the address; without it the page chooses one. */
 export function useTasks(run: Run | undefined, asked: string | undefined): Tasks {
   // All attempts of a large run would be megabytes a second, so that it is read as columns.
@@ -37,7 +39,7 @@ export function useTasks(run: Run | undefined, asked: string | undefined): Tasks
     { isFixed: true },
   )
   const rows = useMemo(() => {
-    if (list.data) return rowsOfTasks(list.data.items)
+    if (list.data) return rowsOfTasks(list.data.items.filter((task) => !isUncalled(task)))
     return graph.data && columns.data ? rowsOfColumns(graph.data, columns.data) : null
   }, [list.data, graph.data, columns.data])
   const element = rows && asked ? taskOfElement(rows, asked) : undefined

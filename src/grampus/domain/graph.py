@@ -291,5 +291,7 @@ def find_cycles(tasks: Iterable[Task], limit: int = 20) -> list[list[str]]:
 def rules_of(task: Task) -> tuple[str, ...]:
     """Returns the fields of a task that contain conditions other than the success of upstream
     tasks."""
+    if task.dynamic:
+        return ("dynamic" if task.dynamic == "driver" else "called",)
     fields = ("when", "either", "failed", "ended", "cleanup", "optional")
     return tuple(name for name in fields if getattr(task, name))

@@ -14,6 +14,7 @@ from typing import Any
 from grampus.domain.workflow import Http, Notebook, Score, Shell, Sleep, Sql, Wait
 from grampus.errors import UsageError
 from grampus.ids import is_name
+from grampus.sdk.dynamic.current import current_caller, refuse_graph_task
 from grampus.sdk.tracing import field_reader
 from grampus.sdk.tracing.refs import UNKNOWN, Computed, expression_of
 from grampus.sdk.tracing.trace import Trace, current_trace
@@ -317,11 +318,17 @@ def sleep(duration: str | int | float, *, name: str | None = None, **options: An
 
         sleep("5m", after=[started])
 
+    In a dynamic workflow, it pauses the function without a slot, and a replay doesn't wait again.
+
     `duration`: seconds, or a string such as "90s" or "1h30m".
     `name`: defaults to "sleep", then "sleep_2", and so on.
     `options`: the options of `TaskFunction.options` except `python`, plus `map`: a list to run the
         task over. Templates see the current element as `{{ item }}`.
     """
+    if current_trace() is None and (caller := current_caller()) is not None:
+        if options:
+            caller.refuse("in a dynamic workflow, sleep() takes no options")
+        return caller.sleep(field_reader.duration(duration))
     trace = active_trace("sleep")
     node = trace.claim_name(name or "sleep", explicit=name is not None)
     made = trace.reader.read_fields(
@@ -378,6 +385,7 @@ def active_trace(kind: str) -> Trace:
     """Returns the trace of the workflow function that runs. Raises UsageError without one."""
     trace = current_trace()
     if trace is None:
+        refuse_graph_task(kind)
         raise UsageError(f"{kind}() declares a task: call it inside a function with @workflow")
     return trace
 

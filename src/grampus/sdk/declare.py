@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import timedelta
-from typing import Any, Generic, ParamSpec, TypeVar, cast, overload
+from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
+from grampus.sdk.dynamic.current import HasTarget, Target, current_caller, submit
+from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
 from grampus.sdk.tracing.trace import Trace, current_trace
@@ -23,6 +25,7 @@ from grampus.tasks.cache.hints import watch_function
 
 P = ParamSpec("P")
 R = TypeVar("R")
+T = TypeVar("T")
 
 #: Seconds, a timedelta, or text such as "500ms", "90s", "10m" or "1h30m".
 Duration = str | int | float | timedelta
@@ -61,11 +64,19 @@ class Retry:
         return {field.name: getattr(self, field.name) for field in fields(self)}
 
 
-class TaskFunction(Generic[P, R]):
+_Result = TypeVar("_Result", covariant=True)
+
+
+class _Wraps(Protocol[_Result]):
+    def __call__(self, *args: Any, **kwargs: Any) -> _Result: ...
+
+
+class TaskFunction(HasTarget, Generic[P, R]):
     """A function with `@task`.
 
     Inside a workflow function, a call adds a node to the graph and returns a reference to its
-    future output. Anywhere else, a call is one of the plain function (`__wrapped__`).
+    future output. In a dynamic workflow, it runs the task and returns its result. Anywhere else, it
+    calls the plain function (`__wrapped__`).
     """
 
     __wrapped__: Callable[P, R]
@@ -77,6 +88,8 @@ class TaskFunction(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         trace = current_trace()
         if trace is None:
+            if (caller := current_caller()) is not None:
+                return cast("R", caller.call(self._target, (args, kwargs)))
             return self.__wrapped__(*args, **kwargs)
         trace.on_called(self)
         return cast("R", _add(trace, self.__wrapped__, self._options, args, kwargs))
@@ -87,6 +100,33 @@ class TaskFunction(Generic[P, R]):
     def __reduce__(self) -> str:
         return self.__wrapped__.__qualname__
 
+    @property
+    def _target(self) -> Target:
+        return Target(self.__wrapped__, self._options)
+
+    # The last overload accepts futures in place of arguments, which `P` can't express.
+    @overload
+    def submit(self: _Wraps[Coroutine[Any, Any, T]], *args: Any, **kwargs: Any) -> Future[T]: ...
+    @overload
+    def submit(self, *args: P.args, **kwargs: P.kwargs) -> Future[R]: ...
+    @overload
+    def submit(self, *args: Any, **kwargs: Any) -> Future[R]: ...
+    def submit(self, *args: Any, **kwargs: Any) -> Future[Any]:
+        """In a dynamic workflow, starts the task and returns its `Future` without waiting.
+
+            left, right = count.submit("a.txt"), count.submit("b.txt")
+            total = left.result() + right.result()
+
+        The arguments can contain other futures. The task then starts once it has their results.
+        """
+        return submit(self._target, (args, kwargs))
+
+    @overload
+    def map(
+        self: _Wraps[Coroutine[Any, Any, T]], items: Any = ..., /, *args: Any, **kwargs: Any
+    ) -> list[T]: ...
+    @overload
+    def map(self, items: Any = ..., /, *args: Any, **kwargs: Any) -> list[R]: ...
     def map(self, items: Any = ..., /, *args: Any, **kwargs: Any) -> Any:
         """Runs the task once for each element of a list, and returns the list of results.
 
@@ -114,6 +154,8 @@ class TaskFunction(Generic[P, R]):
 
         trace = current_trace()
         if trace is None:
+            if (caller := current_caller()) is not None:
+                return caller.map(self._target, items, call_with)
             return [function(*given, **named) for given, named in map(call_with, strictly(items))]
         from grampus.sdk.tracing.recorder import needs_expression
 
@@ -187,6 +229,8 @@ class TaskFunction(Generic[P, R]):
             trace.on_called(self)
             if "when" in given or "cleanup" in given:
                 trace.expect_call(found)
+        elif (caller := current_caller()) is not None:
+            caller.check_options(self.__wrapped__.__name__, given)
         return found
 
 

@@ -27,6 +27,8 @@ from grampus.sdk.declarations.timing import Timing
 from grampus.sdk.declarations.timing import cron as cron  # Programs import these from this module.
 from grampus.sdk.declarations.timing import every as every
 from grampus.sdk.declare import Duration, TaskFunction, first_line
+from grampus.sdk.dynamic.current import HasTarget, Target, current_caller, submit
+from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
@@ -43,6 +45,7 @@ from grampus.tasks.cache.hints import watch_function
 
 if TYPE_CHECKING:
     from grampus.sdk.local import LocalRun
+    from grampus.tasks.spec import Spec
 
 
 @dataclass(frozen=True)
@@ -88,7 +91,7 @@ class Notify:
         return {"on": self.on, "to": self.to}
 
 
-class WorkflowFunction:
+class WorkflowFunction(HasTarget):
     """A function with `@workflow`.
 
     `local()` runs the workflow in this process; `Client().start(function)` and the commands
@@ -123,6 +126,8 @@ class WorkflowFunction:
         The options are the same as for `start.options`.
         """
         start.options(**options)  # Raises TypeError for others.
+        if current_trace() is None and (caller := current_caller()) is not None:
+            caller.check_options(self.__wrapped__.__name__, options)
         same = copy.copy(self)
         same._start_options = {**self._start_options, **options}
         return same
@@ -137,6 +142,8 @@ class WorkflowFunction:
         """
         trace = current_trace()
         if trace is None:
+            if (caller := current_caller()) is not None:
+                return caller.map(self._target, items, lambda item: ((item, *args), kwargs))
             raise UsageError("map() declares a task: call it inside a function with @workflow")
         options = {**self._start_options, "map": trace.as_list(items)}
         arguments = (Item(trace, ITEM), *args)
@@ -146,11 +153,32 @@ class WorkflowFunction:
         trace = current_trace()
         if trace is not None:
             return call_workflow(trace, self, self.name, self._start_options, args, kwargs)
+        if (caller := current_caller()) is not None:
+            return caller.call(self._target, (args, kwargs))
         name = self.__wrapped__.__name__
         raise UsageError(
             f"a workflow cannot be called: run it here with {name}.local(), or apply its file with "
             f"`grampus workflow apply`"
         )
+
+    def submit(self, *args: object, **kwargs: object) -> Future[Any]:
+        """In a dynamic workflow, starts a run of this one and returns its `Future`."""
+        return submit(self._target, (args, kwargs))
+
+    @property
+    def _target(self) -> Target:
+        return Target(self.__wrapped__, self._start_options, self.name, self._to_params)
+
+    def _to_params(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        from grampus.sdk.dynamic.params import to_params
+
+        return to_params(self.__wrapped__, _params(FieldReader(), self.__wrapped__), arguments)
+
+    def _drive(self, spec: Spec) -> Any:
+        """Runs the function as the driver of a dynamic run. `tasks.dynamic.attempt` calls it."""
+        from grampus.sdk.dynamic.cluster_history import drive
+
+        return drive(self.__wrapped__, spec)
 
     def local(
         self,
@@ -208,30 +236,11 @@ class WorkflowFunction:
                 text = f"{fault}: define the task once, and pass what differs as an argument"
                 trace.reader.add_problem(f"tasks.{task}", text)
 
-    @few_suggestions()
-    def trace(self) -> Traced:
-        """Calls the function once to build its graph, and returns the workflow.
-
-        If the workflow is invalid, the problems are in the result rather than raised.
-        """
-        from grampus.sdk.tracing.clock_reads import with_clock_notes
-        from grampus.sdk.tracing.observing import hooks
+    def _record_graph(self, trace: Trace, params: list[Param]) -> str | None:
+        """Calls the function with placeholders. Returns the task whose output it has returned."""
         from grampus.sdk.tracing.param_refs import param_refs
 
-        code = self.__wrapped__.__code__
-        trace = Trace(self.source.parent, hooks)
-        place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
-        trace.reader.places[""] = place
-        params = _params(trace.reader, self.__wrapped__)
         problems = trace.reader.problems
-        if inspect.iscoroutinefunction(self.__wrapped__) or inspect.isgeneratorfunction(
-            self.__wrapped__
-        ):
-            problem = (
-                "a workflow has to be a function without `async` and `yield` (tasks may be async)"
-            )
-            trace.reader.add_problem("", problem)
-            return Traced(Workflow(self.name, ()), {}, tuple(problems), ())
         returns: str | None = None
         with trace, self._loop.restored(), trace.observer:
             if not trace.observer.observe(self.__wrapped__) and trace.strictness != "warn":
@@ -250,6 +259,50 @@ class WorkflowFunction:
                     if trace.failed_call is not None:
                         trace.reader.add(trace.failed_call)
         trace.added.finish()
+        return returns
+
+    @few_suggestions()
+    def trace(self) -> Traced:
+        """Calls the function once to build its graph, and returns the workflow.
+
+        If the workflow is invalid, the problems are in the result rather than raised.
+        """
+        from grampus.sdk.dynamic.definition import declare_dynamic
+        from grampus.sdk.dynamic.suggestion import (
+            could_be_dynamic,
+            suggest_dynamic,
+            with_suggestion,
+        )
+        from grampus.sdk.tracing.clock_reads import with_clock_notes
+        from grampus.sdk.tracing.observing import hooks
+
+        code = self.__wrapped__.__code__
+        trace = Trace(self.source.parent, hooks)
+        place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
+        trace.reader.places[""] = place
+        params = _params(trace.reader, self.__wrapped__)
+        problems = trace.reader.problems
+        function, is_dynamic = self.__wrapped__, self._options.get("dynamic")
+        yields = inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)
+        if yields or (inspect.iscoroutinefunction(function) and not is_dynamic):
+            text = (
+                "a workflow has to be a function without `async` and `yield` (tasks may be async)"
+            )
+            if is_dynamic:
+                text = "a workflow function can't use `yield`. Return a list instead"
+            elif not yields and could_be_dynamic(self):
+                text = with_suggestion(text)
+            trace.reader.add_problem("", text)
+            return Traced(Workflow(self.name, ()), {}, tuple(problems), ())
+        listed, group = self._options.get("tasks"), self._options.get("group")
+        if not is_dynamic and (listed or group):
+            text = "`tasks` and `group` need dynamic=True. In a graph, set `group` on each task"
+            trace.reader.add_problem("", text)
+        returns = (
+            declare_dynamic(trace, self, listed or (), group)
+            if is_dynamic
+            else self._record_graph(trace, params)
+        )
         self._check_loop(trace)
         head = {key: self._options.get(key) for key in HEAD}
         head["description"] = head["description"] or first_line(self.__wrapped__)
@@ -289,7 +342,10 @@ class WorkflowFunction:
             problems += [p for p in found if not (_is_known(p, problems) or is_consequence(p))]
         source = _source(self.__wrapped__)
         problems = trace.drop_consequences(problems, source)
-        notes = with_clock_notes(trace.reader.notes, code, place[0])
+        notes = list(trace.reader.notes)
+        if not is_dynamic:
+            notes = list(with_clock_notes(notes, code, place[0]))
+            suggest_dynamic(self, trace.graph_limits, problems or notes)
         include = tuple(self._options.get("include") or ())
         return Traced(
             workflow, self._functions(trace), tuple(problems), include, trace.reader.places,
@@ -358,6 +414,9 @@ def workflow(
     requires: Sequence[str] | str | None = None,
     tags: Sequence[str] | str | None = None,
     owners: Sequence[str] | str | None = None,
+    dynamic: bool = False,
+    tasks: Sequence[Callable[..., Any]] | None = None,
+    group: str | None = None,
 ) -> Any:
     """Declares a workflow from a function that calls tasks.
 
@@ -391,6 +450,11 @@ def workflow(
     `tags`: labels for filtering lists and routing alerts, such as ["finance", "daily"].
     `owners`: the people or teams responsible for the workflow. Alerts name them, and you can filter
         and route by owner as you do by tag. Being an owner grants no permissions.
+    `dynamic`: runs the function as plain Python in each run, so it can use `if`, loops and `try` on
+        real results. Each call of a task is durable. Default: False.
+    `tasks`: in a dynamic workflow, the tasks that its code doesn't name, such as those that it
+        looks up with `getattr`.
+    `group`: the worker group that runs a dynamic workflow's function. Default: "default".
     """
     options = {key: value for key, value in locals().items() if key != "function"}
     if function is None:

@@ -28,7 +28,7 @@ import msgspec
 from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.until import until_time
-from grampus.domain.flow.start_params import resolve_given
+from grampus.domain.flow.start_params import item_templates, resolve_given
 from grampus.domain.graph import read_by_tasks, references_of
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
@@ -58,6 +58,7 @@ from grampus.domain.workflow import (
 from grampus.errors import InvalidInput, UsageError
 from grampus.ids import run_id
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
+from grampus.sdk.dynamic.local_history import drive_here
 from grampus.sdk.loading.project.local_reads import in_project
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
@@ -74,8 +75,8 @@ from grampus.sdk.training.local import training_variables
 from grampus.system.project_root import base_of, format_2_root
 from grampus.tasks.arguments import as_declared
 from grampus.tasks.default_logging import DEFAULT_LOGGING
-from grampus.tasks.failure import NotYet, TaskFailure, class_names
-from grampus.tasks.kinds.python import arguments_of
+from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line
+from grampus.tasks.kinds.python import arguments_of, awaited
 from grampus.tasks.kinds.shell import render_command
 from grampus.tasks.secret_values import SecretValues
 
@@ -175,7 +176,13 @@ def run_local(
             run, workflow, traced.functions, window, root or folder, delays, values, decisions,
             (secrets or {}, connections or {}), answers or {}, tracking,
         )  # fmt: skip
-        LocalFlow(workflow, worker.run, decisions.ask, run.on_end).run(raises)
+        scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
+        LocalFlow(
+            msgspec.structs.replace(workflow, tasks=scheduled),
+            worker.run,
+            decisions.ask,
+            run.on_end,
+        ).run(raises)
     return run
 
 
@@ -296,6 +303,13 @@ class _Worker:
 
     def _run_action(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
         match task.action:
+            case Python() if task.dynamic == "driver":
+                return self._drive(task)
+            case Python() if task.dynamic:
+                args, kwargs = scope[ITEM]()
+                return awaited(self.functions[task.name](*args, **kwargs), None)
+            case StartWorkflow() as action if task.dynamic:
+                return self._call_workflow(task, name, action, scope)
             case Python() as action:
                 function = self.functions[task.name]
                 with DEFAULT_LOGGING:
@@ -341,6 +355,44 @@ class _Worker:
             case Sleep(duration=duration):
                 time.sleep(duration / 1000)
                 return None
+
+    def _drive(self, driver: Task) -> Any:
+        """Runs the function of a dynamic workflow."""
+        # These are added at the end, because each attempt copies all outputs into its scope.
+        calls = LocalRun({})
+
+        def run_call(task: Task, name: str, load_arguments: object) -> Any:
+            try:
+                calls.outputs[name] = self._try(task, name, {ITEM: load_arguments})
+            except Exception as error:
+                calls.on_end(name, TaskState.FAILED, "", error)
+                raise
+            calls.on_end(name, TaskState.SUCCEEDED, "", None)
+            return calls.outputs[name]
+
+        try:
+            with DEFAULT_LOGGING:
+                return drive_here(
+                    self.functions[driver.name], self.workflow, self.local.params, run_call
+                )
+        finally:
+            self.local.outputs |= calls.outputs
+            self.local.states |= calls.states
+            self.local.errors |= calls.errors
+
+    def _call_workflow(
+        self, task: Task, name: str, action: StartWorkflow, scope: dict[str, Any]
+    ) -> Any:
+        """Runs a workflow that a dynamic one calls. Only a dynamic one passes its exception on."""
+        flow: Any = self.functions[task.name]
+        _, params = scope[ITEM]()
+        action = StartWorkflow(action.name, item_templates(params))
+        try:
+            return self._run_workflow(task, name, action, {**scope, ITEM: list(params.values())})
+        except Exception as error:
+            if flow._options.get("dynamic") and not isinstance(error, UsageError):
+                raise
+            raise TaskFailure(f"{action.name} failed: {one_line(error)}") from error
 
     def _run_workflow(
         self, task: Task, name: str, action: StartWorkflow, scope: dict[str, Any]

@@ -400,6 +400,8 @@ def _warm(task_plan: Plan, bundle: str | None) -> tuple[str, str] | None:
     action = task_plan.task.action
     if bundle is None or not isinstance(action, Python) or task_plan.is_shared:
         return None
+    if task_plan.task.dynamic == "driver":
+        return None  # Only slots have warm processes.
     if task_plan.task.python is not None or task_plan.templated_env:
         return None
     if any(name.startswith("GRAMPUS_") for name in task_plan.plain_env):

@@ -24,6 +24,7 @@ from grampus.domain.templates.template import evaluate, is_simple, is_template, 
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
+from grampus.tasks.dynamic.attempt import run_dynamic
 from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line, text_of
 from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
@@ -113,7 +114,7 @@ def plain_arguments(spec: Spec) -> Mapping[str, Any] | None:
         return None
     if any(item.encoding != "json" or item.data is None for item in spec.inputs.values()):
         return None
-    if action.computed:
+    if action.computed or spec.task.dynamic:
         return None
     if not action.args:
         return {}
@@ -140,7 +141,7 @@ def _scope(spec: Spec) -> dict[str, Any]:
     scope = scope_of(
         params=spec.params,
         after=spec.task.after,
-        outputs=load_inputs(spec),
+        outputs={} if spec.task.dynamic else load_inputs(spec),
         tick=spec.tick if _needs_tick(spec) else None,
         tz=spec.tz,
         run=spec.run,
@@ -174,6 +175,8 @@ def _run(spec: Spec, arguments: Mapping[str, Any] | None, hooks: python.Hooks | 
     if spec.task.cwd is not None and is_template(spec.task.cwd):
         _enter(render(spec.task.cwd, scope, quote=False))
     match spec.task.action:
+        case Python() as action if spec.task.dynamic:
+            return run_dynamic(spec, action, hooks)
         case Python() as action:
             return python.run(action, scope, hooks)
         case Http() as action:

@@ -24,6 +24,7 @@ from grampus.cli.run.arguments import (
     with_suggestion,
     workflow_file,
 )
+from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.parts import check_like, start_like
@@ -343,7 +344,7 @@ def _kind(run: Run) -> str:
 def show(connect: Connect, run: RunArgument, output: Output = Format.text) -> None:
     """Show a run and its tasks.
 
-    With `-o json`, the tasks are in the field `task_runs`."""
+    With `-o json`, the tasks are in the field `task_runs`, and a dynamic run's calls in `calls`."""
     with connect() as client:
         view = find_run(client, run)
         tasks = client.tasks(view.id)
@@ -352,9 +353,14 @@ def show(connect: Connect, run: RunArgument, output: Output = Format.text) -> No
             import msgspec
 
             known = {} if origin is None else {"version_origin": origin}
-            print_json({**msgspec.to_builtins(view), **known, "task_runs": tasks})
+            made = {"calls": client.calls(view.id)} if is_dynamic(tasks) else {}
+            print_json({**msgspec.to_builtins(view), **known, **made, "task_runs": tasks})
             return
-        print_run(view, tasks, find_waits(client, view, tasks), origin)
+        if is_dynamic(tasks):
+            print_run(view, tasks[:1], find_waits(client, view, tasks), origin)
+            print_calls(client.calls(view.id, last=SHOWN_CALLS))
+        else:
+            print_run(view, tasks, find_waits(client, view, tasks), origin)
         print_retry_advice(client, view, tasks)
 
 

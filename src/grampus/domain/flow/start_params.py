@@ -82,6 +82,12 @@ def resolve_given(
     return resolve_params(declared, found, window.scope())
 
 
+def item_templates(params: Mapping[str, Any]) -> dict[str, str]:
+    """Returns templates for the params of a dynamic call, if the item is the list of their values.
+    That way, no value is read as a template."""
+    return {name: f"{{{{ {ITEM}[{position}] }}}}" for position, name in enumerate(params)}
+
+
 def is_quick(given: Mapping[str, Any], started: StartedWorkflow) -> bool:
     """Returns True if the params only contain plain references, which can be computed without a
     separate process."""

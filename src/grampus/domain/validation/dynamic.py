@@ -9,7 +9,7 @@ from grampus.domain.workflow import Python, StartWorkflow, Workflow
 from grampus.errors import Problem
 
 #: The options that called tasks can't have, and what to do instead.
-_INSTEAD = {
+INSTEAD = {
     **dict.fromkeys(("after", "either", "ended"), "make the calls in order"),
     **dict.fromkeys(("failed", "optional", "max_failed"), "use `try` and `except`"),
     "when": "use `if`",
@@ -40,7 +40,7 @@ def check_dynamic(workflow: Workflow) -> Iterator[Problem]:
         if task.dynamic != "called" or not isinstance(task.action, Python | StartWorkflow):
             text = "a dynamic workflow can only call Python tasks and workflows"
             yield Problem(text, field=f"tasks.{task.name}.dynamic")
-        for option, instead in _INSTEAD.items():
+        for option, instead in INSTEAD.items():
             if is_set(task, option):
                 text = f"a dynamic workflow doesn't support this option. Remove it, and {instead}"
                 yield Problem(text, field=f"tasks.{task.name}.{option}")

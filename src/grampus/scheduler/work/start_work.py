@@ -7,7 +7,13 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from grampus.domain.flow.conditions import Scope
-from grampus.domain.flow.start_params import StartParams, decode_scope, evaluate_start, is_quick
+from grampus.domain.flow.start_params import (
+    StartParams,
+    decode_scope,
+    evaluate_start,
+    is_quick,
+    item_templates,
+)
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
@@ -53,9 +59,8 @@ def _with_params_of_call(
 ) -> tuple[StartWorkflow, list[msgspec.Raw]]:
     """Passes the params of a dynamic call as the item, so that they aren't read as templates."""
     given = msgspec.json.decode(params, type=dict[str, object])
-    templates = {name: f"{{{{ item[{position}] }}}}" for position, name in enumerate(given)}
     item = msgspec.Raw(msgspec.json.encode(list(given.values())))
-    return StartWorkflow(action.name, templates), [item]
+    return StartWorkflow(action.name, item_templates(given)), [item]
 
 
 def with_sub_run_windows(command: Command, found: Sequence[OpenWork]) -> Command | WithWindows:

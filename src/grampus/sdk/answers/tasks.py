@@ -138,6 +138,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     `sub_run`: the run of another workflow that it has started, or None.
     `optional`: whether its failure leaves the run alone.
     `cleanup`: the task after which it cleans up, or "".
+    `rules`: what else decides whether it runs, such as `when`, or `called` in a dynamic workflow.
     `members`: with `nodes`, all members of its newest attempt. `attempts` has those of member 0.
     """
 
@@ -158,6 +159,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     sub_run: str | None = None
     optional: bool = False
     cleanup: str = ""
+    rules: tuple[str, ...] = ()
     members: tuple[Attempt, ...] = ()
 
 

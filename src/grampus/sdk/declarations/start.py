@@ -10,6 +10,7 @@ from typing import Any
 from grampus.domain.workflow import StartWorkflow
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration, bind_arguments, first_line
+from grampus.sdk.dynamic.current import refuse_graph_task
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Computed, Output, owner_of, task_of
 from grampus.sdk.tracing.trace import Trace, current_trace
@@ -31,6 +32,7 @@ class Start:
     def __call__(self, workflow: str, /, **params: Any) -> Any:
         trace = current_trace()
         if trace is None:
+            refuse_graph_task("start")
             raise UsageError(
                 "start() declares a task: call it inside a function with @workflow. A program"
                 " starts a run with Client().start()"

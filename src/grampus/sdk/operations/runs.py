@@ -12,6 +12,7 @@ from grampus import ids
 from grampus.clock import SystemClock
 from grampus.errors import UsageError
 from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
+from grampus.sdk.answers.calls import Call
 from grampus.sdk.answers.tasks import Element
 from grampus.sdk.http.naming import AnyRun, as_list, run_name, run_segment, segment, utc_text
 from grampus.sdk.http.transport import encode_json
@@ -107,6 +108,20 @@ class RunOperations(Operations):
         path = f"/runs/{self._id(run)}/tasks/{segment(task)}/elements"
         return self._api.pages(path, Element, query)
 
+    def calls(self, run: AnyRun, *, last: int | None = None) -> list[Call]:
+        """Returns the calls of a dynamic run, in the order in which they were made.
+
+        `last`: only this many of the latest calls, up to 1,000."""
+        path = f"/runs/{self._id(run)}/calls"
+        if last is not None:
+            return self._api.get(path, _Calls, {"limit": last}).items
+        found: list[Call] = []
+        while True:
+            page = self._api.get(path, _Calls, {"first": len(found), "limit": 1_000})
+            found += page.items
+            if len(found) >= page.total:
+                return found
+
     def cancel(self, run: AnyRun, task: str | None = None, *, now: bool = False) -> Run:
         """Cancels a run and returns it without waiting. It stays CANCELLING until its tasks have
         ended, and then becomes CANCELLED.
@@ -200,6 +215,11 @@ class RunOperations(Operations):
 
 class _Named(msgspec.Struct):
     id: str
+
+
+class _Calls(msgspec.Struct):
+    items: list[Call]
+    total: int
 
 
 class _State(msgspec.Struct):

@@ -135,6 +135,8 @@ class Trace:
         self.unsure = False
         #: True if the function has declared more tasks than a workflow can have.
         self.is_full = False
+        #: The messages about Python that a graph can't express.
+        self.graph_limits: set[str] = set()
         self._misuses = 0
         #: The latest guess for each condition with an unknown value.
         self._guesses: dict[Place, bool] = {}
@@ -183,6 +185,7 @@ class Trace:
 
     def doubt(self, message: str) -> None:
         """Reports code that earlier releases accepted, but that may differ from plain Python."""
+        self.graph_limits.add(message)
         if self.strictness == "warn":
             self.warn(message)
         else:
@@ -197,7 +200,8 @@ class Trace:
         if operation not in ("is_", "isinstance", "not_"):
             for keyword in sorted(self.observer.open_blocks() - {"finally"}):
                 text = f"`{keyword}` has no effect on this expression, which is computed in the run"
-                self.add_problem(None, f"{text}. Move both into a task")
+                problem = self.add_problem(None, f"{text}. Move both into a task")
+                self.graph_limits.add(problem.message)
         return record(self, operation, *operands)
 
     def tree_for(self, name: str, *operands: object) -> list[Any]:
@@ -210,6 +214,7 @@ class Trace:
         for keyword in sorted(self.observer.open_blocks()):
             if keyword == "finally" and not (task.cleanup or task.ended):
                 self.add_problem(None, _BLOCKS[keyword])
+                self.graph_limits.add(_BLOCKS[keyword])
             elif keyword != "finally":
                 self.doubt(_BLOCKS[keyword])
         for part in templated_fields(task) if self.reprs else ():
@@ -240,6 +245,7 @@ class Trace:
         problem = Problem(message, *(self.library_call or caller_location()))
         self.reader.add(problem)
         self.unsure = True
+        self.graph_limits.add(message)
         self._misuses += 1
         if current_trace() is not self or self._misuses > _MISUSE_LIMIT:
             raise TraceError(problem)

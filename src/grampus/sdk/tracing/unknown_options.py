@@ -17,7 +17,7 @@ _UNKNOWN = re.compile(
 #: What to write in place of methods that tasks and workflows have in other tools.
 _METHODS = {
     **dict.fromkeys(("expand", "partial"), "write {0}.map(items), followed by the fixed arguments"),
-    **dict.fromkeys(("submit", "delay"), "call {0}(...). Independent tasks run in parallel"),
+    "delay": "call {0}(...). Independent tasks run in parallel",
     **dict.fromkeys(("override", "with_options"), "write {0}.options(...)"),
     **dict.fromkeys(("serve", "deploy"), "remove this line, and run `grampus workflow apply FILE`"),
 }

@@ -44,7 +44,11 @@ def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) ->
     function = find(name)
     if hooks is not None:
         hooks.on_import()
-    result = function(**as_declared(function, arguments))
+    return awaited(function(**as_declared(function, arguments)), hooks)
+
+
+def awaited(result: Any, hooks: Hooks | None) -> Any:
+    """Runs `result` to its end if it is a coroutine."""
     if isinstance(result, types.CoroutineType):
         if hooks is not None:
             return hooks.run_coroutine(result)

@@ -74,7 +74,11 @@ class Attempt:
         self.port = 0
         #: An endpoint answers from this virtual time on.
         self.answers_at = self.startup = 0.0
-        if not launch.slots:
+        if launch.spec is not None:  # The runner writes a header.
+            self.output = b"" if self.exit_code else b"\0grampus json\n1"
+        if not launch.slots and "PORT" not in launch.env:  # The driver of a dynamic run.
+            self.duration = rng.uniform(5, 30)
+        elif not launch.slots:
             self.port, self.duration = int(launch.env["PORT"]), ENDPOINT_DURATION_S
             self.startup = rng.choice([0.01, 0.5, rng.uniform(0, 20)])
             if any(BROKEN in word for word in launch.argv):

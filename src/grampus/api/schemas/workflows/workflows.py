@@ -113,7 +113,8 @@ class GraphTask(Answer):
     after: list[int] = Field(description="Positions in `tasks` of the tasks that it waits for.")
     rules: list[str] = Field(
         description="What it has besides plain upstream tasks: `when`, `either`, `failed`, `ended`,"
-        " `cleanup`, `optional`."
+        " `cleanup`, `optional`. In a dynamic workflow, `dynamic` marks the function and `called`"
+        " its tasks."
     )
 
 

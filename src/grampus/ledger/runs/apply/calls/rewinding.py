@@ -60,9 +60,12 @@ def find_cut(tx: RunTransaction, row: RunRow, graph: Graph, named: str) -> Cut |
                 f" work. Use --from {failed} to resume anyway, --from with an earlier call, or"
                 f" {start_over}",
             )
+    # `keep` replaces a result with a pickle that holds the text of `describe_expired`.
     is_gone = (
         "c.made_after <= ?2 AND c.idx IS NOT ?3 AND (e.idx IS NULL OR e.state = 'SUCCEEDED'"
-        " AND NOT EXISTS (SELECT 1 FROM output o WHERE o.run = c.run AND o.task = c.idx))"
+        " AND NOT EXISTS (SELECT 1 FROM output o WHERE o.run = c.run AND o.task = c.idx"
+        " AND (o.data IS NULL OR o.encoding != 'pickle'"
+        " OR NOT instr(o.data, CAST(', as its `keep` says.' AS BLOB)))))"
     )
     if gone := _first_call(tx, row.id, graph, is_gone, cut):
         text = f"the result of {gone} is no longer stored. Use --from {gone}, or {start_over}"

@@ -1,0 +1,1 @@
+"""Dynamic workflows: their definitions, and the driver that runs and replays their functions."""

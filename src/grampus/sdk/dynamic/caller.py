@@ -1,0 +1,179 @@
+"""Turns what a dynamic workflow function does with tasks into the calls of its driver."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import os
+import threading
+from collections.abc import Callable, Generator, Iterable, Mapping
+from datetime import UTC, datetime
+from itertools import count
+from typing import Any, NoReturn
+
+from grampus.domain.flow.calls import (
+    MAX_ARGUMENTS,
+    MAX_DELAY_MS,
+    MAX_INLINE_ARGUMENTS,
+    MAX_INPUTS,
+    NOW,
+    TIMER,
+)
+from grampus.domain.flow.elements import MAX_PLACES, MAX_STARTED
+from grampus.domain.scalars.duration import format_duration
+from grampus.domain.validation.dynamic import INSTEAD
+from grampus.sdk.dynamic.current import Given, Target
+from grampus.sdk.dynamic.driver import Driver, Pending
+from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.dynamic.previews import calling_line, preview_of
+from grampus.sdk.dynamic.replay import Halt
+from grampus.sdk.dynamic.targets import key_of
+from grampus.sdk.tracing.lists import strictly
+from grampus.tasks.dynamic.arguments import Arguments, encode_arguments
+
+
+class Caller:
+    def __init__(self, driver: Driver, names: Mapping[str, str]) -> None:
+        """`names` maps the keys of the targets to the names of their tasks."""
+        self._driver, self._names = driver, names
+        self._submitted = count()
+        self._thread = os.getpid(), threading.get_ident()
+
+    def refuse(self, text: str) -> NoReturn:
+        """Fails the run. An `except` must not mistake this for the failure of a task."""
+        line = calling_line()
+        self._driver.replay.halt(Halt(f"{line}: {text}" if line else text))
+
+    def call(self, target: Target, given: Given) -> Any:
+        """Returns the result, or a coroutine for it if the target is `async`."""
+        line = calling_line()
+
+        async def awaited() -> Any:
+            return await Future(self, self._add(target, given, line))
+
+        if inspect.iscoroutinefunction(target.function):
+            awaited.__qualname__ = target.function.__qualname__
+            return awaited()
+        return self.result_of(self._add(target, given, line))
+
+    def submit(self, target: Target, given: Given) -> Future[Any]:
+        call = self._add(target, given, calling_line())
+        self._driver.replay.flush()
+        return Future(self, call, next(self._submitted))
+
+    def map(
+        self, target: Target, items: Iterable[Any], call_with: Callable[[Any], Given]
+    ) -> list[Any]:
+        """Starts no more calls after a failure, and raises the one that is first in the list."""
+        line, limit = calling_line(), self._limit(target)
+        calls, running, failed = list[Pending](), set[Pending](), list[Pending]()
+
+        def on_end(call: Pending) -> None:
+            running.discard(call)
+            if call.has_failed:
+                failed.append(call)
+
+        for item in strictly(items.result() if isinstance(items, Future) else items):
+            while len(running) >= limit:
+                self._driver.advance()
+            if failed:
+                break
+            calls.append(call := self._add(target, call_with(item), line))
+            running.add(call)
+            if call.outcome is None:
+                call.callbacks.append(on_end)
+            else:
+                on_end(call)
+        while running:
+            self._driver.advance()
+        self._driver.replay.flush()
+        for call in failed:  # A retry repeats them all.
+            call.is_handled, call.position = True, min(call.position, failed[0].position)
+        return [self.result_of(call) for call in calls]
+
+    def check_options(self, name: str, options: Iterable[str]) -> None:
+        """Refuses options that the function sets, because they were fixed when it was published."""
+        for option in sorted(set(options) - {"max_parallel"}):
+            if instead := INSTEAD.get(option):
+                self.refuse(f"a dynamic workflow has no `{option}`. Remove it, and {instead}")
+            self.refuse(
+                f"`{option}` can't be set while the workflow runs. Declare a variant at the top"
+                f" level of the module, and call that: variant = {name}.options({option}=...)"
+            )
+
+    def now(self) -> datetime:
+        """Returns the recorded time."""
+        self._check_thread()
+        outcome = self._driver.wait(self._driver.add(Pending(NOW, calling_line())))
+        return datetime.fromtimestamp(outcome.at / 1000, UTC)
+
+    def sleep(self, ms: int) -> None:
+        """Waits for a recorded timer, which a replay doesn't repeat."""
+        self._driver.wait(self.start_timer(ms))
+
+    def start_timer(self, ms: int) -> Pending:
+        self._check_thread()
+        ms = min(max(ms, 0), MAX_DELAY_MS)
+        return self._driver.add(Pending(TIMER, calling_line(), format_duration(ms), delay=ms))
+
+    def result_of(self, call: Pending) -> Any:
+        self._check_thread()
+        return self._driver.result_of(call)
+
+    def suspend(self, call: Pending) -> Generator[Any, None, None]:
+        from grampus.sdk.dynamic.event_loop import suspend
+
+        return suspend(self._driver, call, self.refuse)
+
+    def _check_thread(self) -> None:
+        if (os.getpid(), threading.get_ident()) != self._thread:
+            text = "calls from other threads or processes can't be replayed"
+            self.refuse(f"{text}. To run tasks in parallel, use their submit() or map()")
+
+    def _limit(self, target: Target) -> int:
+        most = MAX_STARTED if target.workflow else MAX_PLACES
+        limit = target.options.get("max_parallel", most)
+        if type(limit) is not int or not 1 <= limit <= most:
+            self.refuse(f"`max_parallel` takes a number from 1 to {most:,}, not {limit!r}")
+        return limit
+
+    def _add(self, target: Target, given: Given, line: str) -> Pending:
+        self._check_thread()
+        # A script that has published its own workflow is imported as a module here.
+        name = self._names.get(key_of(target)) or self._names.get(key_of(target, "__main__"))
+        if name is None:
+            name = target.function.__name__
+            self.refuse(
+                f"{name} was not found when this workflow was published. Define or import it at"
+                f" the top level of the module, and add it: @workflow(dynamic=True, tasks=[{name}])"
+            )
+        arguments = self._params(target, given) if target.workflow else self._encode(name, given)
+        call = Pending(name, line, preview_of(given), arguments, self._limit(target))
+        return self._driver.add(call)
+
+    def _encode(self, name: str, given: Given) -> Arguments:
+        try:
+            arguments = encode_arguments(*given, self._driver.replay.history.folders)
+        except ValueError as error:
+            self.refuse(f"an argument of {name} {error}")
+        if len(arguments.futures) > MAX_INPUTS:
+            self.refuse(f"a call can take {MAX_INPUTS:,} futures. Pass their results instead")
+        if len(arguments.data) > MAX_ARGUMENTS:
+            text = f"the arguments of {name} are larger than {MAX_ARGUMENTS >> 30} GiB"
+            self.refuse(f"{text}. Create them in a task, and pass the future from its submit()")
+        return arguments
+
+    def _params(self, target: Target, given: Given) -> Arguments:
+        bound = inspect.signature(target.function).bind(*given[0], **given[1]).arguments
+        values = {
+            name: value.result() if isinstance(value, Future) else value
+            for name, value in bound.items()
+        }
+        try:
+            data = json.dumps(target.to_params(values), ensure_ascii=False).encode()
+        except ValueError as error:
+            self.refuse(str(error))
+        if len(data) > MAX_INLINE_ARGUMENTS:
+            text = f"the params of {target.workflow} are larger than 64 KiB"
+            self.refuse(f"{text}. Remove its @workflow to make it a plain helper function")
+        return Arguments("json", data)

@@ -1,0 +1,148 @@
+"""Connects a driver on a worker to the history that the servers keep."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import Any, NoReturn, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.flow.calls import REPLAY_EXIT, WAIT_S, CallOutcome, Exchange, HistoryPage
+from grampus.domain.workflow import Python
+from grampus.errors import (
+    GrampusError,
+    Lagging,
+    NotAdmitted,
+    NotFound,
+    NotLeader,
+    Overloaded,
+    Refused,
+    UsageError,
+)
+from grampus.ids import content_hash
+from grampus.sdk.dynamic.execution import execute
+from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
+from grampus.sdk.http.attempt_addresses import attempt_addresses
+from grampus.sdk.http.transport import Transport
+from grampus.tasks.dynamic.arguments import OwnFolders
+from grampus.tasks.output import report_failure
+from grampus.tasks.run_warnings import warn
+from grampus.tasks.spec import Input, Spec, load_inputs
+
+T = TypeVar("T")
+
+#: After this long without a server, the driver exits. Its next attempt gets new addresses.
+_PATIENCE_S = 60
+_REQUEST_TIMEOUT_S = 15
+#: The run gets a warning once its function has uploaded this much.
+_MANY_BYTES = 100_000_000
+_BINARY = {"Content-Type": "application/octet-stream"}
+
+
+def drive(function: Callable[..., Any], spec: Spec) -> Any:
+    """Runs the attempt of a driver, and returns the function's result."""
+    assert isinstance(spec.task.action, Python)
+    if spec.attempt > 1:
+        print(
+            "grampus: replaying the workflow function; finished calls don't run again",
+            file=sys.stderr,
+        )
+    return execute(
+        function, spec.params, spec.task.action.args["tasks"], ClusterHistory(spec), warn
+    )
+
+
+class ClusterHistory:
+    def __init__(self, spec: Spec) -> None:
+        self._spec, self._pid = spec, os.getpid()
+        self.folders = OwnFolders(spec.bundle or "", spec.scratch)
+        if not (addresses := attempt_addresses()):
+            _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)
+        self._transport = Transport(addresses, _REQUEST_TIMEOUT_S)
+        self._stored: set[str] = set()
+        self._stored_bytes = 0
+
+    def exchange(self, request: Exchange) -> HistoryPage:
+        send = partial(
+            self._transport.request, "POST", "/api/v1/calls",
+            content=msgspec.msgpack.encode(request), headers=_BINARY, work=WAIT_S,
+        )  # fmt: skip
+        return msgspec.msgpack.decode(self._patiently(send).content, type=HistoryPage)
+
+    def store(self, data: bytes) -> str:
+        hash = content_hash(data)
+        if hash not in self._stored:
+            path = f"/api/v1/calls/arguments/{hash}"
+            self._patiently(
+                partial(self._transport.request, "PUT", path, content=data, headers=_BINARY)
+            )
+            self._stored.add(hash)
+            if self._stored_bytes <= _MANY_BYTES < self._stored_bytes + len(data):
+                warn(
+                    "has sent over 100 MB of arguments. Pass the future from submit() instead, so"
+                    " that the data goes straight from one task to the next"
+                )
+            self._stored_bytes += len(data)
+        return hash
+
+    def load(self, outcome: CallOutcome) -> Any:
+        value = outcome.value
+        assert value is not None
+        if value.data is not None:
+            return self._decode(outcome, Input(value.encoding, data=value.data))
+        os.makedirs(self._spec.scratch, exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=self._spec.scratch) as folder:
+            file, path = Path(folder, "value"), f"/api/v1/calls/{outcome.number}/value"
+            self._patiently(partial(self._transport.download, path, file))
+            return self._decode(outcome, Input(value.encoding, path=str(file)))
+
+    def _decode(self, outcome: CallOutcome, stored: Input) -> Any:
+        # The files of a result must get the same relative names in every replay.
+        scratch = os.path.join(self._spec.scratch, outcome.name)
+        if os.path.exists(scratch):
+            shutil.rmtree(scratch)
+        return load_inputs(replace(self._spec, scratch=scratch, inputs={"": stored}))[""]
+
+    def on_halt(self, halt: Halt) -> NoReturn:
+        text = f"{halt}. The function was stopped without running its `finally` blocks"
+        if isinstance(halt, Diverged):
+            text += f". {ADVICE}"
+        if os.getpid() != self._pid:
+            raise UsageError(str(halt))  # A process pool would wait forever for a child that exits.
+        _exit(text, 1)
+
+    def _patiently(self, send: Callable[[], T]) -> T:
+        """Repeats a request through an outage. The function never sees an error of the cluster."""
+        deadline, pause = None, 0.05
+        while True:
+            try:
+                return send()
+            except NotAdmitted as error:
+                _exit(f"the servers no longer accept this attempt: {error}", REPLAY_EXIT)
+            except GrampusError as error:
+                is_passing = isinstance(error, Overloaded | NotLeader | Lagging)
+                if isinstance(error, Refused | NotFound | UsageError) and not is_passing:
+                    self.on_halt(Halt(str(error)))
+                deadline = deadline or time.monotonic() + _PATIENCE_S
+                if time.monotonic() > deadline:
+                    _exit(f"the workflow function can't reach a server: {error}", REPLAY_EXIT)
+            time.sleep(pause)
+            pause = min(2 * pause, 1)
+
+
+def _exit(reason: str, code: int) -> NoReturn:
+    """Ends the process at once, so that neither `except` nor `finally` acts on a false state."""
+    with suppress(OSError, ValueError):
+        sys.stdout.flush()
+    with suppress(OSError, ValueError):
+        report_failure(reason, f"{reason}\n", ())
+    os._exit(code)

@@ -1,0 +1,92 @@
+"""Builds the tasks of a dynamic workflow without running its function."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from grampus.domain.flow.calls import REPLAY_EXIT
+from grampus.domain.workflow import Action, Python, StartWorkflow
+from grampus.sdk.dynamic.current import HasTarget, Target
+from grampus.sdk.dynamic.targets import find_reachable, key_of
+from grampus.sdk.tracing.trace import Trace, display_path
+
+_DRIVER = {
+    "dynamic": "driver",
+    "slots": 0,
+    # A replay costs little, so it follows SIGHUP, SIGKILL and SIGTERM. An exception is final.
+    "retry": {
+        "max": 20,
+        "delay": "100ms",
+        "factor": 2,
+        "max_delay": "30s",
+        "on_exit": [REPLAY_EXIT, 129, 137, 143],
+    },
+    "max_lost": 100,
+    # A set of strings must have the same order in a replay.
+    "env": {"PYTHONHASHSEED": "0"},
+}
+
+
+def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: str | None) -> str:
+    """Adds the driver of `flow`, a `WorkflowFunction`, and all that it can call. Returns the name
+    of the driver. `listed` and `group` are options of the workflow."""
+    function = flow.__wrapped__
+    driver = _claim(trace, flow.name, function, explicit=True)
+    named = function.__globals__.get(function.__qualname__)
+    module = inspect.getmodule(function)
+    if flow is not named and flow is not getattr(module, function.__qualname__, None):
+        text = "a dynamic workflow must be a decorated function at the top level of its module"
+        trace.reader.add_problem("", f"{text}, where a worker can find it")
+    if not isinstance(listed, list | tuple) or not all(
+        isinstance(each, HasTarget) for each in listed
+    ):
+        trace.reader.add_problem("", "`tasks` takes a list of functions with @task or @workflow")
+        listed = ()
+    reachable: dict[str, Any] = {}
+    for each in find_reachable([function, *listed]):
+        first = reachable.setdefault(key_of(each._target), each)
+        if _fixed_options(first._target) != _fixed_options(each._target):
+            text = f"two variants of {each.__name__} need different names: add name= to options()"
+            trace.reader.add_problem("", text)
+    names = {}
+    for key, each in sorted(reachable.items()):
+        target = each._target
+        explicit = target.options.get("name")
+        base = explicit or target.options.get("base") or target.workflow or each.__name__
+        names[key] = _claim(trace, str(base), target.function, explicit=explicit is not None)
+    action = Python(_call_of(function), {"tasks": names})
+    trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
+    for key, name in names.items():
+        _add_called(trace, name, reachable[key])
+    return driver
+
+
+def _claim(trace: Trace, base: str, function: Callable[..., Any], explicit: bool) -> str:
+    name, code = trace.claim_name(base, explicit), inspect.unwrap(function).__code__
+    trace.reader.places[f"tasks.{name}"] = display_path(code.co_filename), code.co_firstlineno
+    return name
+
+
+def _add_called(trace: Trace, name: str, called: Any) -> None:
+    target: Target = called._target
+    action: Action = StartWorkflow(target.workflow)
+    if not target.workflow:
+        action, called = Python(_call_of(target.function)), target.function
+        if "<" in target.function.__qualname__:
+            text = "a task has to be at the top level of its module, where a worker can find it"
+            trace.reader.add_problem(f"tasks.{name}", text)
+    summary = (inspect.getdoc(target.function) or "").partition("\n")[0]
+    options = {"description": summary or None, **_fixed_options(target)}
+    trace.add_task(name, action, {**options, "dynamic": "called"}, called)
+
+
+def _fixed_options(target: Target) -> dict[str, Any]:
+    """The driver applies `max_parallel` itself."""
+    unused = "name", "base", "max_parallel"
+    return {key: value for key, value in target.options.items() if key not in unused}
+
+
+def _call_of(function: Callable[..., Any]) -> str:
+    return f"{function.__module__}:{function.__qualname__}"

@@ -1,0 +1,1 @@
+"""The attempts of a dynamic run, and how arguments and exceptions travel between them."""

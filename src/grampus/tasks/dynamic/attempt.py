@@ -1,0 +1,49 @@
+"""Runs an attempt of a dynamic run: its driver, or one of its calls."""
+
+from __future__ import annotations
+
+import json
+import os
+from typing import Any
+
+from msgspec.structs import replace
+
+from grampus.domain.flow.calls import input_name
+from grampus.domain.flow.elements import ITEM_INPUT
+from grampus.domain.workflow import Python
+from grampus.tasks.callables import find
+from grampus.tasks.dynamic.arguments import decode_arguments
+from grampus.tasks.failure import NotYet, TaskFailure
+from grampus.tasks.kinds.python import Hooks, awaited
+from grampus.tasks.secret_values import held
+from grampus.tasks.spec import Spec, load_inputs
+
+
+def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None) -> Any:
+    """Returns the result. An exception of the function also becomes the partial output, which the
+    caller's driver raises again."""
+    function, output = find(action.call), os.environ["GRAMPUS_OUTPUT"]
+    if hooks is not None:
+        hooks.on_import()
+    if spec.task.dynamic == "driver":
+        function, args, kwargs = function._drive, [spec], dict[str, Any]()
+    else:
+        args, kwargs = _load_arguments(spec)
+    try:
+        return awaited(function(*args, **kwargs), hooks)
+    except (NotYet, TaskFailure):
+        raise
+    except Exception as error:
+        from grampus.tasks.dynamic.exceptions import describe_exception
+
+        with open(output, "w") as file:
+            json.dump(describe_exception(error, held().values), file)
+        raise
+
+
+def _load_arguments(spec: Spec) -> tuple[list[Any], dict[str, Any]]:
+    others = dict(spec.inputs)
+    own = replace(spec, inputs={ITEM_INPUT: others.pop(ITEM_INPUT)})
+    results = load_inputs(replace(spec, inputs=others))
+    inputs = [results[input_name(position)] for position in range(len(results))]
+    return decode_arguments(lambda: load_inputs(own)[ITEM_INPUT], inputs, spec.bundle or "")
