@@ -5,7 +5,11 @@ import type { Result as ResultAnswer } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes } from "../parts/text"
 import { saveFile } from "./download"
+import { describe, ResultPreview } from "./result_preview"
 import { Values } from "./values"
+
+/** The browser holds a download in memory. */
+const MAX_DOWNLOAD_BYTES = 256 * 1024 * 1024
 
 const FORMATS = {
   json: ["JSON", "json"],
@@ -14,7 +18,7 @@ const FORMATS = {
   none: ["", ""],
 }
 
-/** What a task has returned. A large result is only offered as a file. */
+/** What a task has returned. A Python object has a preview, and is offered as a file. */
 export function Result({ run, task }: { run: string; task: string }) {
   const path = address(["runs", run, "tasks", task, "result"])
   const { data, error } = useRead<ResultAnswer>(path, { every: false })
@@ -47,9 +51,11 @@ export function Result({ run, task }: { run: string; task: string }) {
         data.encoding !== "none" && (
           <>
             <span className="quiet">
-              result: {FORMATS[data.encoding][0]}, {bytes(data.size)}
+              result: {data.preview ? describe(data.preview) : FORMATS[data.encoding][0]},{" "}
+              {bytes(data.size)}
             </span>{" "}
-            {download}
+            {data.size <= MAX_DOWNLOAD_BYTES && download}
+            {data.preview && <ResultPreview preview={data.preview} />}
           </>
         )
       )}
