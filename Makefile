@@ -115,6 +115,19 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 	@$(VENV)/dbt/bin/pip install -q 'dbt-core==1.10.*' 'dbt-duckdb==1.9.*'
 	@touch $@
 
+# Python for Windows, which runs in Wine. Its folders `lib` and `Lib` would be the same there.
+# Wine 8 can't load the compiled part of pydantic, which typer uses from 0.29 on.
+WINDOWS := $(if $(and $(shell command -v wine),$(shell command -v micromamba)),$(VENV)/windows.stamp)
+$(VENV)/windows.stamp: pyproject.toml | $(VENV)/dev.stamp
+	@echo "Installing Python for Windows, for the test of the client in Wine ..."
+	@micromamba create -q -y -p $(abspath $(VENV))/windows/python --platform win-64 -c conda-forge python=3.12
+	@rm -rf $(VENV)/windows/python/lib
+	@$(BIN)/uv pip install -q --python-version 3.12 --python-platform windows --only-binary :all: \
+		--target $(VENV)/windows/python/Lib/site-packages -r pyproject.toml 'typer<0.29'
+	@WINEPREFIX=$(abspath $(VENV))/windows/python/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' wine winecfg -v win10
+	@touch $@
+export WINDOWS_PYTHON ?= $(abspath $(VENV))/windows/python/python.exe
+
 $(VENV)/raft.stamp: $(wildcard raft/src/*.rs raft/src/*/*.rs) raft/Cargo.toml raft/pyproject.toml raft/grampus_raft.pyi | $(BIN)/python
 	@test -n "$(CARGO)" || { echo "grampus_raft needs Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make raft" >&2; exit 2; }
 	@echo "Building grampus_raft (a minute or two, once) ..."
@@ -211,7 +224,7 @@ test-faults: $(VENV)/dev.stamp $(RAFT:raft.stamp=raft-tests.stamp) $(BROWSER) $(
 	@$(call beside,$(or $(LOWEST),true),$(PYTEST) -n $(or $(JOBS),3) -m faults)
 
 # One at a time, because these programs use all cores. ONLY=word selects tests by name.
-test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp
+test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) -m peers $(if $(ONLY),-k "$(ONLY)")
 
 lowest: | $(BIN)/python

@@ -11,6 +11,8 @@ from typing import Protocol
 #: synchronized.
 _TIMEX_BYTES = 512
 _TIME_ERROR = 5
+#: The clock that counts sleep. On macOS, CLOCK_MONOTONIC does, and on Windows, `time.monotonic`.
+_SINCE_BOOT = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
 
 
 class Clock(Protocol):
@@ -38,7 +40,9 @@ class SystemClock:
         return time.time_ns() // 1_000_000
 
     def ticks(self) -> int:
-        return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+        if _SINCE_BOOT is None:
+            return time.monotonic_ns() // 1_000_000
+        return time.clock_gettime_ns(_SINCE_BOOT) // 1_000_000
 
     def synchronised(self) -> bool:
         import ctypes  # Imported here, because it would delay the start of every command.

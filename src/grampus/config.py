@@ -24,6 +24,7 @@ from msgspec.structs import replace
 
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.system import user_folders, worker_settings
+from grampus.system.portable import cpu_count, host_name
 from grampus.system.text_files import decode_text
 from grampus.system.toml_limits import TOML_LIMIT, load_toml
 
@@ -458,7 +459,7 @@ def require_data_folder(config: Config) -> None:
 
 def default_name() -> str:
     """Returns the default name of a node, which is that of its machine."""
-    name = re.sub(r"[^A-Za-z0-9_.-]", "-", os.uname().nodename).lstrip("-._")[:63]
+    name = re.sub(r"[^A-Za-z0-9_.-]", "-", host_name()).lstrip("-._")[:63]
     return name or "node"
 
 
@@ -478,7 +479,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "url": None,
         "name": default_name(),
         "group": "default",
-        "slots": len(os.sched_getaffinity(0)),
+        "slots": cpu_count(),
         "warm": True,
         "containment": "auto",
         "hide_data": None,

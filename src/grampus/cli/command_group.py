@@ -20,8 +20,18 @@ from typer.core import TyperCommand, TyperGroup
 from grampus.cli.names import ALIASES, GROUPS, SECTIONS, SYNONYMS
 from grampus.cli.options import CONNECTION_OPTIONS, Connect
 from grampus.cli.repeated_options import check_repeats
+from grampus.errors import UsageError
+from grampus.system.portable import IS_LINUX
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+
+#: The commands that use what only Linux has.
+_ONLY_LINUX = ("up", "server start", "worker start", "doctor", "cluster restore", "cluster recover")
+_NEEDS_LINUX = (
+    "runs only on Linux. Use WSL 2 on Windows, or a container: see Install in the manual. Then"
+    " connect from here with `grampus login`"
+)
 
 
 class LeafCommand(TyperCommand):
@@ -34,6 +44,11 @@ class LeafCommand(TyperCommand):
 
     def make_parser(self, ctx: Any) -> Any:
         return check_repeats(super().make_parser(ctx), self.params, ctx)
+
+    def invoke(self, ctx: Any) -> Any:
+        if not IS_LINUX and ctx.command_path.partition(" ")[2] in _ONLY_LINUX:
+            raise UsageError(f"`{ctx.command_path}` {_NEEDS_LINUX}")
+        return super().invoke(ctx)
 
     def collect_usage_pieces(self, ctx: Any) -> list[str]:
         arguments = [p for p in self.get_params(ctx) if p.param_type_name == "argument"]

@@ -12,6 +12,7 @@ import typer
 
 from grampus.cli.times import parse_timeout
 from grampus.errors import UsageError
+from grampus.system.portable import IS_WINDOWS
 
 WaitTimeout = Annotated[
     str | None,
@@ -47,6 +48,10 @@ def deadline(ms: int | None) -> Iterator[None]:
     if ms is None:
         yield
         return
+    if IS_WINDOWS:
+        with _without_alarm(ms):
+            yield
+        return
 
     def on_alarm(number: int, frame: FrameType | None) -> None:
         raise TimeoutReached
@@ -58,3 +63,22 @@ def deadline(ms: int | None) -> Iterator[None]:
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, before)
+
+
+@contextmanager
+def _without_alarm(ms: int) -> Iterator[None]:
+    """Uses a signal that Windows has. It takes effect when the current read or sleep has ended."""
+    import threading
+
+    def on_signal(number: int, frame: FrameType | None) -> None:
+        raise TimeoutReached
+
+    before = signal.signal(signal.SIGTERM, on_signal)
+    timer = threading.Timer(ms / 1000, signal.raise_signal, [signal.SIGTERM])
+    try:
+        timer.start()
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+        signal.signal(signal.SIGTERM, before)

@@ -14,6 +14,7 @@ from grampus.errors import NotFound, UsageError
 from grampus.sdk.answers.notes import NoteInfo
 from grampus.sdk.client import Client
 from grampus.sdk.operations.notes import Notes
+from grampus.system.portable import IS_WINDOWS
 
 #: Timeout in seconds of a request, which may be for a large file.
 _TIMEOUT_S = 60.0
@@ -77,6 +78,7 @@ def _fetch(notes: Notes, note: NoteInfo, file: Path) -> None:
     fd, partial = tempfile.mkstemp(dir=_own_folder().name)
     with open(fd, "wb") as written:
         written.write(content)
-        os.fchmod(fd, 0o444)
+        if not IS_WINDOWS:  # There, a read-only file could not be replaced.
+            os.fchmod(fd, 0o444)
     Path(partial).replace(file)
     _hashes[file] = note.hash

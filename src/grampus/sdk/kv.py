@@ -22,6 +22,7 @@ from grampus.sdk.http.connections import Response
 from grampus.sdk.http.streams import follow_keys
 from grampus.sdk.http.transport import SEEN_HEADER, Transport
 from grampus.sdk.sessions import Lock, Session
+from grampus.system.portable import host_name
 
 T = TypeVar("T")
 KV = "/api/v1/kv"
@@ -200,7 +201,7 @@ class Keys:
         `ttl`: seconds after which others get the lock when this process has died or reaches no
             server.
         `in_line`: called once if the lock is not free immediately."""
-        session = self.session(f"{os.uname().nodename[:64]}-{os.getpid()}", ttl)
+        session = self.session(f"{host_name()[:64]}-{os.getpid()}", ttl)
         try:
             return Lock(session, name, session.lock(name, wait, in_line=in_line))
         except BaseException:

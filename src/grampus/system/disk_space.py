@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import os
 
+from grampus.system.portable import disk_bytes
+
 #: Bytes of the disk that are not spare; on a small disk a tenth of it.
 RESERVE_BYTES = 2 << 30
 #: The error numbers of a full disk.
@@ -15,9 +17,8 @@ ROOM_TIMEOUT_S = 24 * 3600.0
 
 def free_and_reserve(path: str | os.PathLike[str]) -> tuple[int, int]:
     """Returns the free bytes of the disk that holds `path`, and its reserve."""
-    disk = os.statvfs(path)
-    reserve = min(RESERVE_BYTES, disk.f_blocks * disk.f_frsize // 10)
-    return disk.f_bavail * disk.f_frsize, reserve
+    total, free = disk_bytes(path)
+    return free, min(RESERVE_BYTES, total // 10)
 
 
 def has_room(path: str | os.PathLike[str], size: int) -> bool:

@@ -9,9 +9,10 @@ that they find each other.
 from __future__ import annotations
 
 import os
-import pwd
 from collections.abc import Mapping
 from pathlib import Path
+
+from grampus.system.portable import account_home
 
 #: Data folder of an account without a home, the same as in the systemd units of docs/systemd.md.
 SERVICE = Path("/var/lib/grampus")
@@ -31,12 +32,7 @@ def parse_path(text: str) -> Path:
 
 def home_folder(env: Mapping[str, str]) -> Path | None:
     """Returns the home folder; None if the account has none or may not enter it."""
-    home = env.get("HOME")
-    if not home:
-        try:
-            home = pwd.getpwuid(os.getuid()).pw_dir
-        except KeyError:
-            return None
+    home = env.get("HOME") or account_home() or ""
     if not os.path.isabs(home) or (os.path.exists(home) and not os.access(home, os.X_OK)):
         return None
     return Path(home)

@@ -218,4 +218,6 @@ def as_json(value: Any) -> Any:
         case dict():
             return {key: as_json(item) for key, item in value.items()}
     kind = type(value)
+    if kind.__name__ == "WindowsPath":
+        return str(value).replace("\\", "/")  # Workers run on Linux.
     return str(value) if _name(kind) in _TEXTS or _is_path(kind) else value

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
 from decimal import Decimal
 from enum import Enum
-from pathlib import PosixPath, PurePath
+from pathlib import PosixPath, PurePath, WindowsPath
 from typing import Any, Protocol
 from uuid import UUID
 
@@ -36,6 +36,7 @@ _TEXTS: dict[type, str] = {
     datetime.date: "date",
     Decimal: "decimal",
     PosixPath: "path",
+    WindowsPath: "path",
     UUID: "uuid",
     float: "float",
 }

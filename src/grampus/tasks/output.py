@@ -24,6 +24,7 @@ from msgspec import Struct
 from grampus.domain.run import BLOB_LIMIT, IN_MEMORY_LIMIT, OUTPUT_NOT_KEPT, Encoding
 from grampus.domain.values.layout import MAPPED
 from grampus.domain.values.references import REFERRING
+from grampus.system.portable import BINARY
 from grampus.tasks.failure import TaskFailure, as_utf8
 
 #: Size limit of what a shell task writes, in bytes.
@@ -117,7 +118,7 @@ def report_failure(reason: str, shown: str, exception: tuple[str, ...]) -> int:
 
 def _write(path: str, *parts: bytes) -> None:
     # An empty file is not truncated: after that, ext4 would wait for the disk at `close`.
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | BINARY, 0o600)
     try:
         if os.fstat(fd).st_size:
             os.ftruncate(fd, 0)

@@ -13,8 +13,9 @@ import sys
 from contextlib import suppress
 
 from grampus.domain.tracking.metric_lines import WARNING_FIELD
+from grampus.system.portable import BINARY
 
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
+_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
 
 
 def warn(text: str, stream: str | None = None) -> None:

@@ -8,14 +8,14 @@ need no clock and no lock, because readers sort them (`worker.output.log_order`)
 
 from __future__ import annotations
 
-import fcntl
 import os
 import stat
 import struct
 import sys
-import termios
 from collections.abc import Callable, Mapping
 from typing import Any
+
+from grampus.system.portable import unread_bytes
 
 SUFFIX = ".order"
 #: Size of stdout, size of stderr, and one of the four values below.
@@ -26,13 +26,6 @@ UNKNOWN, STDOUT_FIRST, STDERR_FIRST, RUNNER = range(4)
 #: A file of this size gets no more points. Later output is ordered by its times.
 MAX_BYTES = 100_000 * POINT.size
 _MAX_READS = 4
-
-
-def unread_bytes(pipe: int) -> int:
-    """Returns how many bytes a pipe holds. `pipe` is either of its ends."""
-    count = bytearray(4)
-    fcntl.ioctl(pipe, termios.FIONREAD, count)
-    return int.from_bytes(count, sys.byteorder)
 
 
 def make_point(out: os.stat_result, err: os.stat_result) -> bytes:

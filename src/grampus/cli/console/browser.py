@@ -17,6 +17,7 @@ from grampus.cli.output import note, stdout_to_stderr
 from grampus.clock import SystemClock
 from grampus.sdk.http.connections import Response
 from grampus.sdk.http.discovery import Address
+from grampus.system.portable import IS_WINDOWS
 
 #: Returns the address of the page at the server with this URL, with a new code that is valid for
 #: this many ms.
@@ -58,7 +59,7 @@ def open_page(
 async def _relay(addresses: Sequence[Address], show: Callable[[str], None], port: int) -> None:
     """Passes the requests of a browser on until SIGINT or SIGTERM."""
     stopped = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
+    for number in () if IS_WINDOWS else (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stopped.set)
     listener = await Relay(addresses).start(port)
     port = listener.sockets[0].getsockname()[1]

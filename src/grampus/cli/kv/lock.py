@@ -18,6 +18,7 @@ from types import FrameType
 from grampus.cli.output import note
 from grampus.errors import LockLost, UsageError
 from grampus.sdk.sessions import Lock
+from grampus.system.portable import IS_WINDOWS
 
 #: The command gets SIGTERM and SIGKILL when these shares of the session's time to live are left.
 TERM_LEFT, KILL_LEFT = 0.4, 0.2
@@ -26,7 +27,7 @@ POLL_INTERVAL_S = 0.05
 
 
 #: Signals that end this process. SIGHUP comes when its terminal is closed.
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, *(() if IS_WINDOWS else (signal.SIGHUP,)))
 
 
 def hold(lock: Lock, report: Callable[[], None]) -> None:

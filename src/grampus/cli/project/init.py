@@ -13,6 +13,7 @@ import typer
 from grampus.cli.options import Format, Output
 from grampus.cli.output import escape, note, print_json
 from grampus.errors import UsageError
+from grampus.system.portable import relative_name
 
 
 def init(
@@ -49,15 +50,13 @@ def init(
     sources = open_project(root, name).sources if root.is_dir() else {}
     has_workflows = bool(sources)
     # Listing the root itself would import scripts such as setup.py.
-    paths = {
-        os.path.relpath(path if path.parent == root else path.parent, root) for path in sources
-    }
+    paths = {relative_name(path if path.parent == root else path.parent, root) for path in sources}
     listed = sorted(path for path in paths if paths.isdisjoint(map(str, Path(path).parents)))
     files = project_files(
         root, name, with_example=not has_workflows, workflows=listed or ["workflows"]
     )
     created = _create(files)
-    shown = {path: os.path.relpath(path, root) for path in files}
+    shown = {path: relative_name(path, root) for path in files}
     if output is Format.json:
         kept = [shown[path] for path in files if path not in created]
         print_json({"root": str(root), "created": [shown[path] for path in created], "kept": kept})
@@ -89,7 +88,7 @@ def _create(files: dict[Path, str]) -> list[Path]:
         for path, text in files.items():
             if not os.path.lexists(path):
                 path.parent.mkdir(parents=True, exist_ok=True)
-                with path.open("x", encoding="utf-8") as file:
+                with path.open("x", encoding="utf-8", newline="\n") as file:
                     created.append(path)
                     file.write(text)
     except OSError as error:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import sys
 from collections.abc import Sequence
@@ -19,6 +18,7 @@ from grampus.sdk.loading.project.git import (
     remote_url,
 )
 from grampus.sdk.loading.yaml.schema import workflow_schema
+from grampus.system.portable import relative_name
 from grampus.system.project_root import PROJECT_FILE
 
 SCHEMA_FILE = ".vscode/grampus.schema.json"
@@ -203,7 +203,7 @@ def project_files(
         "name": name, "branch": json.dumps(branch), "python": _python_version(root, top),
         "workflows": json.dumps(list(workflows), ensure_ascii=False),
         "commands": "\n".join(f"          {line}" for line in _COMMANDS),
-        "requirement": _requirement(), "folder": json.dumps(os.path.relpath(root, top)),
+        "requirement": _requirement(), "folder": json.dumps(relative_name(root, top)),
         "test": "      - run: pip install pytest && pytest\n" * with_example,
         # A module of the user's with that name would hide the package, or lack the function.
         "package": "example_shared" if _has_other_shared(root) else "shared",

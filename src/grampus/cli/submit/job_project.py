@@ -3,7 +3,6 @@ the commit."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -23,6 +22,7 @@ from grampus.domain.workflow import Shell, Task
 from grampus.errors import UsageError
 from grampus.sdk.loading.project.git import read_checkout
 from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
+from grampus.system.portable import normal_name
 
 
 def with_packages(
@@ -40,7 +40,7 @@ def with_packages(
             notes.append(f"{lock} isn't used: to install it, submit from its folder")
         elif is_package(sent.folder):
             notes.append(f"to install this project for the job, add --requires {PYPROJECT}")
-    named = [line for name in requires if (line := project_line(f"./{os.path.normpath(name)}"))]
+    named = [line for name in requires if (line := project_line(f"./{normal_name(name)}"))]
     if any(not line.folder and not line.group for line in named):
         if PYPROJECT in sent.sizes and is_package(sent.folder):
             requires.append(ITSELF)
@@ -73,7 +73,7 @@ def _check_sent(requires: Sequence[str], sent: SentFiles) -> None:
             raise UsageError(f"--requires {project.file} needs its files: remove --no-folder")
         read = reader_of(sent.folder / project.folder)
         for name in (project.file, *filter(read, PROJECT_FILES), *local_paths(read)):
-            path = os.path.normpath(project.folder + name)
+            path = normal_name(project.folder + name)
             if not any(f"{file}/".startswith(f"{path}/") for file in sent.sizes):
                 raise UsageError(
                     f"uv needs {path} to install the project, but it isn't sent: add it with"

@@ -15,6 +15,7 @@ from grampus.sdk.loading.bundle import FILES_LIMIT, PROJECT_LIMIT, pack
 from grampus.sdk.loading.project.file import read_project_file
 from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed, patterns
 from grampus.sdk.loading.project.git import absent_paths, find_repository, version_files
+from grampus.system.portable import normal_name
 from grampus.system.project_root import find_root
 
 
@@ -47,7 +48,7 @@ class SentFiles:
         if absent := sorted(set(absent_paths(self.folder))):
             yield f"the job doesn't get what is missing from this checkout: {listed(absent)}"
         sent = {str(parent) for name in self.sizes for parent in (Path(name), *Path(name).parents)}
-        words = [os.path.normpath(word.rpartition("=")[2]) for word in command]
+        words = [normal_name(word.rpartition("=")[2]) for word in command]
         missing = [
             word
             for word in dict.fromkeys(words)
@@ -65,7 +66,7 @@ class SentFiles:
                 yield f"the #SBATCH lines of {word} are ignored: use flags such as --gpu"
         for path in map(Path, dict.fromkeys(words)):
             if path.is_absolute() and path.is_relative_to(self.folder):
-                name = str(path.relative_to(self.folder))
+                name = path.relative_to(self.folder).as_posix()
                 if name in self.sizes:
                     yield f"the job looks for {path} on its worker; for your copy, write {name}"
 

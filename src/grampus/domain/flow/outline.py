@@ -27,7 +27,7 @@ from collections import namedtuple
 from collections.abc import Callable
 from decimal import Decimal
 from functools import lru_cache
-from pathlib import PosixPath
+from pathlib import Path
 from typing import Any, NoReturn
 from uuid import UUID
 
@@ -87,7 +87,7 @@ _READERS: dict[str, Callable[[Any], Any]] = {
     "timedelta": lambda parts: datetime.timedelta(*parts),
     "decimal": Decimal,
     "float": float,
-    "path": PosixPath,
+    "path": Path,
     "uuid": UUID,
 }
 #: Subclasses whose instances keep their identity: Python shares small numbers and texts, and Jinja

@@ -32,6 +32,7 @@ from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
 from grampus.sdk.publishing.server import Server
+from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root
 
 #: How many definitions a busy server checks and compares in a second.
@@ -162,7 +163,7 @@ def record_origins(
             continue
         if top not in checkouts:
             checkouts[top] = read_checkout(top)
-        body = {"checkout": checkouts[top], "file": _as_text(os.path.relpath(each.source, top))}
+        body = {"checkout": checkouts[top], "file": _as_text(relative_name(each.source, top))}
         path = f"{API}/workflows/{each.workflow.name}/versions/{version}/origin"
         transport.request("PUT", path, body=body)
 

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from contextvars import ContextVar
 from urllib.parse import quote
 
+from grampus.system.portable import IS_WINDOWS
+
 #: Header with the run whose task sends a request, and its value for all other senders.
 RUN_HEADER, NO_RUN = "Grampus-Run", "none"
 #: Headers that are added to each request of the present context. With them, a notebook server sends
@@ -22,8 +24,8 @@ def author() -> str:
         return f"run {run}"
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # The user has no entry in the user database.
-        return f"user {os.getuid()}"
+    except (ImportError, KeyError, OSError):  # The user has no entry in the user database.
+        return "user" if IS_WINDOWS else f"user {os.getuid()}"
 
 
 def author_header() -> dict[str, str]:

@@ -11,7 +11,6 @@ received the request; `transport` decides what to repeat. Redirects are not foll
 from __future__ import annotations
 
 import io
-import select
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
@@ -29,6 +28,7 @@ from grampus.clock import SystemClock
 from grampus.errors import UsageError
 from grampus.sdk.http.discovery import Address
 from grampus.sdk.http.file_body import FileBody
+from grampus.system.portable import is_readable
 
 #: Time in ms after which an idle connection is closed. It is shorter than the limit of any server.
 MAX_IDLE_MS = 5_000
@@ -311,6 +311,4 @@ def _translated_errors() -> Iterator[None]:
 def _is_closed_by_server(connection: HTTPConnection) -> bool:
     """Returns True if the server has closed an idle connection. Between two requests there is
     nothing to read but the end of the connection."""
-    poll = select.poll()
-    poll.register(connection.sock, select.POLLIN)
-    return bool(poll.poll(0))
+    return is_readable(connection.sock.fileno())

@@ -13,9 +13,7 @@ file.
 
 from __future__ import annotations
 
-import fcntl
 import os
-import stat
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -30,6 +28,7 @@ from grampus.config import DEFAULT_SERVER, Listen
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import FolderError, UsageError
 from grampus.sdk.http.saved_logins import SavedLogin, fingerprint, read_logins
+from grampus.system.portable import IS_LINUX, is_own_file, lock_file
 from grampus.system.text_files import decode_text
 
 MAX_TOKEN_BYTES = 4096
@@ -120,7 +119,7 @@ def _lock(path: Path, fd: int) -> None:
     _unlock(path)
     _locked_files[path] = fd
     with suppress(OSError):  # Some file systems have no locks. Tasks do not find the node there.
-        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        lock_file(fd, is_shared=False)
 
 
 def _unlock(path: Path) -> None:
@@ -267,8 +266,7 @@ def _read_node(path: Path, alive: bool = False) -> NodeFile | None:
     this user may have written or read it; with `alive` even when the node does not run."""
     try:
         with path.open("rb") as file:
-            status = os.fstat(file.fileno())
-            if status.st_uid != os.geteuid() or stat.S_IMODE(status.st_mode) & 0o077:
+            if not IS_LINUX or not is_own_file(file.fileno(), 0o077):
                 return None
             node = msgspec.json.decode(file.read(MAX_TOKEN_BYTES * 2), type=NodeFile)
             return None if alive and not _is_running(node, file) else node
@@ -301,7 +299,7 @@ def _start_time(pid: int) -> int:
 def _is_locked(file: BinaryIO) -> bool:
     """Returns True if another process holds a lock on `file`."""
     try:
-        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        lock_file(file.fileno(), is_shared=True)
     except BlockingIOError:
         return True
     except OSError:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import os
-import stat
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.errors import FolderError
+from grampus.system.portable import is_own_file
 
 FILE = "logins.json"
 
@@ -44,8 +44,7 @@ def read_logins(state: Path) -> list[SavedLogin]:
     may have written it."""
     try:
         with (state / FILE).open("rb") as file:
-            status = os.fstat(file.fileno())
-            if status.st_uid != os.geteuid() or stat.S_IMODE(status.st_mode) & 0o022:
+            if not is_own_file(file.fileno(), 0o022):
                 return []
             return msgspec.json.decode(file.read(), type=list[SavedLogin])
     except (OSError, ValueError, msgspec.DecodeError):

@@ -53,6 +53,7 @@ from grampus.sdk.http.problems import (
     raise_problem,
     unreachable_error,
 )
+from grampus.system.portable import BINARY, IS_WINDOWS, NO_FOLLOW
 
 #: Total time for which one request waits for overloaded servers by default.
 MAX_OVERLOAD_WAIT_MS = 30_000
@@ -473,7 +474,8 @@ def _target(path: str, query: Mapping[str, Any]) -> str:
 
 def create_private(file: Path) -> BinaryIO:
     """Opens a new file that only its owner can read: a copy of the ledger may contain secrets."""
-    flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC
+    flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | NO_FOLLOW | BINARY
     out = open(os.open(file, flags, 0o600), "wb")
-    os.fchmod(out.fileno(), 0o600)
+    if not IS_WINDOWS:
+        os.fchmod(out.fileno(), 0o600)
     return out

@@ -15,7 +15,9 @@ from functools import cache
 from pathlib import Path
 
 from grampus.errors import Problem
+from grampus.sdk.loading.unix_files import UnixFiles
 from grampus.sdk.tracing.trace import display_path
+from grampus.system.portable import relative_name
 
 #: Size limit in bytes of a bundle whose files are inferred from source code.
 BUNDLE_LIMIT = 16 * 1024 * 1024
@@ -77,10 +79,10 @@ def pack(
     def is_below(path: Path, top: Path) -> bool:
         # Resolving is slow, and most files share their folder with others.
         real = resolved(path if path.is_symlink() else path.parent)
-        return f"{real}/".startswith(os.path.join(resolved(top), ""))
+        return f"{real}{os.sep}".startswith(os.path.join(resolved(top), ""))
 
     for root, path in (*((folder, path) for path in files), *packages):
-        name = os.path.relpath(os.path.abspath(path), root)
+        name = relative_name(os.path.abspath(path), root)
         if name in chosen:
             continue
         if name.startswith("..") or not is_below(path, project or root):
@@ -141,12 +143,12 @@ def _check_size(chosen: dict[str, Path], at: str, limit: int) -> list[Problem]:
 
 
 def _zip(chosen: dict[str, Path], generated: Mapping[str, bytes]) -> bytes:
-    buffer = io.BytesIO()
+    buffer, files = io.BytesIO(), UnixFiles()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_STORED) as archive:
         for name in sorted({*chosen, *generated}):
             entry = zipfile.ZipInfo(Path(name).as_posix(), _TIME)
             entry.create_system = 3
-            executable = name in chosen and chosen[name].stat().st_mode & stat.S_IXUSR
+            data, executable = files.read(chosen[name]) if name in chosen else (b"", False)
             entry.external_attr = (stat.S_IFREG | (0o755 if executable else 0o644)) << 16
-            archive.writestr(entry, generated.get(name) or chosen[name].read_bytes())
+            archive.writestr(entry, generated.get(name) or data)
     return buffer.getvalue()

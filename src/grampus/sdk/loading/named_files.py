@@ -44,6 +44,7 @@ from grampus.sdk.tracing.uv_projects import (
     local_paths,
     reader_of,
 )
+from grampus.system.portable import normal_name
 from grampus.system.text_files import decode_text
 from grampus.tasks.sql.file_templates import find_template
 from grampus.tasks.sql.statements import split_statements
@@ -131,7 +132,7 @@ def _required_paths(sources: SourceFiles, task: Task) -> Iterator[str]:
     for project in filter(None, map(project_line, task.requires)):
         read = reader_of(sources.locate(project.folder + project.file).parent)
         for name in (*filter(read, PROJECT_FILES), *local_paths(read)):
-            yield os.path.normpath(project.folder + name)
+            yield normal_name(project.folder + name)
 
 
 def _add_command(
@@ -211,7 +212,7 @@ def _add_file(sources: SourceFiles, field: str, file: str) -> bool:
     """Adds a file that a task needs. Returns False, and adds a problem, if there is none."""
     if sources.add_path(file, sources.folder):
         return True
-    known = (str(path.relative_to(sources.folder)) for path in _beside(sources.folder))
+    known = (path.relative_to(sources.folder).as_posix() for path in _beside(sources.folder))
     text = f"there is no file {file} {sources.beside}{did_you_mean(file, known)}"
     sources.add_problem(field, text)
     return False

@@ -12,6 +12,7 @@ from grampus.sdk.loading.bundle import fits_bundle
 from grampus.sdk.loading.packages import imports_in
 from grampus.sdk.loading.shell_words import plain_words
 from grampus.sdk.loading.source_files import SourceFiles
+from grampus.system.portable import normal_name, relative_name
 from grampus.tasks.notebook.param_names import read_params
 
 #: A line that IPython runs itself, such as `%run other.ipynb` or `rows = !wc -l data.csv`.
@@ -45,10 +46,10 @@ def add_notebook_files(
                         sources.add_source(path, path.parent)
                     elif path.suffix == ".ipynb" and path not in notebooks:
                         notebooks.append(path)
-    within = os.path.relpath(start, sources.folder)
+    within = relative_name(start, sources.folder)
     for text in filter(_PATH.search, texts):
         if not text.startswith(("/", "~")) and text.strip("./"):
-            name = os.path.normpath(os.path.join(within, text))
+            name = normal_name(os.path.join(within, text))
             sources.add_likely(name + ("/" if text.endswith("/") else ""), sources.folder, field)
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import hashlib
 import io
-import os
 import zipfile
 
 from msgspec.structs import replace
@@ -26,6 +25,7 @@ from grampus.sdk.tracing.uv_projects import (
     has_dynamic_dependencies,
     local_paths,
 )
+from grampus.system.portable import normal_name
 
 
 class Digests:
@@ -66,7 +66,7 @@ def _digest(archive: zipfile.ZipFile, path: str) -> str:
         def read(name: str) -> bytes:
             return archive.read(folder + name) if folder + name in names else b""
 
-        paths = [os.path.normpath(folder + name) for name in (*PROJECT_FILES, *local_paths(read))]
+        paths = [normal_name(folder + name) for name in (*PROJECT_FILES, *local_paths(read))]
         if not read(LOCK) and b"workspace" in read(PYPROJECT):
             paths = ["."]  # Only a lock file lists the folders of the members.
         if not read(LOCK) and has_dynamic_dependencies(read):

@@ -7,7 +7,7 @@ import os
 import pickle
 import tempfile
 from collections.abc import Callable
-from pathlib import Path, PosixPath
+from pathlib import Path
 from typing import Any
 
 from grampus.domain.flow.outline import located
@@ -18,6 +18,8 @@ from grampus.tasks.values.carried_files import OWN, CarriedFiles, walk
 from grampus.tasks.values.memory import map_file
 from grampus.tasks.values.pickler import ResultPickler, refuse_lazy
 from grampus.tasks.values.reading import load_with, visit_objects
+
+_PATH = type(Path())
 
 
 def passed_on(result: Any, started_ns: int, brings_files: Callable[[], bool]) -> Any:
@@ -34,7 +36,7 @@ def passed_on(result: Any, started_ns: int, brings_files: Callable[[], bool]) ->
 
     def visit(value: object) -> None:
         refuse_lazy(type(value))
-        if type(value) is PosixPath:
+        if type(value) is _PATH:
             files.add(value)
 
     try:

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 
 from grampus.ids import is_run_id
+from grampus.system.portable import BINARY, NO_FOLLOW
 
 #: Maximum numbers of runs for each cluster, and of clusters. The newest ones are kept.
 MAX_RUNS, MAX_CLUSTERS = 10, 20
@@ -65,10 +66,10 @@ class StartedRuns:
         """Overwrites the file in place. Some file systems sync a file that replaces another one,
         which would delay every start of a run."""
         self._file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+        flags = os.O_WRONLY | os.O_CREAT | NO_FOLLOW | BINARY
         file = os.open(self._file, flags, 0o600)
         try:
             # The file is not truncated: spaces overwrite the rest of longer content.
-            os.pwrite(file, content.ljust(min(os.fstat(file).st_size, MAX_FILE_BYTES)), 0)
+            os.write(file, content.ljust(min(os.fstat(file).st_size, MAX_FILE_BYTES)))
         finally:
             os.close(file)

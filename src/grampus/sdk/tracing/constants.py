@@ -49,6 +49,8 @@ def to_tree(value: Any) -> Tree:
     kind = type(value)
     if kind in _SCALARS and not json_fault(value):
         return ["value", escape(value) if kind is str else value]
+    if kind is pathlib.WindowsPath:
+        return operation("Path", value.as_posix())
     if kind in _FROM_TEXT:
         return operation(_FROM_TEXT[kind], str(value))
     if kind is list:

@@ -37,6 +37,7 @@ from grampus.sdk.tracing.uv_projects import (
     is_uv_project,
     workspace_lock,
 )
+from grampus.system.portable import relative_name
 from grampus.system.project_root import base_of, format_2_root
 
 #: These names mean a file if there is one. A script called `dbt` does not hide that package.
@@ -102,14 +103,14 @@ def _expand(
             raise ValueError(f"there is no file {file} {where}")
         for_uv = partial(_line_for_uv, base, root is not None, notes) if has_bundle else None
         yield from read_requirements(base / name, with_paths=True, notes=notes, for_uv=for_uv)
-        project = project_line(f"./{os.path.relpath(base / name, base)}") if has_bundle else None
+        project = project_line(f"./{relative_name(base / name, base)}") if has_bundle else None
         if root and project and not project.folder and not project.group and is_package(root):
             yield ITSELF
 
 
 def _line_for_uv(base: Path, has_all_files: bool, notes: list[Problem], file: Path) -> str | None:
     """Returns the line that hands a project below `base` to uv, if `file` belongs to one."""
-    path = os.path.relpath(file, base)
+    path = relative_name(file, base)
     if path.startswith("../") or not (project := project_line(f"./{path}")):
         return None
     home = base / project.folder

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES, PYPROJECT, ProjectLine
+from grampus.system.portable import relative_name
 from grampus.system.text_files import decode_text
 from grampus.system.toml_limits import load_toml
 from grampus.system.uv_program import find_uv
@@ -110,7 +111,7 @@ def workspace_lock(folder: Path) -> Path | None:
     """Returns the lock file of a workspace above `folder` that includes its project."""
     folder = folder.absolute()
     for above in folder.parents:
-        if os.path.relpath(folder, above) in _locked_paths(reader_of(above)(LOCK)):
+        if relative_name(folder, above) in _locked_paths(reader_of(above)(LOCK)):
             return above / LOCK
     return None
 

@@ -29,7 +29,11 @@ CONNECT_TIMEOUT = 30.0
 SILENCE_TIMEOUT = 600.0
 #: TCP keep-alives, in seconds. They detect a dead peer, and prevent routers from dropping an idle
 #: connection.
-_PROBES = {socket.TCP_KEEPIDLE: 60, socket.TCP_KEEPINTVL: 15, socket.TCP_KEEPCNT: 8}
+_PROBES = {
+    getattr(socket, name): value
+    for name, value in {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 15, "TCP_KEEPCNT": 8}.items()
+    if hasattr(socket, name)
+}
 #: Maximum length of the part of the body that an error message shows.
 EXCERPT_CHARS = 500
 MAX_REDIRECTS = 20

@@ -8,7 +8,6 @@ of the attempt, or it has no name and the program inherits its descriptor.
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import signal
@@ -21,6 +20,7 @@ from grampus.domain.templates.shell_quoting import ShellText
 from grampus.domain.templates.template import render
 from grampus.domain.templates.values_in_code import check_values
 from grampus.domain.workflow import Shell
+from grampus.system.portable import BINARY, copy_descriptor
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
 
@@ -89,7 +89,7 @@ def _named_file(data: bytes, folder: str) -> str | None:
     """Writes a script to `folder`, and returns its path, or None when that fails."""
     path = os.path.join(os.path.abspath(folder), SCRIPT_FILE)
     try:
-        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o700)
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | BINARY, 0o700)
     except OSError:
         return None
     with open(fd, "wb") as file:
@@ -109,7 +109,7 @@ def _unnamed_file(data: bytes, folder: str) -> int:
     with open(fd, "wb") as file:
         file.write(data)
         file.flush()
-        return fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, _MIN_DESCRIPTOR)
+        return copy_descriptor(fd, _MIN_DESCRIPTOR)
 
 
 def check_variables(env: Mapping[str, str]) -> None:

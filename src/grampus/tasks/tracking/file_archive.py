@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import filecmp
 import os
+import posixpath
 import stat
 import zipfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -17,6 +18,7 @@ from typing import IO, TYPE_CHECKING, Literal, NamedTuple
 from grampus.domain.run import BLOB_LIMIT, MAX_KEPT_FILES
 from grampus.domain.scalars.size import describe_size
 from grampus.domain.training.outcome import MAX_LEFT_OUT
+from grampus.system.portable import BINARY, NO_BLOCK, NO_FOLLOW
 
 if TYPE_CHECKING:
     from grampus.tasks.masking.masks import Masks
@@ -146,7 +148,7 @@ class _Search:
             if part == "**" and rest:
                 todo.append((folder, rest))
             for name in self._names(root, folder, part):
-                name = os.path.join(folder, name)
+                name = posixpath.join(folder, name)
                 try:
                     status = os.lstat(os.path.join(root, name))
                 except OSError:
@@ -195,7 +197,7 @@ class _Search:
 def _add(archive: zipfile.ZipFile, name: str, path: str, size: int, masks: Masks | None) -> str:
     """Adds the first `size` bytes of a file. Returns why it is left out, or ""."""
     try:
-        fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+        fd = os.open(path, os.O_RDONLY | NO_FOLLOW | NO_BLOCK | BINARY)
     except OSError as error:
         return f"it can't be read: {error.strerror}"
     try:
@@ -214,8 +216,8 @@ def _add(archive: zipfile.ZipFile, name: str, path: str, size: int, masks: Masks
 
 
 def _pieces(fd: int, size: int) -> Iterator[bytes]:
-    at = 0
-    while at < size and (piece := os.pread(fd, min(_PIECE_BYTES, size - at), at)):
+    at = os.lseek(fd, 0, os.SEEK_SET)
+    while at < size and (piece := os.read(fd, min(_PIECE_BYTES, size - at))):
         yield piece
         at += len(piece)
 

@@ -23,13 +23,14 @@ from typing import Any, SupportsFloat, SupportsIndex
 
 from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH, MAX_NAMES
 from grampus.errors import UsageError
+from grampus.system.portable import BINARY
 from grampus.tasks.run_warnings import warn
 
 VARIABLE = "GRAMPUS_METRICS"
 THIN_BYTES = 256 * 1024
 #: The time between two points of a name doubles at most this often, to about an hour.
 _MAX_DOUBLINGS = 12
-_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC
+_APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
 _THINNED = (
     "metrics were logged so often that their curves are thinned. The last, least and greatest"
     " values are kept; to keep every point, log less often"
@@ -261,4 +262,5 @@ def _step(step: Any) -> int:
 
 
 atexit.register(flush)
-os.register_at_fork(after_in_child=_writers.clear)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_writers.clear)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pickle
 import sys
-from pathlib import PosixPath
+from pathlib import PosixPath, WindowsPath
 from typing import Any
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
@@ -61,14 +61,14 @@ class ResultPickler(pickle.Pickler):
             self._libraries[kind] = library_of(kind)
         if self._outlined:
             self._seen.add(id(value))
-        if kind is PosixPath and (name := self._files.add(value)):
+        if kind in (PosixPath, WindowsPath) and (name := self._files.add(value)):
             return restore_path, (self._files, name)
         if self._libraries[kind] == "pyarrow":
             return _without_other_rows(value)
         return NotImplemented
 
     def carries(self, value: object) -> bool:
-        return type(value) is PosixPath and bool(self._files.names.get(value))
+        return type(value) in (PosixPath, WindowsPath) and bool(self._files.names.get(value))
 
     def add_part(self, value: object) -> int | None:
         if id(value) not in self._seen and type(value) is not bytes:

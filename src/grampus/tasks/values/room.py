@@ -8,6 +8,7 @@ from contextlib import suppress
 
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.system.disk_space import ROOM_TIMEOUT_S, has_room
+from grampus.system.portable import disk_bytes
 from grampus.tasks.failure import TaskFailure
 
 CHECK_INTERVAL_S = 1.0
@@ -19,8 +20,8 @@ def wait_for_room(path: str, size: int, what: str) -> None:
         return
     from grampus.tasks.run_warnings import warn
 
-    text, disk = f"the disk has no room for {what} ({size:,} bytes or more)", os.statvfs(path)
-    if size < disk.f_blocks * disk.f_frsize and "GRAMPUS_ATTEMPT" in os.environ:
+    text = f"the disk has no room for {what} ({size:,} bytes or more)"
+    if size < disk_bytes(path)[0] and "GRAMPUS_ATTEMPT" in os.environ:
         with suppress(OSError):
             warn(f"{text}, so the task waits until you free some space on its worker")
         until = time.monotonic() + ROOM_TIMEOUT_S

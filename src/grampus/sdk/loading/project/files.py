@@ -18,6 +18,7 @@ from grampus.sdk.loading.packages import ModuleLocation
 from grampus.sdk.loading.project.data_files import named_beside
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
+from grampus.system.portable import relative_name
 
 #: In a command, the word after one of these is a folder, even without a slash.
 _BEFORE_FOLDER = frozenset({"cd", "-C", "--project-dir", "--profiles-dir"})
@@ -94,7 +95,7 @@ class ProjectFiles(SourceFiles):
         if parts[0] == self._location.package.partition(".")[0]:
             return self._follow(self._location.root, self._location.root, parts)
         if near is not None and near != self.folder:
-            start = self.locate(os.path.relpath(near, self.folder))
+            start = self.locate(relative_name(near, self.folder))
             home = self.folder if start.is_relative_to(self.folder) else self._project.root
             if self._follow(home, start, parts, near):
                 return True
@@ -155,7 +156,7 @@ class ProjectFiles(SourceFiles):
     def add_path(self, text: str, base: Path) -> bool:
         if not text.strip("./") or text.startswith(("/", "~", "-")) or len(text) > PATH_LIMIT:
             return False
-        name = os.path.relpath(os.path.join(base, text), self.folder) if "\0" not in text else "."
+        name = relative_name(os.path.join(base, text), self.folder) if "\0" not in text else "."
         if name.split("/")[0] == "..":
             self._refuse_way_up(text, Path(os.path.normpath(self.folder / name)))
             return False
@@ -223,7 +224,7 @@ class ProjectFiles(SourceFiles):
         places = [(self.folder, pattern), (root, pattern)]
         if ".." in Path(pattern).parts:
             base = self.folder if whole.is_relative_to(self.folder) else root
-            places = [(base, str(whole.relative_to(base)))]
+            places = [(base, whole.relative_to(base).as_posix())]
         if not any(self._add_matches(base, text) for base, text in places):
             self.add_problem("include", "matches no file", repr(pattern))
 

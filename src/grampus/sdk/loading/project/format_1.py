@@ -19,6 +19,7 @@ from grampus.sdk.loading.packages import syntax_tree
 from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed
 from grampus.sdk.loading.project.git import find_repository
 from grampus.sdk.loading.project.tree import Project
+from grampus.system.portable import normal_name, relative_name
 from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import display_path
 
@@ -39,7 +40,7 @@ def pack_guessed(
     for base, file in (*((folder, file) for file in files), *packages):
         if base not in rules:
             rules[base] = project.rule if project else FileRule(base)
-        path, name = Path(os.path.abspath(file)), os.path.relpath(file, base)
+        path, name = Path(os.path.abspath(file)), relative_name(file, base)
         if path != source and rules[base].is_private(path):
             private.append(name)
             continue
@@ -77,13 +78,13 @@ def _named_in_code(folder: Path, packed: set[Path]) -> set[str]:
         nodes = (node for node in ast.walk(syntax_tree(module)) if isinstance(node, ast.Constant))
         texts = {node.value for node in nodes if isinstance(node.value, str)}
         for path in {
-            os.path.normpath(f"{base}/{text}")
+            normal_name(f"{base}/{text}")
             for base in (folder, module.parent)
             for text in texts
             if not text.startswith("/")
         }:
             if os.path.exists(path) and Path(path) not in present:
-                found.add(os.path.relpath(path, folder))
+                found.add(relative_name(path, folder))
     return found
 
 

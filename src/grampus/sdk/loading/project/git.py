@@ -209,3 +209,14 @@ def _is_empty(folder: Path) -> bool:
         return not {*os.listdir(folder)} - {".git"}
     except OSError:
         return True
+
+
+def index_entries(top: Path) -> dict[Path, tuple[str, bool]]:
+    """Returns the mode of each tracked file, and whether git has given it the line ends of Windows
+    only because it was checked out there."""
+    found = {}
+    for line in filter(None, (_git(top, "ls-files", "--stage", "--eol", "-z") or "").split("\0")):
+        stage, ends, name = line.split("\t", 2)
+        is_converted = ends.split()[:2] == ["i/lf", "w/crlf"] and "eol=crlf" not in ends
+        found[top / name] = stage.split()[0], is_converted
+    return found

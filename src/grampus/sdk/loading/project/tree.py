@@ -26,6 +26,7 @@ from grampus.sdk.loading.project.file import ProjectFile, read_project_file
 from grampus.sdk.loading.project.file_rule import FileRule
 from grampus.sdk.loading.project.git import absent_paths
 from grampus.sdk.loading.project.whole import WholeProject
+from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root, is_project
 from grampus.system.text_files import display_path
 
@@ -94,7 +95,7 @@ class Project:
 
     def name_of(self, path: Path) -> str:
         """Returns a path relative to the root."""
-        return os.path.relpath(path, self.root)
+        return relative_name(path, self.root)
 
     def contains(self, path: Path) -> bool:
         """Returns True if `path` is in the project, also after following links."""

@@ -26,6 +26,7 @@ from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages, un
 from grampus.sdk.loading.required_files import Digests
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.sdk.tracing.uv_projects import build_paths, local_paths, reader_of
+from grampus.system.portable import normal_name, relative_name
 from grampus.system.project_root import PROJECT_FILE, find_root
 from grampus.system.python_request import THIS_PYTHON, unmet_pin, unmet_requirement
 from grampus.system.text_files import display_path
@@ -69,7 +70,7 @@ class WholeProject:
     def files_for(self, source: Path) -> list[Path]:
         """Returns the files for the workflows of `source`: all but those of other parts."""
         parts = (part for found in self._parts.values() for part in found)
-        return self._without(tuple(f"{x}/" for x in parts if not source.is_relative_to(x)))
+        return self._without(tuple(f"{x}{os.sep}" for x in parts if not source.is_relative_to(x)))
 
     def _files_without(self, folders: tuple[str, ...]) -> list[Path]:
         return [path for path in self.files if not str(path).startswith(folders)]
@@ -80,7 +81,7 @@ class WholeProject:
         for line in {line for task in workflow.tasks for line in task.requires}:
             if project := project_line(line):
                 members = local_paths(reader_of(self.root / project.folder))
-                paths.update(os.path.normpath(project.folder + name) for name in members)
+                paths.update(normal_name(project.folder + name) for name in members)
             elif is_itself(line):
                 paths.update(build_paths(self.root))
             elif path := local_path(line):
@@ -153,7 +154,7 @@ class WholeProject:
     def _untracked(self) -> list[str]:
         if not self.rule.has_git:
             return []
-        return [os.path.relpath(x, self.root) for x in self.files if not self.rule.is_tracked(x)]
+        return [relative_name(x, self.root) for x in self.files if not self.rule.is_tracked(x)]
 
     def notes(self, sent: dict[Path, None]) -> Iterator[Problem]:
         """Yields how the files that are sent differ from those in git, and other warnings."""
@@ -191,7 +192,7 @@ class WholeFiles(SourceFiles):
         if not path.is_relative_to(self.folder):
             return False
         if os.path.isdir(path):
-            return any(str(file).startswith(f"{path}/") for file in self.files)
+            return any(str(file).startswith(f"{path}{os.sep}") for file in self.files)
         return path in self.files
 
     def add_path(self, text: str, base: Path) -> bool:
@@ -247,7 +248,7 @@ class WholeFiles(SourceFiles):
 
 def with_import_path(workflow: Workflow, root: Path, folders: Iterable[Path]) -> Workflow:
     """Returns the workflow with tasks that import from these folders of the project."""
-    names = (os.path.relpath(each, root) for each in folders if each.is_relative_to(root))
+    names = (relative_name(each, root) for each in folders if each.is_relative_to(root))
     variables = {IMPORT_PATH: ":".join(dict.fromkeys(names))}
     tasks = [
         replace(task, env=variables | task.env)

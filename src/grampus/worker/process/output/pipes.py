@@ -11,7 +11,7 @@ import os
 import select
 from contextlib import suppress
 
-from grampus.tasks.stream_order import unread_bytes
+from grampus.system.portable import unread_bytes
 from grampus.worker.process.output.files import SlotFiles
 
 #: How long output collects in the pipes, in ms, so that the shim doesn't wake up for each line.
