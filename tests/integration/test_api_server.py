@@ -133,7 +133,11 @@ def test_an_upload_that_breaks_off_leaves_nothing(tmp_path: Path) -> None:
     play_live(tmp_path, scenario)
 
 
-def test_a_large_bundle_and_a_large_result_go_through_a_real_socket(tmp_path: Path) -> None:
+def test_a_large_bundle_and_a_large_result_go_through_a_real_socket(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("grampus.api.routes.workflows.workflows.BUNDLE_LIMIT", 16 << 20)
+
     async def scenario(node: Node, client: httpx.AsyncClient) -> None:
         data = bytes(range(256)) * (16 << 12)
         hash = hashlib.sha256(data).hexdigest()
