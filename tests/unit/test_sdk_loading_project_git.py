@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from grampus.cli.project.template import project_files
-from grampus.sdk.loading.project.git import ignored_paths, read_checkout
+from grampus.sdk.checkout.git import ignored_paths, read_checkout
 
 
 def git(folder, *arguments):

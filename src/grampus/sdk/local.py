@@ -59,13 +59,13 @@ from grampus.errors import InvalidInput, UsageError
 from grampus.ids import run_id
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
 from grampus.sdk.dynamic.local_history import drive_here
-from grampus.sdk.loading.project.local_reads import in_project
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file, run_command
 from grampus.sdk.local_run.decisions import LocalDecisions
 from grampus.sdk.local_run.flow import LocalFlow
 from grampus.sdk.local_run.installed import check_installed
+from grampus.sdk.local_run.project_reads import in_project
 from grampus.sdk.local_run.results import passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs

@@ -64,20 +64,26 @@ def format_2_root(folder: Path) -> Path | None:
     if root == _previewed.get():
         return root
     try:
-        return root if _is_format_2((root / PROJECT_FILE).read_bytes()) else None
+        return root if _fields((root / PROJECT_FILE).read_bytes()).get("format") == "2" else None
     except OSError:
         return None
 
 
+def listed_in(root: Path, field: str) -> list[str]:
+    """Returns the patterns in a field of a project file, without checking them. Raises OSError."""
+    value = _fields((root / PROJECT_FILE).read_bytes()).get(field) or []
+    return list(map(str, value if isinstance(value, list) else [value]))
+
+
 @lru_cache(maxsize=8)
-def _is_format_2(content: bytes) -> bool:
+def _fields(content: bytes) -> dict[str, object]:
     import yaml  # Imported here, because most commands don't need it.
 
     try:
         fields = yaml.load(content, yaml.BaseLoader)
     except (yaml.YAMLError, RecursionError):
-        return False  # Loading the project reports the error.
-    return isinstance(fields, dict) and fields.get("format") == "2"
+        return {}  # Loading the project reports the error.
+    return fields if isinstance(fields, dict) else {}
 
 
 def base_of(folder: Path, names: Iterable[str]) -> Path:

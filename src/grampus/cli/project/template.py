@@ -11,7 +11,7 @@ from importlib.metadata import PackageNotFoundError, distribution
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from grampus.sdk.loading.project.git import (
+from grampus.sdk.checkout.git import (
     current_branch,
     default_branch,
     find_repository,

@@ -20,7 +20,7 @@ from grampus.domain.definition.project_lines import (
 )
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import UsageError
-from grampus.sdk.loading.project.git import read_checkout
+from grampus.sdk.checkout.git import read_checkout
 from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
 from grampus.system.portable import normal_name
 

@@ -11,10 +11,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from grampus.errors import InvalidInput, UsageError
-from grampus.sdk.loading.bundle import FILES_LIMIT, PROJECT_LIMIT, pack
+from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule, is_hidden, listed, patterns
+from grampus.sdk.checkout.git import absent_paths, find_repository, version_files
+from grampus.sdk.loading.bundle import PROJECT_LIMIT, pack
 from grampus.sdk.loading.project.file import read_project_file
-from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed, patterns
-from grampus.sdk.loading.project.git import absent_paths, find_repository, version_files
 from grampus.system.portable import normal_name
 from grampus.system.project_root import find_root
 

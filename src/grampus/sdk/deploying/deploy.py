@@ -14,19 +14,19 @@ from msgspec import Struct
 from grampus.domain.validation.locations import with_location
 from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, Problem, VersionMismatch
 from grampus.sdk.answers import Applied, Deployment
-from grampus.sdk.deploying.reading import check_gone, load_project
-from grampus.sdk.http.documents import API
-from grampus.sdk.http.problems import RefusedParts
-from grampus.sdk.http.transport import Transport, encode_json, time_to_check
-from grampus.sdk.loading.loaded import Loaded
-from grampus.sdk.loading.project.file import ProjectFile
-from grampus.sdk.loading.project.git import (
+from grampus.sdk.checkout.git import (
     check_repository,
     find_repository,
     is_ancestor,
     list_ancestors,
     read_checkout,
 )
+from grampus.sdk.deploying.reading import check_gone, load_project
+from grampus.sdk.http.documents import API
+from grampus.sdk.http.problems import RefusedParts
+from grampus.sdk.http.transport import Transport, encode_json, time_to_check
+from grampus.sdk.loading.loaded import Loaded
+from grampus.sdk.loading.project.file import ProjectFile
 from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params

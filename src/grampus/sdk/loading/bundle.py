@@ -15,6 +15,7 @@ from functools import cache
 from pathlib import Path
 
 from grampus.errors import Problem
+from grampus.sdk.checkout.file_rule import FILES_LIMIT, SKIPPED, is_environment
 from grampus.sdk.loading.unix_files import UnixFiles
 from grampus.sdk.tracing.trace import display_path
 from grampus.system.portable import relative_name
@@ -23,20 +24,11 @@ from grampus.system.portable import relative_name
 BUNDLE_LIMIT = 16 * 1024 * 1024
 #: Size limit in bytes of a project in format 2, and of the folder of a job.
 PROJECT_LIMIT = 256 * 1024 * 1024
-#: Maximum number of files in a bundle.
-FILES_LIMIT = 10_000
-#: Folders that are never packed.
-SKIPPED = frozenset({"__pycache__", "venv", "node_modules"})
 #: The modification time of every file in a bundle: the earliest that a zip can store.
 _TIME = (1980, 1, 1, 0, 0, 0)
 #: The first line of a file that Git LFS has not downloaded.
 _LFS_POINTER = b"version https://git-lfs.github.com/spec/v1"
 _ADVICE = "leave out what workers can fetch themselves: narrow `include`, or add a .grampusignore"
-
-
-def is_environment(folder: Path) -> bool:
-    """Returns True for a virtual environment or a conda environment."""
-    return any(os.path.exists(folder / mark) for mark in ("pyvenv.cfg", "conda-meta"))
 
 
 def list_files(folder: Path) -> Iterator[Path]:

@@ -8,7 +8,8 @@ from itertools import islice
 from pathlib import Path
 
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import SKIPPED, fits_bundle
+from grampus.sdk.checkout.file_rule import SKIPPED
+from grampus.sdk.loading.bundle import fits_bundle
 from grampus.sdk.tracing.trace import display_path
 
 _MAX_NOTES = 10

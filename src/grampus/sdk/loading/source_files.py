@@ -16,7 +16,8 @@ from msgspec import Struct
 
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import BUNDLE_LIMIT, FILES_LIMIT, list_files
+from grampus.sdk.checkout.file_rule import FILES_LIMIT
+from grampus.sdk.loading.bundle import BUNDLE_LIMIT, list_files
 from grampus.sdk.loading.packages import ModuleLocation, imported_modules
 
 #: Maximum length of a path, in characters. Longer texts are not paths.

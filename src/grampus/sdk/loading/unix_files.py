@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 
 from grampus.errors import UsageError
-from grampus.sdk.loading.project.git import find_repository, index_entries
+from grampus.sdk.checkout.git import find_repository, index_entries
 from grampus.system.portable import IS_WINDOWS
 
 _EXECUTABLE, _LINK = "100755", "120000"

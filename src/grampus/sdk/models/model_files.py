@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from grampus.domain.model import MAX_FILES, MAX_MODEL_BYTES
 from grampus.errors import InvalidInput, Problem
-from grampus.sdk.loading.bundle import SKIPPED
+from grampus.sdk.checkout.file_rule import SKIPPED
 from grampus.sdk.tracing.trace import display_path
 
 #: Maximum number of listed problems of one kind. A folder of links would fill the screen otherwise.

@@ -14,10 +14,10 @@ from pathlib import Path
 from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES
 from grampus.domain.workflow import Notebook, Python, Shell, Workflow
 from grampus.errors import Problem
+from grampus.sdk.checkout.file_rule import FileRule, is_hidden, listed
+from grampus.sdk.checkout.git import find_repository
 from grampus.sdk.loading.bundle import pack
 from grampus.sdk.loading.packages import syntax_tree
-from grampus.sdk.loading.project.file_rule import FileRule, is_hidden, listed
-from grampus.sdk.loading.project.git import find_repository
 from grampus.sdk.loading.project.tree import Project
 from grampus.system.portable import normal_name, relative_name
 from grampus.system.project_root import PROJECT_FILE

@@ -4,7 +4,7 @@ the files that are sent, the locked packages, and a suitable Python."""
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from importlib import metadata
 from pathlib import Path
@@ -13,19 +13,9 @@ from packaging.utils import canonicalize_name, canonicalize_version
 
 from grampus.domain.definition.project_lines import LOCK
 from grampus.sdk.loading.packages import imported_modules, is_installed
-from grampus.sdk.loading.project.git import version_files
 from grampus.sdk.tracing.uv_projects import locked_versions, reader_of
-from grampus.system.project_root import PROJECT_FILE
 
 USE_UV = "run this command with `uv run`, as in `uv run grampus deploy`"
-
-
-def unsent_files(root: Path, reads: Iterable[Path], sent: Collection[Path]) -> list[str]:
-    """Returns the names of the files that were read here, and that workers don't get."""
-    names = [x.relative_to(root) for x in reads if x not in sent and not is_installed(x)]
-    # Workers create package metadata themselves.
-    own = {str(name) for name in names if name.parent.suffix not in (".egg-info", ".dist-info")}
-    return sorted(own - {PROJECT_FILE, *version_files(root)}) if own else []
 
 
 class LockedPackages:

@@ -16,15 +16,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import SKIPPED, is_environment
+from grampus.sdk.checkout.file_rule import SKIPPED, FileRule, is_environment
+from grampus.sdk.checkout.git import absent_paths
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
 from grampus.sdk.loading.left_out import has_tasks
 from grampus.sdk.loading.packages import ModuleLocation, imports_in, locate_module, syntax_tree
 from grampus.sdk.loading.project.data_files import path_words
 from grampus.sdk.loading.project.factories import usage_of
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
-from grampus.sdk.loading.project.file_rule import FileRule
-from grampus.sdk.loading.project.git import absent_paths
 from grampus.sdk.loading.project.whole import WholeProject
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root, is_project

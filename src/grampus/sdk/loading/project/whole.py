@@ -6,7 +6,7 @@ import glob
 import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cache, cached_property, partial
+from functools import cache, cached_property
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -17,12 +17,21 @@ from grampus.domain.definition.requirements import local_path
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.workflow import Notebook, Python, Workflow
 from grampus.errors import Problem
-from grampus.sdk.loading.bundle import FILES_LIMIT, PROJECT_LIMIT, pack
+from grampus.sdk.checkout.file_rule import (
+    FILES_LIMIT,
+    FileRule,
+    Selection,
+    is_hidden,
+    listed,
+    part_folders,
+    patterns,
+)
+from grampus.sdk.checkout.git import absent_paths, version_files
+from grampus.sdk.checkout.unsent import unsent_files
+from grampus.sdk.loading.bundle import PROJECT_LIMIT, pack
 from grampus.sdk.loading.packages import ModuleLocation
 from grampus.sdk.loading.project.file import ProjectFile
-from grampus.sdk.loading.project.file_rule import FileRule, Selection, is_hidden, listed, patterns
-from grampus.sdk.loading.project.git import absent_paths, version_files
-from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages, unsent_files
+from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages
 from grampus.sdk.loading.required_files import Digests
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.sdk.tracing.uv_projects import build_paths, local_paths, reader_of
@@ -64,8 +73,7 @@ class WholeProject:
     @cached_property
     def _parts(self) -> dict[str, list[Path]]:
         """The folders that each pattern of `parts` matches."""
-        find = partial(glob.glob, root_dir=self.root, recursive=True)
-        return {x: [self.root / name for name in find(f"{x}/")] for x in self._file.parts}
+        return {each: part_folders(self.root, each) for each in self._file.parts}
 
     def files_for(self, source: Path) -> list[Path]:
         """Returns the files for the workflows of `source`: all but those of other parts."""
@@ -86,8 +94,8 @@ class WholeProject:
                 paths.update(build_paths(self.root))
             elif path := local_path(line):
                 paths.add(path)
-        tops = tuple(f"{self.root / path}/" for path in paths)
-        return [x for x in self.files if x.name in PROJECT_FILES or f"{x}/".startswith(tops)]
+        tops = tuple(f"{self.root / path}{os.sep}" for path in paths)
+        return [x for x in self.files if x.name in PROJECT_FILES or f"{x}{os.sep}".startswith(tops)]
 
     def files_below(self, folder: Path) -> list[Path]:
         """Returns the files in a folder, without those of projects nested in it."""

@@ -7,11 +7,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import chdir, contextmanager
 from pathlib import Path
 
-from grampus.sdk.loading.project.file import read_project_file
-from grampus.sdk.loading.project.file_rule import FileRule, listed
-from grampus.sdk.loading.project.import_checks import unsent_files
-from grampus.sdk.loading.project.whole import WholeProject
+from grampus.sdk.checkout.file_rule import FileRule, listed, part_folders, patterns
+from grampus.sdk.checkout.unsent import unsent_files
 from grampus.system.file_reads import recording_reads
+from grampus.system.project_root import listed_in
 
 
 @contextmanager
@@ -22,9 +21,14 @@ def in_project(root: Path, source: Path, include: Sequence[str]) -> Iterator[Non
         yield
     if not reads:
         return
-    file = read_project_file(root)
-    whole = WholeProject(FileRule(root, [(root, file.exclude)]), file)
-    sent = {source, *whole.files_for(source)}.union(*map(whole.matches, include))
+    rule = FileRule(root, [(root, listed_in(root, "exclude"))])
+    parts = [part for each in listed_in(root, "parts") for part in part_folders(root, each)]
+    others = tuple(
+        f"{x.relative_to(root).as_posix()}/" for x in parts if not source.is_relative_to(x)
+    )
+    is_included = patterns(include, "include").match_file
+    names = (x for x in rule.select(include).sizes if is_included(x) or not x.startswith(others))
+    sent = {source, *(root / name for name in names if not rule.is_private(root / name))}
     if unsent := unsent_files(root, reads, sent):
         text = (
             f"this run read {listed(unsent)}, which workers don't get: see `include` and `exclude`"

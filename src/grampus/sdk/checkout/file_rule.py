@@ -5,6 +5,7 @@ Git decides what git ignores. Grampus reads `.gitignore` itself only where there
 
 from __future__ import annotations
 
+import glob
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -15,11 +16,14 @@ from typing import NamedTuple
 from pathspec import GitIgnoreSpec
 
 from grampus.errors import UsageError
-from grampus.sdk.loading.bundle import FILES_LIMIT, SKIPPED, is_environment
-from grampus.sdk.loading.project.git import find_repository, ignored_paths, tracked_paths
+from grampus.sdk.checkout.git import find_repository, ignored_paths, tracked_paths
 from grampus.system.project_root import find_root
 from grampus.system.text_files import decode_text
 
+#: Maximum number of files in a bundle.
+FILES_LIMIT = 10_000
+#: Folders that are never packed.
+SKIPPED = frozenset({"__pycache__", "venv", "node_modules"})
 #: The search ends after this many files: a data set may have millions.
 _MAX_SEEN = 5 * FILES_LIMIT
 _MAX_NAMED = 5
@@ -182,6 +186,16 @@ def patterns(lines: Sequence[str], source: str) -> GitIgnoreSpec:
         return GitIgnoreSpec.from_lines(line[1:] if line[:2] == "./" else line for line in lines)
     except ValueError as error:
         raise UsageError(f"{source}: {error}") from None
+
+
+def is_environment(folder: Path) -> bool:
+    """Returns True for a virtual environment or a conda environment."""
+    return any(os.path.exists(folder / mark) for mark in ("pyvenv.cfg", "conda-meta"))
+
+
+def part_folders(root: Path, pattern: str) -> list[Path]:
+    """Returns the folders that a pattern of `parts` matches."""
+    return [root / name for name in glob.glob(f"{pattern}/", root_dir=root, recursive=True)]
 
 
 def is_hidden(name: str) -> bool:
