@@ -207,7 +207,7 @@ MODULE = """
 from grampus import task, workflow
 RATE = 1
 @task
-def first(): return helper() + len([])
+def first(flow): return helper() + len(flow)
 @task
 def helper(): return 2
 @task(retry=3)

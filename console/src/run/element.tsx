@@ -7,6 +7,7 @@ import { Mark } from "../states/mark"
 import { isFinal, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
 import { Attempts } from "./attempts"
+import { CacheNote } from "./cache_note"
 import { Log } from "./log"
 import { Result } from "./result"
 import { SubRun } from "./sub_run"
@@ -46,6 +47,7 @@ export function ElementDetail({ run, name, attempt: chosen, onAttempt, now }: El
             {task.started && <span>{took(task.started, task.ended, now)}</span>}
             {attempt && <span>on {attempt.worker}</span>}
             {attempt?.usage && <span>{usageText(attempt)}</span>}
+            {attempt?.cache && <CacheNote attempt={attempt} />}
           </p>
           {task.output && <Result run={run.id} task={name} />}
           {task.sub_run && <SubRun id={task.sub_run} />}

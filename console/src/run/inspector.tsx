@@ -15,6 +15,7 @@ import { Mark } from "../states/mark"
 import { isFinal, tone, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
 import { Attempts } from "./attempts"
+import { CacheNote } from "./cache_note"
 import { ElementDetail } from "./element"
 import { Elements } from "./elements"
 import { Log } from "./log"
@@ -112,6 +113,8 @@ export function Inspector(props: InspectorProps) {
         )}
         {attempt?.usage && <span>{usageText(attempt)}</span>}
         {attempt?.image && <span style={{ overflowWrap: "anywhere" }}>in {attempt.image}</span>}
+        {attempt?.cache && <CacheNote attempt={attempt} />}
+        {task.elements && task.state === "SUCCEEDED" && task.reason && <span>{task.reason}</span>}
         {rules && <span>{rules}</span>}
         {task.after.length > 0 && (
           <span>

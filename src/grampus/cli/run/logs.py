@@ -176,8 +176,12 @@ class MissingOutput:
 
 
 def _name_sub_runs(client: Client, run: str, task: str | None) -> None:
-    """Prints how to read the output of tasks that run as other runs."""
-    found = [t for t in client.tasks(run) if t.sub_run is not None and task in (None, t.name)]
+    """Prints how to read the output of tasks that run as other runs, or were cached from one."""
+    tasks = [each for each in client.tasks(run) if task in (None, each.name)]
+    for each in tasks[:MAX_SUB_RUNS]:
+        if each.attempts and (source := each.attempts[-1].cached_from):
+            note(f"  {each.name} was cached:  grampus run logs {source} {each.name}")
+    found = [each for each in tasks if each.sub_run is not None]
     for each in found[:MAX_SUB_RUNS]:
         note(f"  {each.name} runs as another run:  grampus run logs {each.sub_run}")
     if len(found) > MAX_SUB_RUNS:

@@ -72,4 +72,4 @@ def watch_fields(context: type) -> None:
         return object.__getattribute__(self, name)
 
     if WATCHED in os.environ:
-        context.__getattribute__ = read  # type: ignore[method-assign]
+        context.__getattribute__ = read  # type: ignore[method-assign, assignment]

@@ -177,6 +177,9 @@ def main() -> None:
     """Ends in the same way as the command."""
     report, own, cwd, ignored = json.loads(sys.argv[1])
     ignored += filter(None, map(os.environ.get, _CHANNELS))
+    if output := os.environ.get("GRAMPUS_OUTPUT"):  # `stream_order` looks at the attempt's logs.
+        slot, run = output.removesuffix(".output"), os.environ.get("GRAMPUS_RUN")
+        ignored += [f"{slot}.out", f"{slot}.err", f"{os.path.dirname(slot)}/{run}"]
     observer = Observer(own, ignored, _read_memory)
     observer.add(cwd, False)
     tracer = Tracer(observer)

@@ -21,7 +21,7 @@ _LIBRARY = re.compile(
 _READS_SOURCE = re.compile(
     r"get_?source|linecache|(pkgutil|loader_*)\.get_data|tokenize\.open|runpy"
 )
-_CODE = (".py", ".sql", ".sh", ".bash", ".r", ".js", ".rb", ".pl", ".jl", ".j2", ".jinja")
+_CODE = re.compile(r"\.(py|sql|sh|bash|awk|r|js|rb|pl|jl|j2|jinja|ya?ml|toml)$", re.IGNORECASE)
 
 
 class NotCacheable(Exception):
@@ -101,7 +101,7 @@ def _describe(path: str, data: bytes, use: ModuleUse | None) -> Content:
     if separator and os.path.exists(f"{root}/grampus/tasks/cache/hints.py"):
         return Content(digest)  # Grampus itself sends hints about what the task uses.
     text = data.decode("latin-1")
-    is_code = path.lower().endswith(_CODE) or text.startswith("#!")
+    is_code = _CODE.search(path) or text.startswith("#!")
     if not is_code or _LIBRARY.search(path):
         return Content(digest, mentioned_variables(text))
     reads_source = bool(_READS_SOURCE.search(text))

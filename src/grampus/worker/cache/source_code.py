@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+import symtable
 from collections.abc import Collection
 
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
@@ -11,7 +12,7 @@ _VARIABLE = re.compile(r"GRAMPUS_[A-Z_]*")
 _CLOCK = re.compile(
     r"\b(?:(?:utc)?now|today|getdate|curdate|get_current_time\w*|Sys\.(?:Date|time))\("
     r"|\b(?:date|datetime|Timestamp)\.(?:now|utcnow|today)\b|\btime\.strftime\b"
-    r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|unixepoch|new Date)\(\)"
+    r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|systime|unixepoch|new Date)\(\)"
     r"|\b(?:st_|get)[mca]time|['\"](?:now|today|yesterday)\\?['\"]"
     r"|\b(?:current_(?:date|time|timestamp)|localtimestamp|sysdate|EPOCH(?:SECONDS|REALTIME))\b"
     r"|(?<= )-(?:[mca]time|[mca]min|newer\w*|nt|ot)\b|\bls(?: -\w+)* -\w*t|%\([^)]*\)(?-i:T)",
@@ -38,9 +39,12 @@ def used_code(source: bytes, used: Collection[str], is_home: bool) -> str | None
     `is_home`: it declares the running task. Other modules keep the signatures of their tasks,
     because whoever imports them may look at those."""
     try:
-        module = ast.parse(source)
+        return _without_unused(ast.parse(source), used, is_home)
     except (SyntaxError, ValueError, RecursionError):
         return None
+
+
+def _without_unused(module: ast.Module, used: Collection[str], is_home: bool) -> str:
     imported = _imported_from_grampus(module)
     if any(isinstance(node, _Function) and _is_declared(node, imported) for node in module.body):
         module.body = [node for node in module.body if not _is_main_block(node)]
@@ -96,14 +100,16 @@ def _is_main_block(node: ast.stmt) -> bool:
 
 def _names(statements: Collection[ast.stmt]) -> set[str]:
     """Returns the module-level names that the statements may use or define."""
-    names: set[str] = set()
-    for statement in statements:
-        for node in ast.walk(statement):
-            match node:
-                case ast.Name(id=name) | ast.FunctionDef(name=name) | ast.ClassDef(name=name):
-                    names.add(name)
-                case ast.alias(name=name, asname=alias):
-                    names.add(alias or name)
-                case ast.Attribute(attr="modules" | "getmembers" as name):
-                    names.add(name)
+    text = "\n".join(map(ast.unparse, statements))
+    names = set(re.findall(r"(?<=\.)(?:modules|getmembers)\b", text))
+    module = symtable.symtable(text, "module", "exec")
+    names.update(module.get_identifiers())
+    scopes = module.get_children()
+    while scopes:
+        scope = scopes.pop()
+        scopes += scope.get_children()
+        is_function = isinstance(scope, symtable.Function)
+        names.update(
+            each.get_name() for each in scope.get_symbols() if each.is_global() or not is_function
+        )
     return names

@@ -11,7 +11,7 @@ import os
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import TypeVar
+from typing import Protocol, TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -27,13 +27,13 @@ from grampus.domain.cache.entries import (
 )
 from grampus.domain.scalars.duration import format_duration
 from grampus.errors import GrampusError
+from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import log_failure
 from grampus.tasks.cache import watcher
 from grampus.tasks.launch import Process
 from grampus.worker.cache.file_contents import FileContents, NotCacheable
 from grampus.worker.cache.records import PROJECT, Files, Observed, Record
 from grampus.worker.cache.surroundings import Surroundings, make_record
-from grampus.worker.staging.blob_transfer import BlobTransfer
 
 T = TypeVar("T")
 
@@ -42,6 +42,17 @@ TIMEOUT_S = 60.0
 _MAX_REPORT_BYTES = 64 * 1024 * 1024
 #: In the attempt's folder of `AttemptTracking`. No task has these names.
 _MISS, _REPORT, _EMPTY = "miss.json", "observed.json", "empty.project"
+
+
+class Transfer(Protocol):
+    """The part of `staging.blob_transfer.BlobTransfer` that is used here."""
+
+    @property
+    def blobs(self) -> LocalBlobStore: ...
+    def path(self, hash: str) -> str: ...
+    async def fetch(self, hash: str) -> None: ...
+    async def upload(self, hash: str) -> None: ...
+    async def is_stored(self, hash: str) -> bool: ...
 
 
 class Hit(Struct, frozen=True):
@@ -61,9 +72,7 @@ class Miss(Struct, frozen=True):
 class TaskCache:
     """Use it on the event loop."""
 
-    def __init__(
-        self, folder: Path, transfer: BlobTransfer, folder_of: Callable[[str], Path]
-    ) -> None:
+    def __init__(self, folder: Path, transfer: Transfer, folder_of: Callable[[str], Path]) -> None:
         """`folder` is the worker's. `folder_of` returns the private folder for a stem."""
         self._transfer, self._folder_of = transfer, folder_of
         self._contents = FileContents(str(folder))
@@ -136,7 +145,7 @@ class TaskCache:
         return str(folder / _EMPTY)
 
     def adopt(self, stem: str) -> Miss | None:
-        """Returns the miss of an attempt that an earlier process has passed to `watch`."""
+        """Returns the miss of an attempt that this or an earlier process has passed to `watch`."""
         try:
             return msgspec.json.decode((self._folder_of(stem) / _MISS).read_bytes(), type=Miss)
         except (OSError, msgspec.DecodeError):
@@ -151,13 +160,11 @@ class TaskCache:
         mask: Callable[[str], str],
     ) -> CacheUse:
         """Uploads the record of an ended attempt, if its result can be reused."""
-        reason, record, around = f"ran because {miss.reason}", "", miss.around
-        if has_succeeded and around is not None:
+        reason, record = f"ran because {miss.reason}", ""
+        if has_succeeded and miss.around is not None:
             try:
                 async with asyncio.timeout(TIMEOUT_S):
-                    hash = await self._on_thread(
-                        lambda: self._put(stem, around, has_warnings, mask)
-                    )
+                    hash = await self._on_thread(lambda: self._put(stem, has_warnings, mask))
                     await self._transfer.upload(hash)
                 record = hash
             except Exception as error:
@@ -165,14 +172,16 @@ class TaskCache:
                 reason = f"not cached because {why}"
         return CacheUse(miss.key, mask(reason)[:MAX_REASON], record)
 
-    def _put(
-        self, stem: str, around: Surroundings, has_warnings: bool, mask: Callable[[str], str]
-    ) -> str:
+    def _put(self, stem: str, has_warnings: bool, mask: Callable[[str], str]) -> str:
+        # Unlike the miss in memory, this one names the bundle, which the attempt hasn't changed.
+        miss = self.adopt(stem)
+        if miss is None or miss.around is None:
+            raise NotCacheable("its worker has lost track of what it was given")
         report = self._folder_of(stem) / _REPORT
         if report.stat().st_size > _MAX_REPORT_BYTES:
             raise NotCacheable("it listed too many files")
         observed = msgspec.convert(json.loads(report.read_bytes()), Observed)
-        record = make_record(self._contents, around, observed, has_warnings)
+        record = make_record(self._contents, miss.around, observed, has_warnings)
         names = _printable("\n".join(f"{name} {state}" for _, name, state in record.paths))
         if mask(names) != names:
             raise NotCacheable("the name of a file that it used contains a secret")
