@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from grampus.errors import InvalidInput
+from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
 pytestmark = pytest.mark.faults
@@ -65,7 +66,8 @@ def test_a_hit_repeats_result_files_and_metrics(ground, client, define):
     [attempt] = client.task(second, "a").attempts
     assert (attempt.cached_from, attempt.metrics["loss"].last) == (first.id, 2)
     assert hit in ground.cli("run", "show", second.id).stdout
-    assert not "".join(piece.text for piece in client.logs(second, "a"))
+    assert f"run logs {first.id} a" in ground.cli("run", "logs", second.id, "a").stderr
+    assert "loss" in ground.cli("run", "metrics", second.id).stdout
     client.delete(first)
     third = client.start(flow, wait=True)
     assert reasons(client, third)["a"] == hit
@@ -182,6 +184,25 @@ def test_an_attempt_that_outlives_its_node_is_cached(define, tmp_path):
         connection.close()
         assert reasons(client, client.wait(first))["a"] == "ran because it had no cached result"
         assert why(client, flow).startswith("hit")
+
+
+@pytest.mark.raft
+def test_another_worker_hits_under_another_leader(define, tmp_path):
+    (tmp_path / "rows").write_text("1" * 100_000)
+    command = f"echo n=$(cat {tmp_path}/rows) > $GRAMPUS_OUTPUT"
+    flow = define(a={"shell": command, "cache": True})
+    with site(tmp_path) as cluster:
+        cluster.grow()
+        worker = cluster.worker("w1")
+        with cluster.client(60) as client:
+            assert why(client, flow) == "ran because it had no cached result"
+        worker.stop()
+        cluster.worker("w2")
+        leader = cluster.leader()
+        cluster.servers[leader].kill()
+        with cluster.client(60, servers=cluster.leader(cluster.others(leader))) as client:
+            assert why(client, flow) == "hit"
+            assert client.result("last", "a") == {"n": "1" * 100_000}
 
 
 def test_a_lost_result_is_computed_again(ground, client, define):
@@ -319,6 +340,80 @@ def test_after_each_random_edit_a_cached_run_equals_a_fresh_one(client, tmp_path
         assert computed.keys() == fresh.keys()
         hits += len(results) - len(missed)
     assert hits >= edits  # No edit affects all three tasks.
+
+
+def test_what_a_task_does_to_its_own_folder_and_logs_does_not_count(client, tmp_path):
+    flow, data = tmp_path / "flow.py", tmp_path / "data.txt"
+    flow.write_text("""
+import pathlib, sys
+from grampus import task, workflow
+
+@task(cache=True)
+def a():
+    for stream in (sys.stdout, sys.stderr) * 2:
+        print("working", file=stream)
+    before = pathlib.Path("data.txt").read_text()
+    pathlib.Path("data.txt").write_text("2")
+    return before
+
+@workflow(include=["data.txt"])
+def overwrites():
+    a()
+""")
+    data.write_text("1")
+    why(client, flow)
+    assert why(client, flow) == "hit"
+    data.write_text("2")
+    assert why(client, flow) == "ran because data.txt changed"
+
+
+def test_calls_of_a_dynamic_workflow_are_cached_by_their_arguments(ground, client, tmp_path):
+    flow = tmp_path / "flow.py"
+    flow.write_text("""
+from grampus import task, workflow
+
+@task(cache=True)
+def a(number):
+    return number * 2
+
+@workflow(dynamic=True)
+def doubling(start: int):
+    return [a(7), a(a.submit(start))]
+""")
+    client.start(flow, {"start": 1}, wait=True)
+    run = client.start(flow, {"start": 5}, wait=True)
+    calls = list(client.elements(run, "a"))
+    assert [client.result(run, call.name) for call in calls] == [14, 10, 20]
+    assert [call.reason.split()[0] for call in calls] == ["cached", "ran", "ran"]
+    assert "ran because its arguments changed" in ground.cli("run", "show", run.id).stdout
+
+
+def test_large_results_and_returned_folders_pass_between_cached_tasks(client, tmp_path):
+    flow = tmp_path / "flow.py"
+    flow.write_text("""
+from pathlib import Path
+from grampus import task, workflow
+
+@task(cache=True)
+def make(number):
+    Path("out").mkdir()
+    Path("out/n").write_text(str(number))
+    return Path("out"), bytes(2_000_000)
+
+@task(cache=True)
+def a(parts, offset):
+    return [int(file.read_text()) + offset for folder, _ in parts for file in folder.iterdir()]
+
+@workflow
+def folders(offset: int = 0):
+    a(make.map([1, 2]), offset)
+""")
+    first = client.start(flow, wait=True)
+    assert why(client, flow) == "hit"
+    client.delete(first)
+    last = client.start(flow, {"offset": 10}, wait=True)
+    assert reasons(client, last)["make"] == "2 of 2 cached"
+    assert client.result(last, "a") == [11, 12]
 
 
 LIBRARIES = {

@@ -147,7 +147,9 @@ def list_calls(
     db = queries.database
     total = db.value("SELECT calls FROM call_history WHERE run = ?", (run,)) or 0
     rows = db.query(
-        f"SELECT c.number, c.task, c.idx, c.line, c.preview, {_STATE}, coalesce(e.reason, ''),"
+        f"SELECT c.number, c.task, c.idx, c.line, c.preview, {_STATE},"
+        " coalesce(nullif(e.reason, ''), (SELECT cache FROM attempt a WHERE e.state = 'SUCCEEDED'"
+        " AND a.run = c.run AND a.task = c.idx AND a.attempt = e.attempt), ''),"
         " coalesce(e.attempt, 0), iif(c.idx IS NULL, c.made, e.started),"
         " coalesce(e.ended, c.ended), c.due,"
         " (SELECT child FROM sub_run s WHERE s.run = c.run AND s.idx = c.idx)"

@@ -66,8 +66,11 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
     params = msgspec.json.decode(invocation.params, type=dict[str, msgspec.Raw])
     given: dict[str, object] = {"its definition": definition_of(task)}
     given |= referenced_values(task, {"params": params, "tick": tick, "run": run})
-    for name, value in invocation.inputs.items():
-        given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
+    if task.dynamic:
+        given["its arguments"] = invocation.inputs
+    else:
+        for name, value in invocation.inputs.items():
+            given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
     given |= {f"the files of {name}": hash for name, hash in invocation.files.items()}
     given |= {f"the state of {name}": state for name, state in invocation.states.items()}
     given |= invocation.secrets
