@@ -330,7 +330,9 @@ class LeaderServices:
             ask_service=self._gateway.ask,
             traffic=lambda: self._gateway.traffic,
             service_traffic=self.traffic,
-            read_invocation=partial(self._connections.run_readers.query, read_invocation),
+            read_invocation=lambda run, task: self._connections.run_readers.query(
+                read_invocation, run, task
+            ),
             run_counts=self._run_counts,
             log_bytes=lambda: folder_bytes(self._log_folder),
             notes_limit=self._config.notes_limit,

@@ -72,6 +72,7 @@ from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
+from grampus.system.portable import IS_LINUX
 from grampus.system.project_root import base_of, format_2_root
 from grampus.tasks.arguments import as_declared
 from grampus.tasks.default_logging import DEFAULT_LOGGING
@@ -423,6 +424,8 @@ class _Worker:
     def _run_notebook(self, task: Task, action: Notebook, scope: dict[str, Any]) -> Any:
         """Returns the value of the last cell. A note of the cluster is read from a local file with
         the same path."""
+        if not IS_LINUX:
+            raise TaskFailure("a notebook task needs Linux: replace it here, or run it on a node")
         from grampus.tasks.kinds import notebook
         from grampus.tasks.notebook.with_secrets import with_secrets
         from grampus.tasks.value import notebook_result

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from grampus.cli.options import Connect, Yes
+from grampus.errors import UsageError
+from grampus.system.portable import IS_LINUX
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ServiceInfo
@@ -60,9 +63,7 @@ def workbench(
     from urllib.parse import quote
 
     from grampus.cli.service.browser import open_service
-    from grampus.cli.workbench.folder_choice import find_folder, is_local
     from grampus.domain.service import WORKBENCH
-    from grampus.errors import UsageError
 
     def open_page(path: str | None) -> bool:
         page = "lab" if path is None else f"lab/tree/{quote(path.strip('/'))}"
@@ -70,7 +71,8 @@ def workbench(
         return open_service(connect, WORKBENCH, command, print_only, page)
 
     with connect() as client:
-        if note is not None and is_local(note, client):
+        if note is not None and _is_local(note, client):
+            from grampus.cli.workbench.folder_choice import find_folder
             from grampus.cli.workbench.folder_sync import SyncedFolder
 
             folder, inner = find_folder(note)
@@ -110,3 +112,15 @@ def _start_server(client: Client) -> None:
         raise Refused(f"{error}; it is still starting\n  {why}") from None
     if found.failing and not found.ready:
         raise Refused(f"the notebook server does not start: {found.note}")
+
+
+def _is_local(text: str, client: Client) -> bool:
+    if IS_LINUX:
+        from grampus.cli.workbench.folder_choice import is_local
+
+        return is_local(text, client)
+    if (text.startswith(".") or os.path.isabs(text)) and os.path.exists(text):
+        raise UsageError(
+            "linking a folder needs Linux. To upload files, use `grampus notebook put`"
+        )
+    return False

@@ -11,6 +11,7 @@ import typer
 from grampus.cli.options import Connect, RunArgument, Yes, confirm, find_run
 from grampus.cli.output import note
 from grampus.errors import UsageError
+from grampus.system.portable import IS_LINUX
 
 
 def debug(
@@ -62,6 +63,11 @@ def debug(
             view = find_run(client, run)
             invocation, declared = download.read_task(client, view.id, task)
             installs = bool(declared.requires) and not no_install
+            if installs and not IS_LINUX:
+                raise UsageError(
+                    "the task's packages can only be installed on Linux. Run this command in your"
+                    " project's environment, with --no-install"
+                )
             if to is None:
                 confirm(f"Run {task} of {view.workflow} here, with its side effects?", yes)
             elif installs:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import pprint
+import stat
 import tempfile
+import zipfile
 from pathlib import Path
 
 import msgspec
@@ -17,10 +19,9 @@ from grampus.domain.workflow import Python, Shell, Task
 from grampus.errors import Refused
 from grampus.protocol import Invocation
 from grampus.sdk.client import Client
+from grampus.system.portable import IS_WINDOWS
 from grampus.tasks.launch import identity_variables, plan
 from grampus.tasks.spec import Input, Spec, encode_spec
-from grampus.tasks.tracking.file_archive import MAX_BYTES, MAX_FILES
-from grampus.worker.staging.bundles import unpack_archive
 
 #: The folder with the run's version of the workflow.
 CODE = "code"
@@ -49,6 +50,8 @@ def read_task(client: Client, run: str, name: str) -> tuple[Invocation, Task]:
     task = plan(invocation.spec).task
     if not isinstance(task.action, Python | Shell) or task.endpoint is not None:
         raise Refused(f"only Python and shell tasks can be debugged: see grampus run logs {run}")
+    if IS_WINDOWS and isinstance(task.action, Shell):
+        raise Refused("to debug a shell task on Windows, run this command in WSL 2")
     if task.dynamic == "driver":
         raise Refused(f"{name} is the workflow's function: name a call, or debug it with local()")
     return invocation, task
@@ -118,5 +121,9 @@ def _save_archive(
 ) -> None:
     archive = target.with_suffix(".zip")
     client.download_input(invocation.run, invocation.task, part, name, archive)
-    unpack_archive(archive, target.with_suffix(".aside"), target, limits=(MAX_FILES, MAX_BYTES))
+    with zipfile.ZipFile(archive) as file:
+        for member in file.infolist():
+            path = file.extract(member, target)
+            if member.external_attr >> 16 & stat.S_IXUSR:
+                os.chmod(path, 0o755)
     archive.unlink()
