@@ -140,7 +140,7 @@ def test_lists_of_references_can_be_nested(client):
 
 def test_run_result_shows_a_preview(ground, run):
     shown = ground.cli("run", "result", run.id, "make.1").stdout
-    assert shown.startswith("numpy.ndarray, 200,000, 1.6 MB")
-    assert shown.split()[4:] == ["int64", *["2"] * 20]
+    assert shown.startswith("numpy.ndarray, 200,000 items, 1.6 MB")
+    assert shown.split()[5:] == ["int64", *["2"] * 20]
     listed = json.loads(ground.cli("run", "result", run.id, "make", "-o", "json").stdout)
     assert listed["preview"]["rows"][2][:3] == ["2", "numpy.ndarray", "200000"]

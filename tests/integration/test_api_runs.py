@@ -405,7 +405,7 @@ def test_results_are_shown_when_they_are_json_and_given_as_bytes_always(tmp_path
 
         assert (await result("small")).json() == {
             "task": "small", "state": "SUCCEEDED", "encoding": "json", "value": {"rows": 3},
-            "inline": True, "size": 10,
+            "inline": True, "size": 10, "preview": None,
         }  # fmt: skip
         assert (await result("large")).json()["value"] == list(range(20_000))
         shown = (await result("huge")).json()

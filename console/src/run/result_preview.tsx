@@ -1,10 +1,12 @@
 import type { Result } from "../api/types"
+import { count } from "../parts/text"
 import "./result_preview.css"
 
 type Preview = NonNullable<Result["preview"]>
 
 /** Such as "pandas.DataFrame, 1,200 × 4". */
 export function describe({ type, shape }: Preview): string {
+  if (shape.length === 1) return `${type}, ${count(shape[0] ?? 0, "item")}`
   const lengths = shape.map((length) => length.toLocaleString("en-US"))
   return lengths.length ? `${type}, ${lengths.join(" × ")}` : type
 }

@@ -82,6 +82,8 @@ def _print_preview(preview: Preview, size: int, output: Format) -> None:
         print_json({"preview": asdict(preview), "size": size})
         return
     shape = " x ".join(f"{length:,}" for length in preview.shape)
+    if len(preview.shape) == 1:
+        shape += " item" if preview.shape == (1,) else " items"
     print_result(escape(", ".join(filter(None, (preview.type, shape, short_size(size))))))
     if preview.text:
         print_result(escape(preview.text))
