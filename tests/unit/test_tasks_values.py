@@ -25,11 +25,11 @@ from grampus.system import disk_space
 from grampus.tasks import secret_values
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.output import MalformedOutput, read_output
+from grampus.tasks.result_writer import write_result
 from grampus.tasks.spec import Spec
 from grampus.tasks.values import room
 from grampus.tasks.values.preview import preview_of
 from grampus.tasks.values.reading import ResultReader
-from grampus.tasks.values.writing import write_result
 from grampus.worker.staging.staged_attempts import RunningAttempt
 from grampus.worker.staging.waiting_results import WaitingResults
 

@@ -28,11 +28,11 @@ from grampus.tasks.dynamic.attempt import run_dynamic
 from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line, text_of
 from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
+from grampus.tasks.result_writer import write_result
 from grampus.tasks.secret_values import SecretValues, held, hold
 from grampus.tasks.spec import Spec, decode_spec, load_inputs, scope_of
 from grampus.tasks.stream_order import ORDER_RECORDER
 from grampus.tasks.user_traceback import user_traceback
-from grampus.tasks.values.writing import write_result
 
 _BOOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "boot.py")
 
