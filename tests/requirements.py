@@ -139,6 +139,11 @@ REQUIREMENTS = {
         "tests of models with the client of KServe",
         "Say: make test-faults",
     ),
+    "nginx": Requirement(
+        partial(_missing_programs, "nginx", "openssl"),
+        "the test behind a reverse proxy",
+        "On Debian and Ubuntu: apt-get install nginx-light openssl",
+    ),
     "images": Requirement(
         partial(_missing_programs, "bwrap", "busybox"),
         "tests of tasks in container images",

@@ -40,7 +40,9 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}\Z")
 _VARIABLE = re.compile(r"[A-Za-z_*?][A-Za-z0-9_*?]{0,199}\Z")
 _DOMAIN = re.compile(r"(?:[a-z0-9][a-z0-9-]{0,62}\.)*[a-z][a-z0-9-]{0,62}\Z")
 _LISTEN = re.compile(r"(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]+):(\d{1,5})\Z")
-_SERVER = re.compile(r"https?://(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?\Z")
+_ORIGIN = r"https?://(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+)(?::(\d{1,5}))?"
+#: Behind a proxy, a server can have a path. `/api` is always a mistake, because clients add it.
+_SERVER = re.compile(rf"{_ORIGIN}(?!.*/api/v1)(?!/api\Z)(?:/[A-Za-z0-9._~%-]+)*\Z")
 
 
 class Listen(Struct, frozen=True):
@@ -90,6 +92,9 @@ class Config(Struct, frozen=True, kw_only=True):
     log_dir: Path | None
     #: Address of the web console in messages to people; None means that of the API.
     url: str | None
+    #: The public addresses of the gateway and the Workbench behind a proxy, without a path.
+    gateway_url: str | None
+    workbench_url: str | None
     #: Name of the node.
     name: str
     #: Group of the node's worker.
@@ -193,6 +198,12 @@ def _url(value: object) -> str:
     if isinstance(value, str) and re.fullmatch(r"https?://[^\s/?#]+(/[^\s?#]*)?", value.strip()):
         return value.strip().rstrip("/")
     raise ValueError("an address such as https://grampus.example.org")
+
+
+def _origin(value: object) -> str:
+    if isinstance(value, str) and re.fullmatch(f"{_ORIGIN}/?", value.strip()):
+        return value.strip().rstrip("/")
+    raise ValueError("an address without a path, such as https://apps.example.org")
 
 
 def _domain(value: object) -> str:
@@ -326,6 +337,8 @@ _READ: dict[str, Callable[[object], Any]] = {
     "trusted_proxies": _networks,
     "log_dir": _path,
     "url": _url,
+    "gateway_url": _origin,
+    "workbench_url": _origin,
     "name": _name,
     "group": _name,
     "slots": _slots,
@@ -477,6 +490,8 @@ def _defaults(data: Path) -> dict[str, Any]:
         "trusted_proxies": (),
         "log_dir": None,
         "url": None,
+        "gateway_url": None,
+        "workbench_url": None,
         "name": default_name(),
         "group": "default",
         "slots": cpu_count(),

@@ -238,7 +238,7 @@ def create_app(
         RequestGuard,
         authenticate=authenticator.authenticate,
         now=clock.now,
-        hosts=allowed_hosts(listen),
+        hosts=allowed_hosts(listen, backend.url if isinstance(backend, Backend) else None),
         cluster=cluster_id,
         open_paths=OPEN_PATHS | console_paths,
         refusals=app.state.shared.refusals,

@@ -339,6 +339,8 @@ class GatewayStatus(Struct, frozen=True):
     workbench: GatewayStatus | None = None
     #: True while no process accepts clients.
     is_starting: bool = False
+    #: Its address for clients that come through a proxy.
+    public_url: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

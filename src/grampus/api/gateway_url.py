@@ -2,12 +2,27 @@
 
 from __future__ import annotations
 
-from grampus.api.backend import GatewayStatus
+from urllib.parse import urlsplit
+
+from starlette.requests import Request
+
+from grampus.api.backend import Backend, GatewayStatus
 from grampus.domain.access.service_hosts import host_name
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH, service_path
 
 NO_GATEWAY = "this server has no gateway"
+
+
+def service_url_for(request: Request, backend: Backend, name: str) -> tuple[str | None, str]:
+    """Like `service_url`. A client that has come through a proxy gets the public address."""
+    status, host = backend.gateway(), request.headers.get("host", "")
+    is_proxied = "x-forwarded-for" in request.headers or host == urlsplit(backend.url or "").netloc
+    gateway = _gateway_of(status, name)
+    if is_proxied and gateway.public_url:
+        return f"{gateway.public_url}{service_path(name)}/", gateway.problem
+    listener = request.scope.get("server") or ("",)
+    return service_url(status, host, name, str(listener[0]))
 
 
 def service_url(

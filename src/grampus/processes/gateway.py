@@ -87,7 +87,14 @@ class ServerGateway:
     def status(self) -> GatewayStatus:
         port, domain, feed = self._config.gateway_port, self._config.service_domain, self._feed
         if feed is None:
-            return GatewayStatus(port, self.tls, self._problem, domain, is_starting=True)
+            return GatewayStatus(
+                port,
+                self.tls,
+                self._problem,
+                domain,
+                is_starting=True,
+                public_url=self._config.gateway_url,
+            )
         workbench = None
         if feed.site.team is not None:
             workbench = GatewayStatus(
@@ -95,6 +102,7 @@ class ServerGateway:
                 self.tls,
                 feed.workbench.problem,
                 is_starting=not feed.workbench.pid,
+                public_url=self._config.workbench_url,
             )
         process = feed.process
         return GatewayStatus(
@@ -104,6 +112,7 @@ class ServerGateway:
             domain,
             workbench,
             is_starting=not process.pid,
+            public_url=self._config.gateway_url,
         )
 
     async def ask(self, path: str, token: str) -> bytes | None:
@@ -170,6 +179,7 @@ class ServerGateway:
             service_domain=self._config.service_domain or "",
             console=self.console_url(),
             is_console_set=self._config.url is not None,
+            workbench_url=self._config.workbench_url or "",
         )
 
     def _take_traffic(self, traffic: Traffic) -> None:

@@ -10,6 +10,7 @@ such a page from reaching a loopback server through its own host name.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from urllib.parse import urlsplit
 
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -53,15 +54,24 @@ MAX_REQUESTS = 768
 MAX_HOOK_REQUESTS = 64
 #: Header with the ID of the cluster. It is optional in a request, and present in every answer.
 CLUSTER = "Grampus-Cluster"
-_HEADERS = [(b"x-content-type-options", b"nosniff"), (b"cache-control", b"no-store")]
+#: Without the last one, nginx holds back streams such as live logs.
+_HEADERS = [
+    (b"x-content-type-options", b"nosniff"),
+    (b"cache-control", b"no-store"),
+    (b"x-accel-buffering", b"no"),
+]
 
 
-def allowed_hosts(listen: str) -> frozenset[str] | None:
-    """Returns the host names that a server at `listen` accepts; None accepts any.
+def allowed_hosts(listen: str, url: str | None = None) -> frozenset[str] | None:
+    """Returns the host names that a server at `listen` accepts; None accepts any. `url` is its
+    public address.
 
     Only a server on loopback checks the name. Others do not know the names of their machine."""
     host = listen.strip("[]").lower()
-    return frozenset({"localhost", "127.0.0.1", "::1", host}) if is_local_host(host) else None
+    public = urlsplit(url or "").hostname or host
+    return (
+        frozenset({"localhost", "127.0.0.1", "::1", host, public}) if is_local_host(host) else None
+    )
 
 
 def cookie_name(cluster: str) -> str:
@@ -154,7 +164,8 @@ class RequestGuard:
         if self._hosts is not None and _host_name(headers.get("host", "")) not in self._hosts:
             return (
                 "misdirected",
-                "this server accepts only requests to localhost or to its own address",
+                "this server accepts only requests to localhost or to its own address. Behind a"
+                " proxy, put the public address in the setting `url`",
                 {},
             )
         if self._is_open(scope):

@@ -49,7 +49,9 @@ def open_page(
     def show(base: str) -> None:
         _show(base, link, print_only, command, linked)
 
-    if addresses[0].ca is not None and addresses[0].url.startswith("https:"):
+    parts = urlsplit(addresses[0].url)
+    # An address with a path belongs to a proxy, whose certificate browsers know.
+    if addresses[0].ca is not None and parts.scheme == "https" and not parts.path:
         asyncio.run(_relay(addresses, show, port))
         return True
     show(addresses[0].url)

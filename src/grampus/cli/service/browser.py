@@ -113,7 +113,11 @@ def _open_by_server(
     first = _ask_for_link(transport, name)
     origin = "{}://{}".format(*urlsplit(first["url"])[:2])
     (server, _), *_ = transport.each_address(0)
-    gateway = replace(server, url=origin, ca=None if first["has_own_host"] else server.ca)
+    gateway = (
+        replace(server, url=origin, ca=None)
+        if first["has_own_host"]
+        else _gateway_at(server, origin)
+    )
 
     def link(base: str, life: int) -> str:
         parts = urlsplit(_ask_for_link(transport, name, page, life)["url"])
@@ -121,6 +125,15 @@ def _open_by_server(
 
     port = WORKBENCH_RELAY_PORT if name == WORKBENCH else RELAY_PORT
     return open_page([gateway], link, print_only, command, port)
+
+
+def _gateway_at(server: Address, origin: str) -> Address:
+    """Returns the gateway's address. One without a port is a proxy's, which browsers can open."""
+    from urllib.parse import urlsplit
+
+    from msgspec.structs import replace
+
+    return replace(server, url=origin, ca=server.ca if urlsplit(origin).port else None)
 
 
 def _has_old_servers(transport: Transport) -> bool:
@@ -170,7 +183,7 @@ def _find_gateways(
             continue
         now = now or time_of(answer)
         parts = urlsplit(info.url)
-        found.append(msgspec.structs.replace(address, url=f"{parts.scheme}://{parts.netloc}"))
+        found.append(_gateway_at(address, f"{parts.scheme}://{parts.netloc}"))
         if address.ca is None:
             break
     if not found:

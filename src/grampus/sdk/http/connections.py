@@ -102,6 +102,7 @@ class ConnectionPool:
         """
         connection = self._pop_idle(address) or self._connect(address, connect_timeout)
         all_headers = dict(headers)
+        target = urlsplit(address.url).path.rstrip("/") + target
         if content is not None:
             all_headers["Content-Length"] = str(len(content))
         try:

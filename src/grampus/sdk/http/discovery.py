@@ -228,11 +228,11 @@ def read_token(path: Path) -> str:
 
 
 def canonical(url: str) -> str:
-    """Returns `url` as scheme://host:port, so that URLs of one address are equal."""
+    """Returns `url` as scheme://host:port/path, so that URLs of one address are equal."""
     parts = urlsplit(url)
     host = (parts.hostname or "").lower()
-    host = _LOOPBACK.get(host, host)
-    return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}:{_port(url)}"
+    host, path = _LOOPBACK.get(host, host), parts.path.rstrip("/")
+    return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}:{_port(url)}{path}"
 
 
 def _default_servers(published: list[NodeFile]) -> list[str]:

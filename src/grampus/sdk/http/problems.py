@@ -94,6 +94,11 @@ def raise_problem(response: Response) -> NoReturn:
         document = _ProblemDocument()
     status = response.status_code
     text = document.detail or document.title or document.error
+    if status == 413 and not text:
+        text = (
+            "a proxy in front of the server refused the upload as too large. In nginx, set"
+            " `client_max_body_size 0`"
+        )
     text = text or f"the server returned {status} without a reason"
     if error := _specific_error(document, text):
         raise error

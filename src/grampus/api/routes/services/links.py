@@ -8,7 +8,7 @@ from urllib.parse import urlencode, urlsplit
 from fastapi import Request
 
 from grampus.api.dependencies import TheState, new_router
-from grampus.api.gateway_url import service_url
+from grampus.api.gateway_url import service_url_for
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import TheRights
@@ -50,12 +50,13 @@ async def create_link(
     may_open = name == WORKBENCH or caller.may(Role.GUEST, name)
     if not may_open or await backend.reads.query(read_service, name) is None:
         raise NotFound(f"there is no service {name} that {caller.name} may open")
-    gateway, listener = backend.gateway(), request.scope.get("server") or ("",)
-    url, problem = service_url(gateway, request.headers.get("host", ""), name, str(listener[0]))
+    gateway = backend.gateway()
+    url, problem = service_url_for(request, backend, name)
     if url is None or problem:
         raise Refused(f"{name} cannot be reached at this server: {problem}")
     parts, domain = urlsplit(url), None if name == WORKBENCH else gateway.service_domain
-    host = f"{service_host(name, domain)}:{parts.port}" if domain else parts.netloc
+    port = f":{parts.port}" if parts.port else ""
+    host = service_host(name, domain) + port if domain else parts.netloc
     home = f"{service_path(name)}/"
     target = body.page if body.page.startswith(home) else home
     if caller.kind in _MAKE_CODES:

@@ -14,7 +14,7 @@ from fastapi import Path, Query, Request, Response
 from grampus.api.definitions.admission import admit
 from grampus.api.definitions.remarks import remarks_on
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
-from grampus.api.gateway_url import is_starting, service_url
+from grampus.api.gateway_url import is_starting, service_url_for
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -80,9 +80,7 @@ def is_own(name: str) -> bool:
 
 def _url(state: TheState, request: Request, name: str) -> tuple[str | None, str]:
     """Returns the address of a service for the client, and why it cannot be reached, or ""."""
-    listener = request.scope.get("server") or ("",)
-    host = request.headers.get("host", "")
-    return service_url(state.backend.gateway(), host, name, str(listener[0]))
+    return service_url_for(request, state.backend, name)
 
 
 def _fields(state: TheState, request: Request, view: ServiceView) -> dict[str, Any]:

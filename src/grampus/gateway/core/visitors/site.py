@@ -29,6 +29,8 @@ class Site(Struct, frozen=True):
     #: server by another name.
     console: str = ""
     is_console_set: bool = False
+    #: The setting of this name, or "".
+    workbench_url: str = ""
 
     @property
     def separates(self) -> bool:
@@ -42,7 +44,7 @@ class Site(Struct, frozen=True):
         """Returns the origin at which a browser has to open a service; None if it is there."""
         name = host_name(sender.host)
         if service == WORKBENCH and self.team is not None and not self.is_workbench:
-            return f"{sender.scheme}://{name}:{self.workbench_port}"
+            return self.workbench_url or f"{sender.scheme}://{name}:{self.workbench_port}"
         if self.has_own_host(service):
             own = service_host(service, self.service_domain)
             if name.lower() != own:
