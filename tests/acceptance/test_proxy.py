@@ -83,7 +83,8 @@ def test_uploads_streams_and_escaped_paths_pass(laptop, tmp_path):
         assert b"3000000" in logs.stdout.readline()
         said(laptop, "run", "cancel", run)
     said(laptop, "kv", "put", "/a//b c", "kept")
-    assert "/a//b c" in said(laptop, "kv", "get", "/a", "--prefix")
+    assert said(laptop, "kv", "get", "/a//b c") == "kept"
+    assert laptop.cli("kv", "get", "/a/b c").returncode
 
 
 @pytest.mark.browser
