@@ -49,10 +49,12 @@ def graph():
 @workflow(dynamic=True)
 def dynamic_one():
     chain(1)
+    return time.process_time()
 
 @workflow(dynamic=True)
 def dynamic():
     chain({calls} + 1)
+    return time.process_time()
 
 @workflow(dynamic=True)
 def replayed():
@@ -91,7 +93,10 @@ def play(node: Running, workflow: str) -> tuple[float, float]:
     run = node.client.start(workflow, wait=True)
     if run.state != "SUCCEEDED":
         raise SystemExit(f"{workflow}: {run.state}: {run.failure}")
-    return (time.perf_counter() - began) * 1000, processor_ms(node) - used
+    elapsed, used = (time.perf_counter() - began) * 1000, processor_ms(node) - used
+    if workflow.startswith("dynamic"):  # A driver's shim ends with it, so `spent` misses its time.
+        used += node.client.result(run, workflow) * 1000
+    return elapsed, used
 
 
 def compare(node: Running, calls: int, rounds: int) -> float:

@@ -80,7 +80,7 @@ class DynamicWorld(Family):
                 return result
 
     def exchange(self, request):
-        assert isinstance(self.add(request.changes), int)
+        assert isinstance(self.add(request.changes), tuple)
         self.exchanges += 1
         self.script.get(self.exchanges, lambda: None)()
         for _ in range(100):

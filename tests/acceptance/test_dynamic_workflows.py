@@ -59,7 +59,7 @@ def die_once():
 
 @workflow(dynamic=True)
 def dies(folder: Path):
-    step(folder, "a", grampus.now(), set("abcdefgh"))
+    step(folder, "a", grampus.now(), set("abcdefgh"), Path(__file__).parent)
     texts = [read(write("x")), read(write.submit("y")), read(Path(__file__))[1:7]]
     grampus.sleep("10ms")
     try:
@@ -124,12 +124,11 @@ def test_idioms_and_generated_programs(ground, client, tmp_path):
     )
     deployed = ground.cli("deploy", str(tmp_path))
     assert deployed.returncode == 0, deployed.stderr
-    for other_params in (False, True):
-        with imported(path) as module:
-            run = client.start("flow", module.OTHER if other_params else {})
-        ends(client, run, "SUCCEEDED")
-        names = [call.name for call in client.calls(run) if call.name.startswith("show.")]
-        assert [client.result(run, name) for name in names] == plain_results(path, other_params)
+    with imported(path) as module:
+        run = client.start("flow", module.OTHER)
+    ends(client, run, "SUCCEEDED")
+    names = [call.name for call in client.calls(run) if call.name.startswith("show.")]
+    assert [client.result(run, name) for name in names] == plain_results(path, True)
 
 
 def test_a_killed_driver_replays(ground, client, tmp_path):

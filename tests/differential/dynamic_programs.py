@@ -77,12 +77,12 @@ DYNAMIC_IDIOMS = [
     "try: throw(7)\nexcept* Picky as e: show(e.exceptions[0].code)\nexcept* ValueError: show(0)",
     "own = [1]; show(push(own, 2, when='2026-01-02')); own.append(3); show(own)",
     "f = make.submit(rows); show({'a': [f]}, push.submit(f, f)); show(f.result() is f.result())",
-    "try: show(make.submit(odd.submit(n)))\nexcept ValueError as e: show(e.args)",
+    "try: show(make.submit(odd.submit(2)))\nexcept ValueError as e: show(e.args)",
     "try: odd.options(max_parallel=2).map([1, 4, 6, 3])\nexcept ValueError as e: show(e.args)",
     "show(make.map([]), make.map(i for i in rows))",
     "show(STEPS['odd'](3), Doubler().apply(s))",
     "show(len(make('x' * 30_000)), len(make(bytes(200_000))))",
-    "try: show(nested(n, day, text=s))\nexcept ValueError as e: show(e.args)",
+    "try: show(nested(n, day, text=s)); nested(2, day)\nexcept ValueError as e: show(e.args)",
     "show(graph(rows))",
 ]
 

@@ -11,6 +11,7 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState, TaskState
 from grampus.ledger.calls import handlers
 from grampus.ledger.calls.commands import AddCalls
+from grampus.ledger.outputs.commands import ReleaseOutputs
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, DrainWorker, RetryRun
 from grampus.ledger.runs.flow_commands import CancelTask, SetTask
 from grampus.scheduler.core.inputs import WorkerConnected
@@ -25,7 +26,7 @@ def _repair():
     BROKEN.clear()
 
 
-@task
+@task(keep="1h")
 def step(name, *more):
     if name in BROKEN:
         raise ValueError(name)
@@ -163,6 +164,19 @@ def test_a_run_that_succeeded_is_retried_from_a_call_or_from_its_start():
     assert world.ran == {"a": 2, "b": 3, "cleanup": 3}
     world.do(DeleteRun(0, "top"))
     assert not world.value("SELECT run FROM call UNION SELECT run FROM call_history")
+
+
+def test_a_retry_that_needs_an_expired_result_names_its_call():
+    world = DynamicWorld(tidy)
+    world.drive()
+    large = "UPDATE output SET data = NULL, blob = ? WHERE task = ?"
+    world.ledger.database.execute(large, ("a" * 64, element_index(1, 0)))
+    world.now += 3_600_000
+    world.do(ReleaseOutputs(0))
+    assert "no longer stored. Use --from step.0" in world.retry("top", "step.2").reason
+    world.retry("top", "step.0")
+    world.drive()
+    assert world.state() == "SUCCEEDED"
 
 
 def test_a_user_can_cancel_a_call_but_set_no_task():

@@ -16,6 +16,7 @@ import { isFinal, tone, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
+import { CallActions, isOfDynamicRun } from "./call_actions"
 import { ElementDetail } from "./element"
 import { Elements } from "./elements"
 import { Log } from "./log"
@@ -67,33 +68,37 @@ export function Inspector(props: InspectorProps) {
           <Mark state={task.state} silent />
           {task.name}
         </h2>
-        <div className="inspector-actions">
-          {mayRunAgain && (
-            <Again
-              workflow={run.workflow}
-              text="Run from here"
-              title={`Rerun ${task.name} and its downstream tasks?`}
-              action="Run again"
-              change={() => changeRun(run.id, "retry", { from: task.name })}
-            >
-              Their current results are discarded. Tasks that failed or weren't reached also run
-              again.
-            </Again>
-          )}
-          {mayRunAgain && <WithNewest run={run} task={task.name} />}
-          {maySet(run, task) && <SetTask key={task.name} run={run} task={task} />}
-          {!isFinal(run.state) && !isFinal(task.state) && (
-            <Again
-              workflow={run.workflow}
-              text="Cancel task"
-              title={`Cancel ${task.name}?`}
-              action="Cancel task"
-              change={() => cancelTask(run.id, task.name)}
-            >
-              Tasks that depend on it won't run. The others continue as if {task.name} had failed.
-            </Again>
-          )}
-        </div>
+        {isOfDynamicRun(task) ? (
+          <CallActions run={run} task={task} call={props.element} mayRunAgain={mayRunAgain} />
+        ) : (
+          <div className="inspector-actions">
+            {mayRunAgain && (
+              <Again
+                workflow={run.workflow}
+                text="Run from here"
+                title={`Rerun ${task.name} and its downstream tasks?`}
+                action="Run again"
+                change={() => changeRun(run.id, "retry", { from: task.name })}
+              >
+                Their current results are discarded. Tasks that failed or weren't reached also run
+                again.
+              </Again>
+            )}
+            {mayRunAgain && <WithNewest run={run} task={task.name} />}
+            {maySet(run, task) && <SetTask key={task.name} run={run} task={task} />}
+            {!isFinal(run.state) && !isFinal(task.state) && (
+              <Again
+                workflow={run.workflow}
+                text="Cancel task"
+                title={`Cancel ${task.name}?`}
+                action="Cancel task"
+                change={() => cancelTask(run.id, task.name)}
+              >
+                Tasks that depend on it won't run. The others continue as if {task.name} had failed.
+              </Again>
+            )}
+          </div>
+        )}
       </div>
       <p className="inspector-facts">
         <span>

@@ -33,6 +33,9 @@ def check_dynamic(workflow: Workflow) -> Iterator[Problem]:
         text = "a dynamic workflow begins with its driver: declare it with @workflow(dynamic=True)"
         yield Problem(text, field=f"tasks.{driver.name}.dynamic")
         return
+    if workflow.on_failure != "stop":
+        text = "has no effect in a dynamic workflow. Remove it, and use `try` and `except`"
+        yield Problem(text, field="on_failure")
     for option in TASK_OPTIONS:
         if option not in _OF_DRIVERS and is_set(driver, option):
             yield Problem("a driver can't have this option", field=f"tasks.{driver.name}.{option}")

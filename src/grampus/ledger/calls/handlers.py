@@ -34,8 +34,8 @@ def _find_dynamic(tx: RunTransaction, run: str) -> tuple[RunRow, Graph] | None:
     return (row, graph) if graph.is_dynamic else None
 
 
-def add_calls(tx: RunTransaction, command: AddCalls) -> int | Refusal:
-    """Returns the number of outcomes in the history."""
+def add_calls(tx: RunTransaction, command: AddCalls) -> tuple[int, int | None] | Refusal:
+    """Returns the number of outcomes in the history, and when the next timer ends."""
     run, changes = command.run, command.changes
     found = _find_dynamic(tx, run)
     if found is None or not is_live_driver(tx.db, run, command.token):
@@ -70,7 +70,8 @@ def add_calls(tx: RunTransaction, command: AddCalls) -> int | Refusal:
         maps.record_outcome(number)
     if changes.failed_at is not None:
         mark_cut(tx, run, changes.failed_at)
-    return read_history(tx, run).ends
+    due = tx.db.value("SELECT min(due) FROM call WHERE run = ? AND end_order IS NULL", (run,))
+    return read_history(tx, run).ends, due
 
 
 def _insert(

@@ -79,9 +79,9 @@ class _Loop(asyncio.SelectorEventLoop):
         #: By the id of their handle, because handles compare equal by time and callback.
         self._timers: dict[int, Pending] = {}
 
-    def call_at(
+    def call_at(  # type: ignore[override]
         self, when: float, callback: Any, *args: Any, context: Any = None
-    ) -> asyncio.TimerHandle:  # type: ignore[override]
+    ) -> asyncio.TimerHandle:
         handle = asyncio.TimerHandle(when, callback, args, self, context)
         if when == math.inf:
             return handle

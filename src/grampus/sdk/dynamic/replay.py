@@ -82,7 +82,10 @@ class Replay:
         if self.made < len(self.calls):
             call, old = new.call, self.calls[self.made]
             if (call.task, call.digest, call.made_after) != (old.task, old.digest, old.made_after):
-                self._diverge(f"it called {show(call)}")
+                how = ""
+                if show(call) == show(old):
+                    how = " at another point" if call.digest == old.digest else " with other values"
+                self._diverge(f"it called {show(call)}{how}")
         else:
             if len(new.data) > MAX_INLINE_ARGUMENTS:
                 blob = self.history.store(new.data)

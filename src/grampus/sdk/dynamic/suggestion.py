@@ -25,7 +25,9 @@ _OBSTACLES = frozenset((
 def could_be_dynamic(flow: Any) -> bool:
     """`flow` is a `WorkflowFunction`."""
     function = flow.__wrapped__
-    if function.__globals__.get(function.__qualname__) is not flow:
+    if function.__globals__.get(function.__qualname__) is not flow or flow._options.get(
+        "on_failure"
+    ):
         return False
     targets = [each._target for each in find_reachable([function])]
     if any(INSTEAD.keys() & target.options.keys() for target in targets):

@@ -8,6 +8,7 @@ from __future__ import annotations
 import io
 import os
 import pickle
+import stat
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from pathlib import Path, PosixPath
@@ -42,8 +43,11 @@ class OwnFolders(NamedTuple):
         """A `Path` within them brings its content, unless the task has the same file anyway."""
 
         def travels(path: Path) -> bool:
-            times = (status.st_mtime_ns for _, status in walk(str(path)))
-            return any(each != UNMODIFIED_MTIME_NS for each in times)
+            return (bool(self.received) and path.is_relative_to(self.received)) or any(
+                status.st_mtime_ns != UNMODIFIED_MTIME_NS
+                for name, status in walk(str(path))
+                if stat.S_ISREG(status.st_mode) and "/__pycache__/" not in name
+            )
 
         roots = {self.received: RECEIVED, self.work: OWN}
         return CarriedFiles({root: top for root, top in roots.items() if root}, travels)

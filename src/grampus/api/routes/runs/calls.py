@@ -126,20 +126,29 @@ async def _exchange(state: AppState, run: str, token: int, asked: Exchange) -> H
     with state.notifier.watch(run, (CallsChanged,), is_stream=False) as waiter:
         if waiter.closed:
             raise Overloaded("the server is stopping")
-        if not asked.changes.is_empty:
-            await _add(backend, run, token, asked.changes)
-        waiter.clear()
-        page = await read()
-        if page.outcomes or not asked.waits:
-            return page
-        left = WAIT_S if page.due is None else (page.due - backend.clock.now() + 1) / 1000
+        if asked.changes.is_empty:
+            page = await read()
+            if page.outcomes or not asked.waits:
+                return page
+            due = page.due
+        else:
+            outcomes, due = await _add(backend, run, token, asked.changes)
+            if not asked.waits:
+                return HistoryPage()
+            if outcomes > asked.known_outcomes:
+                return await read()
+        left = WAIT_S if due is None else (due - backend.clock.now() + 1) / 1000
         if not await waiter.wait(min(left, WAIT_S)) and left < WAIT_S:
             await _add(backend, run, token, Changes())  # This ends the timer.
         return await read()
 
 
-async def _add(backend: Backend, run: str, token: int, changes: Changes) -> None:
-    unwrap_answer(await backend.propose(AddCalls(backend.clock.now(), run, token, changes)))
+async def _add(backend: Backend, run: str, token: int, changes: Changes) -> tuple[int, int | None]:
+    answer = unwrap_answer(
+        await backend.propose(AddCalls(backend.clock.now(), run, token, changes))
+    )
+    assert isinstance(answer, tuple | list)
+    return answer[0], answer[1]
 
 
 @router.put(

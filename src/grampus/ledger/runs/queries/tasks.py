@@ -136,10 +136,12 @@ def _task_view(
     # Crashes of an endpoint count against no limit.
     tries = 0 if index in graph.endpoints else failures
     is_try = state in (TaskState.RUNNING, TaskState.SUCCEEDED) and index not in graph.maps
+    # A driver's retries only follow kills, so showing them would promise too much.
+    allowed = max(tries + is_try, 1) if task.dynamic == "driver" else task.retry.max + 1
     return TaskView(
         name=graph.label(index), index=index, kind=str(task.action.__struct_config__.tag),
         after=upstream_of(task, graph.index), state=TaskState(state), reason=reason, due=due,
-        started=started, ended=ended, max_attempts=task.retry.max + 1, tries=tries + is_try,
+        started=started, ended=ended, max_attempts=allowed, tries=tries + is_try,
         attempts=attempts, output=has_output,
         elements=None if counts is None else ElementCounts(*counts),
         sub_run=read_child(db, run, index) if task_index(index) in graph.starts else "",

@@ -258,6 +258,8 @@ class OpenMaps:
                 reason = f"{done} of {total} calls succeeded"
                 if driver != TaskState.SUCCEEDED:
                     state = TaskState.FAILED if failed else TaskState.CANCELLED
+                else:
+                    reason += "; the workflow handled the rest"
             self._finish((task, TaskState(before), state), reason, None)
         return self._row
 
