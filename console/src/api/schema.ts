@@ -112,6 +112,8 @@ export interface components {
         AttemptAnswer: {
             attempt: number;
             blamed: boolean;
+            cache: string;
+            cached_from: string | null;
             cause: string;
             ended: string | null;
             error: string;
@@ -303,6 +305,23 @@ export interface components {
             running: number;
             succeeded: number;
         };
+        CallAnswer: {
+            arguments: string;
+            attempt: number;
+            due: string | null;
+            ended: string | null;
+            line: string;
+            name: string;
+            number: number;
+            reason: string;
+            started: string | null;
+            state: components["schemas"]["TaskState"];
+            sub_run: string | null;
+        };
+        CallList: {
+            items: components["schemas"]["CallAnswer"][];
+            total: number;
+        };
         ChangeAnswer: {
             /** @default null */
             create_revision: number | null;
@@ -478,6 +497,8 @@ export interface components {
             source: string | null;
             /** @default false */
             take_over: boolean;
+            /** @default false */
+            whole: boolean;
         };
         DiffAnswer: {
             /** @enum {string} */
@@ -1489,6 +1510,7 @@ export interface components {
             committed_at: string | null;
             dirty: boolean;
             file: string;
+            files_only: boolean;
             message: string;
             restored: number | null;
             source: string;
@@ -1578,6 +1600,13 @@ export interface components {
         PoolRequest: {
             places: number;
         };
+        PreviewAnswer: {
+            columns: string[][];
+            rows: string[][];
+            shape: number[];
+            text: string;
+            type: string;
+        };
         ProblemDocument: {
             /** @default null */
             current: components["schemas"]["KeyAnswer"] | null;
@@ -1658,7 +1687,7 @@ export interface components {
         };
         ReasonAnswer: {
             /** @enum {string} */
-            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "no-free-slot" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
+            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "no-free-slot" | "drivers-full" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
             since: string | null;
             text: string;
@@ -1746,6 +1775,7 @@ export interface components {
             /** @enum {string} */
             encoding: "json" | "pickle" | "notebook" | "none";
             inline: boolean;
+            preview?: components["schemas"]["PreviewAnswer"] | null;
             size: number;
             state: components["schemas"]["TaskState"];
             task: string;
@@ -2197,6 +2227,8 @@ export interface components {
             url: string;
         };
         StartRequest: {
+            /** @default false */
+            fresh: boolean;
             /** @default null */
             from: string | null;
             /** @default null */
@@ -2262,6 +2294,8 @@ export interface components {
             /** @default [] */
             after: string[];
             /** @default false */
+            cache: boolean | number;
+            /** @default false */
             checkpoints: boolean;
             /** @default null */
             cleanup: string | null;
@@ -2271,6 +2305,8 @@ export interface components {
             cwd: string | null;
             /** @default  */
             description: string;
+            /** @default null */
+            dynamic: ("called" | "driver") | null;
             /** @default [] */
             either: string[][];
             /** @default [] */
@@ -2291,6 +2327,8 @@ export interface components {
             group: string;
             /** @default null */
             image: string | null;
+            /** @default null */
+            keep: number | null;
             /** @default {} */
             labels: {
                 [key: string]: string[];
@@ -2502,8 +2540,16 @@ export interface components {
             definition: {
                 [key: string]: unknown;
             };
+            /** @default false */
+            fresh: boolean;
+            /** @default null */
+            from: string | null;
             /** @default null */
             id: string | null;
+            /** @default false */
+            keep_results: boolean;
+            /** @default null */
+            like: string | null;
             params?: {
                 [key: string]: unknown;
             };

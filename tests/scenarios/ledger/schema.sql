@@ -197,6 +197,12 @@ CREATE TABLE failing (
     workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL
 ) WITHOUT ROWID;
 
+CREATE TABLE files_version (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, run_seq INTEGER NOT NULL,
+    PRIMARY KEY (workflow, version),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE follower (schedule TEXT PRIMARY KEY, seen INTEGER NOT NULL) WITHOUT ROWID;
 
 CREATE TABLE follower_name (
