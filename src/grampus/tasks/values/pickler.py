@@ -67,7 +67,7 @@ class ResultPickler(pickle.Pickler):
             return _without_other_rows(value)
         return NotImplemented
 
-    def carries(self, value: object) -> bool:
+    def carries(self, value: Any) -> bool:
         return type(value) in (PosixPath, WindowsPath) and bool(self._files.names.get(value))
 
     def add_part(self, value: object) -> int | None:
