@@ -30,6 +30,7 @@ from grampus.system.toml_limits import TOML_LIMIT, load_toml
 
 DEFAULT_SERVER = "http://127.0.0.1:8470"
 FILE = "grampus.toml"
+BUCKET_FILE = "bucket.toml"
 DEFAULT_NOTES_LIMIT = 10 << 30
 CONTAINMENTS = ("auto", "pid-namespace", "cgroup", "subreaper")
 _UNITS = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
@@ -132,6 +133,10 @@ class Config(Struct, frozen=True, kw_only=True):
     retention: int
     #: Maximum size of all notes with their versions, in bytes.
     notes_limit: int
+    #: File with the server's credentials for the bucket; None means one in the data folder.
+    bucket_credentials: Path | None
+    #: Size up to which a server keeps copies of blobs that are in the bucket, in bytes.
+    bucket_cache: int
     #: Maximum time between TERM and KILL when a node stops. A shorter `grace` of a task counts.
     kill_grace: int
     #: `[cluster] servers`: where the servers listen. Used by nodes that join, and by clients
@@ -155,6 +160,10 @@ class Config(Struct, frozen=True, kw_only=True):
         """Returns the folder for copies of logs of the server with this id. Servers may share a
         `log_dir`."""
         return self.data / "logs" if self.log_dir is None else self.log_dir / node
+
+    @property
+    def bucket_file(self) -> Path:
+        return self.bucket_credentials or self.data / BUCKET_FILE
 
     @property
     def gateway_port(self) -> int:
@@ -356,6 +365,8 @@ _READ: dict[str, Callable[[object], Any]] = {
     "address": _host,
     "retention": read_duration,
     "notes_limit": _size,
+    "bucket_credentials": _path,
+    "bucket_cache": _size,
     "kill_grace": read_duration,
     "cluster_servers": _cluster_servers,
     "server": _servers,
@@ -441,7 +452,7 @@ def explain(config: Config) -> list[Row]:
         value = getattr(config, name)
         if name in ("retention", "kill_grace"):
             value = _spell(value)
-        elif name == "notes_limit":
+        elif name in ("notes_limit", "bucket_cache"):
             unit = next(unit for unit in reversed(_BYTES) if value % _BYTES[unit] == 0)
             value = f"{value // _BYTES[unit]}{unit}{'B' if unit else ''}"
         elif isinstance(value, Path | Listen):
@@ -509,6 +520,8 @@ def _defaults(data: Path) -> dict[str, Any]:
         "address": None,
         "retention": 30 * _UNITS["d"],
         "notes_limit": DEFAULT_NOTES_LIMIT,
+        "bucket_credentials": None,
+        "bucket_cache": 10 << 30,
         "kill_grace": 10 * _UNITS["s"],
         "cluster_servers": (),
         "server": (),

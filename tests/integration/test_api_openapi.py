@@ -59,6 +59,8 @@ EXPECTED = {
     "POST /api/v1/schedules/{name}/resume", "POST /api/v1/schedules:trust-clock",
     "GET /api/v1/cluster",
     "POST /api/v1/cluster/tokens", "GET /api/v1/cluster/snapshot",
+    "GET /api/v1/cluster/storage", "PUT /api/v1/cluster/storage", "DELETE /api/v1/cluster/storage",
+    "POST /api/v1/cluster/storage/snapshots",
     "POST /api/v1/cluster/members/{name}/{action}",
     "POST /api/v1/cluster/checks", "GET /api/v1/cluster/checks/{index}",
     "GET /api/v1/kv", "GET /api/v1/kv/{key}", "PUT /api/v1/kv/{key}", "DELETE /api/v1/kv/{key}",

@@ -44,6 +44,7 @@ from grampus.api.routes import (
     pools,
     reservations,
     secrets,
+    storage,
     workers,
 )
 from grampus.api.routes.access import audit, tokens, users
@@ -152,7 +153,7 @@ MODULES = (
     models, model_rollback, model_files,
     secrets, passwords,
     alerts,
-    pools, questions, reservations,
+    pools, questions, reservations, storage,
     topics,
     users, tokens, audit,
 )  # fmt: skip

@@ -19,7 +19,8 @@ from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
-from grampus.errors import NotFound
+from grampus.errors import NotFound, Refused
+from grampus.ledger.bucket.queries import StorageView
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import Refusal
@@ -34,6 +35,31 @@ class ProposeCommands(Protocol):
 
         Raises Overloaded, Stopped, OutcomeUnknown, and InvalidInput if a command is too large."""
         ...
+
+
+class Storage(Protocol):
+    """The bucket of the cluster."""
+
+    async def show(self) -> StorageView: ...
+
+    async def prepare(self, url: str) -> str:
+        """Checks access to a bucket, and returns its URL. Raises UsageError and Refused."""
+        ...
+
+    async def save_snapshot(self) -> tuple[str, int, int]:
+        """Returns the URL and size of a new snapshot, and the number of blobs that it lacks."""
+        ...
+
+
+class _NoStorage:
+    async def show(self) -> StorageView:
+        return StorageView()
+
+    async def prepare(self, url: str) -> str:
+        raise Refused("this node can't use a bucket")
+
+    async def save_snapshot(self) -> tuple[str, int, int]:
+        raise Refused("this node can't use a bucket")
 
 
 class BlobStore(Protocol):
@@ -367,6 +393,7 @@ class Backend:
     #: or the reason why it was not confirmed.
     keep_alive: Callable[[int], Awaitable[None]]
     vault: Vault
+    storage: Storage = field(default_factory=_NoStorage)
     #: Time in ms since this server last heard from the leader; 0 on the leader.
     unheard: Callable[[], int] = lambda: 0
     gateway: Callable[[], GatewayStatus] = GatewayStatus

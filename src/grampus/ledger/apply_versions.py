@@ -68,3 +68,4 @@ SITE_VERSION = 9  # Equal IDs of machines and folders don't prove that a worker 
 LARGE_VALUE_VERSION = 9  # `blob_ref`, results of up to 64 GiB, lists of references, and `keep`.
 EDIT_LOOP_VERSION = 9  # Trials that begin in the middle, and retries of single elements.
 DYNAMIC_VERSION = 9  # Dynamic workflows.
+BUCKET_VERSION = 9  # Large blobs can be kept in a bucket.

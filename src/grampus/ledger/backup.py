@@ -13,7 +13,7 @@ import shutil
 import tarfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
+from typing import IO, Protocol
 
 from msgspec import Struct
 
@@ -39,6 +39,12 @@ class Contents(Struct, frozen=True):
         return sum(self.blobs.values())
 
 
+class BlobSource(Protocol):
+    def size(self, hash: str) -> int: ...
+
+    def pieces(self, hash: str) -> Iterator[bytes]: ...
+
+
 def packed_size(ledger: int, contents: Contents) -> int:
     """Returns the size of the archive, given the size of the ledger file. Both are in bytes."""
     sizes = [ledger, _HASH_LENGTH, *contents.blobs.values()]
@@ -47,9 +53,7 @@ def packed_size(ledger: int, contents: Contents) -> int:
     return sum(_BLOCK + _padded_size(size) for size in sizes) + len(_END)
 
 
-def pack(
-    ledger: IO[bytes], size: int, blobs: LocalBlobStore, contents: Contents
-) -> Iterator[bytes]:
+def pack(ledger: IO[bytes], size: int, blobs: BlobSource, contents: Contents) -> Iterator[bytes]:
     """Yields the archive in pieces. Raises NotFound when a blob was deleted meanwhile."""
     yield _header(LEDGER, size)
     digest = hashlib.sha256()

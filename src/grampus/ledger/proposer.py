@@ -13,6 +13,7 @@ from grampus.ledger.alerts.commands import AfterAlert, AlertCommand
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.backfills.commands import BackfillCommand
 from grampus.ledger.bookings.commands import BookingCommand
+from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.deployments.commands import DeploymentCommand
@@ -43,6 +44,7 @@ AnyCommand = (
     | AnswerTask
     | BackfillCommand
     | BookingCommand
+    | BucketCommand
     | DeadlineCommand
     | DeploymentCommand
     | FireFollower

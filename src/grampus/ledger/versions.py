@@ -27,6 +27,7 @@ from grampus.ledger.approvals import handlers as approvals
 from grampus.ledger.backfills import handlers as backfills
 from grampus.ledger.backfills.observe import SUCCEEDED_TICKS
 from grampus.ledger.bookings import handlers as bookings
+from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.deployments import handlers as deployments
@@ -86,6 +87,7 @@ SUBJECTS: tuple[Subject, ...] = (
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
     alerts.GPUS,
+    bucket.BUCKET,
     publishing.PUBLISHING,
     deployments.DEPLOYMENTS,
     access.LEAVERS,
@@ -144,6 +146,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.cache", "schema_9.sql"),
         ("grampus.ledger.runs", "schema_9_blobs.sql"),
         ("grampus.ledger.outputs", "schema_9.sql"),
+        ("grampus.ledger.bucket", "schema_9.sql"),
     ),
 }
 

@@ -57,6 +57,7 @@ def _list_paths(config: Config) -> HiddenPaths:
     hidden = [data, config.state, config.log_dir, config.tls_key, data / "worker" / SOCKET]
     # These may be links to other disks.
     hidden += [data / name for name in ("token", "ledger", "log", "logs", "snapshots")]
+    hidden.append(config.bucket_file)
     kept = [data / "worker", data / "blobs", data / "tls" / "ca.pem"]
     needed = (sys.prefix, sys.base_prefix, config.checkpoint_dir, os.environ.get("TMPDIR"), home)
     kept += [Path(each).resolve() for each in needed if each]

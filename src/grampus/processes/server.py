@@ -35,6 +35,7 @@ from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.errors import OutcomeUnknown
 from grampus.ledger import versions
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.proposer import Proposer
 from grampus.ledger.results import decode_answers, encode_answers
 from grampus.processes.leader_services import LeaderServices
 from grampus.processes.ledger_connections import LedgerConnections
@@ -54,8 +55,9 @@ from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.sdk.http import discovery
 from grampus.server.api_backend.ledger_checks import LedgerChecks
 from grampus.server.api_backend.members import RaftCluster
-from grampus.server.api_backend.snapshots import Snapshots
 from grampus.server.bootstrap.identity import ServerIdentity
+from grampus.server.bucket.service import BucketService
+from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
@@ -115,7 +117,17 @@ class ClusterNode:
         keep_stored(self._token, partial(write_token_file, config.data))
         self._local_blobs = blobs = LocalBlobStore(config.data / "blobs")
         self._blobs = BlobReplicator(blobs, replica, peers, connections.run_readers)
-        self._blob_repair = BlobRepair(blobs, connections.run_readers, self._blobs)
+        reads = connections.run_readers
+        transfers = Transfers(
+            blobs, reads, Proposer(replica), SystemClock(), identity.history, config.bucket_file
+        )
+        self._bucket: BucketService = BucketService(
+            transfers, self._blobs, config.data / "snapshots" / "api", ledger.snapshot,
+            server=identity.me.name, cache_limit=config.bucket_cache,
+            leads=lambda: replica.is_leader, clock_doubt=lambda: self._services.clock.doubt,
+        )  # fmt: skip
+        tiered = self._bucket.blobs
+        self._blob_repair = BlobRepair(blobs, reads, self._blobs, tiered.outside_bucket)
         self._keys = keys = ClusterServer(
             replica, connections.key_readers, SystemClock(), identity.history, os.urandom
         )
@@ -131,7 +143,7 @@ class ClusterNode:
             config, identity.cluster, replica, connections, blobs,
             token=self._token,
             accepts_worker=lambda hello: True,  # the node port has checked the credential
-            blob_handler=BlobHandler(blobs, self._blobs),
+            blob_handler=BlobHandler(blobs, peers=tiered, bucket=tiered),
             logs_of=(identity.node, ""),
             leader=PeerLeaderClient(replica, peers),
             make_services=self._make_services,
@@ -153,9 +165,6 @@ class ClusterNode:
         )  # fmt: skip
         self._node_port = self._make_node_port()
         replica.set_patience(self._node_port.patience)
-        self._snapshots = Snapshots(
-            config.data / "snapshots" / "api", ledger.snapshot, blobs, self._blobs.fetch
-        )
         self._keep_alives = KeepAliveForwarder(
             keys, replica, identity, group, None if encryption is None else encryption.nodes
         )
@@ -288,6 +297,7 @@ class ClusterNode:
             services.run_gateway(),
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
+            in_background("maintaining the bucket", self._bucket.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )
@@ -327,14 +337,15 @@ class ClusterNode:
             tls=None if encryption is None else encryption.context,
             cluster=RaftCluster(
                 self._controller,
-                self._snapshots,
+                self._bucket.snapshots,
                 make_token_admin(
                     self._identity, self._replica, self._connections.loop_reader,
                     self._services.clock,
                 ),
                 LedgerChecks(self._audit, lambda: self._replica.members),
             ),
-            blobs=self._blobs,
+            blobs=self._bucket.blobs,
+            storage=self._bucket,
             keys=self._keys,
             keep_alive=self._keep_alives.keep_alive,
             clock_is_own=self._services.status.leads,

@@ -37,6 +37,7 @@ from grampus.domain.workbench import WorkerKernels, kernels_key
 from grampus.errors import FolderError, GrampusError
 from grampus.ledger import versions
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import EndWorkerSession
 from grampus.ledger.runs.queries.workers.worker_sessions import live_sessions, newest_worker_name
 from grampus.processes.exit_reason import exit_error
@@ -61,12 +62,13 @@ from grampus.scheduler.workers.connections import StandaloneDirectory
 from grampus.sdk.http import discovery
 from grampus.server.api_backend.leader import NoLeaderClient
 from grampus.server.api_backend.members import StandaloneCluster
-from grampus.server.api_backend.snapshots import Snapshots
 from grampus.server.bootstrap.node_tokens import SEED_FILE, StandaloneTokens
 from grampus.server.bootstrap.restored_node import forget_founder
+from grampus.server.bucket.blobs import SingleDisk
+from grampus.server.bucket.service import BucketService
+from grampus.server.bucket.transfers import Transfers
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
-from grampus.storage.blob_uploads import BlobFiles
 from grampus.storage.data_folder import ENTROPY, DataFolder
 from grampus.storage.generation import Generation
 from grampus.storage.machine_id import machine_id
@@ -139,11 +141,21 @@ class StandaloneNode:
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
         keep_data_hidden(config, connections.loop_reader, replica)
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
+        transfers = Transfers(
+            self._blobs, connections.run_readers, Proposer(replica), SystemClock(),
+            ledger.history or folder.identity.history, config.bucket_file,
+        )  # fmt: skip
+        self._bucket: BucketService = BucketService(
+            transfers, SingleDisk(self._blobs), config.data / "snapshots", ledger.snapshot,
+            server=config.name, cache_limit=config.bucket_cache,
+            leads=lambda: True, clock_doubt=lambda: self._services.clock.doubt,
+        )  # fmt: skip
+        tiered = self._bucket.blobs
         self._services = LeaderServices(
             config, self._cluster_id, replica, connections, self._blobs,
             token=self._token,
             accepts_worker=self._accepts_worker,
-            blob_handler=BlobHandler(self._blobs),
+            blob_handler=BlobHandler(self._blobs, peers=tiered, bucket=tiered),
             logs_of=(self._folder_id, config.name),
             leader=NoLeaderClient(),
             make_services=lambda: [
@@ -157,7 +169,7 @@ class StandaloneNode:
         )  # fmt: skip
         self._cluster = StandaloneCluster(
             config.name, str(config.listen), folder.identity, replica, lambda: ledger.apply_version,
-            Snapshots(config.data / "snapshots", ledger.snapshot, self._blobs),
+            self._bucket.snapshots,
             lambda: self._services.clock.doubt,
         )  # fmt: skip
         replica.check_commands = ledger.check_apply_version
@@ -215,10 +227,12 @@ class StandaloneNode:
             services.run_gateway(),
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
+            in_background("maintaining the bucket", self._bucket.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )
         worker = self._make_worker(listener.port, ca)
+        self._bucket.cache.in_use = worker.blobs_in_use
         (working,) = tasks.start(worker.run())
         registered = group.create_task(worker.registered.wait())
         failed = group.create_task(tasks.failed.wait())
@@ -300,7 +314,8 @@ class StandaloneNode:
         return self._services.make_api(
             tls=None if encryption is None else encryption.context,
             cluster=self._cluster,
-            blobs=BlobFiles(self._blobs),
+            blobs=self._bucket.blobs,
+            storage=self._bucket,
             keys=self._keys,
             keep_alive=self._keys.keep_alive,
             clock_is_own=lambda: True,

@@ -97,6 +97,8 @@ class LocalBlobStore:
         self._incoming.mkdir(mode=0o700, parents=True, exist_ok=True)
         #: Number of backups that are being read. Meanwhile, old versions of notes stay.
         self.backups = 0
+        #: Set when a blob is refused for lack of space. Whoever can evict blobs resets it.
+        self.lacked_room = False
         self._lock = threading.Lock()
         self._checks, self._checks_lock = BlobChecks(), threading.Lock()
         self._partial = PartialBlobs()
@@ -175,6 +177,7 @@ class LocalBlobStore:
     def require_spare(self, size: int) -> None:
         """Raises DiskFull if `size` bytes from a task would reach into the reserve."""
         if size > self.spare_bytes():
+            self.lacked_room = True
             raise DiskFull
 
     def require_room(self, size: int) -> None:
@@ -182,6 +185,7 @@ class LocalBlobStore:
         save may use that half, and so may copies between nodes, which don't say who made them."""
         free, reserve = self._space()
         if size and size > free - reserve // 2:
+            self.lacked_room = True
             raise DiskFull
 
     def _space(self) -> tuple[int, int]:

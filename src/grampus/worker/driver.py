@@ -277,6 +277,10 @@ class Worker:
         self._tasks: asyncio.TaskGroup | None = None
         self._loops: list[asyncio.Task[None]] = []
 
+    def blobs_in_use(self) -> set[str]:
+        """Returns the blobs that a server with the same store must not evict."""
+        return self._staged.blobs_in_use()
+
     def enable_eviction(self) -> BlobCleanup:
         """Lets the worker evict blobs. Don't call it if a server shares the store."""
         cleanup = BlobCleanup(self._transfer.blobs, self._clock, self._staged.blobs_in_use)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole, RevokeRole
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
 from grampus.ledger.approvals.commands import AnswerTask
+from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
@@ -47,6 +48,10 @@ def target_of(command: object) -> str:
             return f"{command.path} to {command.to}"
         case RenewServiceToken():
             return f"{command.name} renewed"
+        case SetBucket():
+            return command.url
+        case UnsetBucket():
+            return "bucket abandoned" if command.abandon else "bucket"
         case ChangeNotes():
             return "notes"
     for field, part in _FIELDS:

@@ -137,6 +137,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.ALL, "getMetrics"),
     **_rows(ADMIN, On.ALL, "drainWorker", "undrainWorker", "removeWorker", "setPool", "deletePool"),
     **_rows(ADMIN, On.ALL, "changeMember", "beginCheck", "getCheck", "getSnapshot"),
+    **_rows(ADMIN, On.ALL, "getStorage", "setStorage", "unsetStorage", "saveSnapshotToBucket"),
     **_rows(ADMIN, On.ALL, "makeToken", "listTokens", "revokeToken"),
     # Notes and interpreters. Only tasks that run a note get any.
     **_rows(VIEWER, On.NOTE, "listNotes", "getNote", "getFolderChanges"),

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.commands.storage import snapshot_to_bucket, storage
 from grampus.cli.drill.command import drill
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import note, print_json, print_table, short_duration
@@ -262,11 +263,22 @@ def revoke(
     note(f"the join token {id} is revoked")
 
 
+app.command()(storage)
+
+
 @app.command()
 def snapshot(
-    connect: Connect, file: Annotated[Path, typer.Argument(metavar="FILE", help="File to write.")]
+    connect: Connect,
+    file: Annotated[Path | None, typer.Argument(metavar="FILE", help="File to write.")] = None,
+    to_bucket: Annotated[
+        bool, typer.Option("--to-bucket", help="Write to the cluster's bucket, and print the URL.")
+    ] = False,
+    key: Annotated[
+        Path | None,
+        typer.Option("--key", metavar="FILE", help="With --to-bucket: where to save the key."),
+    ] = None,
 ) -> None:
-    """Back up the cluster to a file.
+    """Back up the cluster to a file or its bucket.
 
     The file contains all workflows, runs, keys and sessions at one point in time, with code and
     results. `grampus cluster restore` creates a node or a cluster from it.
@@ -277,7 +289,16 @@ def snapshot(
     from grampus.cli.snapshot_key import refuse_without_key, save_with_key
     from grampus.ledger.backup import read_contents
 
+    if to_bucket == (file is not None):
+        raise UsageError("pass either a FILE to write, or --to-bucket")
+    if key is not None and not to_bucket:
+        raise UsageError(
+            f"--key only works with --to-bucket: this snapshot's key goes to {file}.key"
+        )
     with connect() as client:
+        if file is None:
+            snapshot_to_bucket(client, key)
+            return
         size, lacks_key = save_with_key(client, file)
     held = read_contents(file)
     if held.missing:
@@ -328,7 +349,7 @@ def recover(
 @app.command()
 def restore(
     file: Annotated[
-        Path, typer.Argument(metavar="FILE", help="File made by `grampus cluster snapshot`.")
+        str, typer.Argument(metavar="FILE", help="File or URL made by `grampus cluster snapshot`.")
     ],
     name: Annotated[
         str | None, typer.Option("--name", metavar="NAME", help="Name of a cluster's first server.")
@@ -355,6 +376,14 @@ def restore(
             " connections.",
         ),
     ] = False,
+    bucket_credentials: Annotated[
+        Path | None,
+        typer.Option(
+            "--bucket-credentials",
+            metavar="FILE",
+            help="A server's bucket.toml, for a snapshot made with --to-bucket.",
+        ),
+    ] = None,
     yes: Yes = False,
 ) -> None:
     """Restore a snapshot into an empty folder.
@@ -363,9 +392,11 @@ def restore(
     --listen. The command prints how to start it.
 
     Without the key, secrets and connections are locked until `grampus secret unlock`."""
-    from grampus.cli.commands.recovery import check_snapshot, restore_folder
+    from grampus.cli.commands.recovery import check_snapshot, restore_folder, restore_from_bucket
 
-    check_snapshot(file)
+    is_url = "://" in file
+    if not is_url:
+        check_snapshot(Path(file))
     if (name is None) != (listen is None):
         raise UsageError("pass both --name and --listen for a cluster, or neither for `grampus up`")
     confirm(
@@ -373,7 +404,12 @@ def restore(
         " Stop them before you start it, or unfinished tasks and schedules will run twice.",
         yes,
     )
-    restore_folder(file, data, name, listen, key, quiet=quiet)
+    if is_url:
+        restore_from_bucket(file, data, name, listen, key, quiet, bucket_credentials)
+    else:
+        restore_folder(
+            Path(file), data, name, listen, key, quiet=quiet, credentials=bucket_credentials
+        )
 
 
 def _change_member(connect: Connect, name: str, action: str) -> ClusterInfo:

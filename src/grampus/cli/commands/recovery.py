@@ -9,6 +9,7 @@ import asyncio
 import base64
 import os
 import shutil
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,7 +18,7 @@ from msgspec import Struct
 
 from grampus.cli.output import note
 from grampus.clock import SystemClock
-from grampus.config import Config, load_config
+from grampus.config import BUCKET_FILE, Config, load_config
 from grampus.domain.cluster.member import Member
 from grampus.domain.secrets.backup_key import read_backup_key
 from grampus.errors import InvalidInput, Refused, UsageError
@@ -41,7 +42,9 @@ from grampus.server.bootstrap.restored_node import (
     write_founder,
 )
 from grampus.server.bootstrap.startup import create_credentials
+from grampus.server.bucket.restoring import download_snapshot, settle_bucket
 from grampus.server.vault.restoring import unlock_ledger
+from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
 from grampus.storage.machine_id import machine_id
@@ -120,6 +123,22 @@ def recover_folder(data: str | None) -> None:
     )
 
 
+def restore_from_bucket(
+    url: str,
+    data: str | None,
+    name: str | None,
+    listen: str | None,
+    key: Path | None,
+    quiet: bool,
+    credentials: Path | None,
+) -> None:
+    """Like `restore_folder`, for a snapshot in a bucket."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder, "snapshot.tar")
+        download_snapshot(url, credentials or load_config({"data": data}).bucket_file, file)
+        restore_folder(file, data, name, listen, key, quiet=quiet, credentials=credentials, url=url)
+
+
 def restore_folder(
     file: Path,
     data: str | None,
@@ -128,6 +147,8 @@ def restore_folder(
     key: Path | None = None,
     *,
     quiet: bool = False,
+    credentials: Path | None = None,
+    url: str = "",
 ) -> None:
     """Restores a snapshot into an empty folder. Raises UsageError, Refused and FolderError.
 
@@ -135,10 +156,14 @@ def restore_folder(
     it has neither, or if the snapshot is that of a single node.
 
     `key` is the file with the backup key. By default it is FILE.key, if that exists. With `quiet`,
-    no alerts are raised, and heartbeats are deleted."""
+    no alerts are raised, and heartbeats are deleted. `credentials` for the bucket are copied into
+    the folder. `url` is where the file was downloaded from."""
     config = load_config({"data": data, "name": name, "listen": listen})
     check_snapshot(file)
     backup_key = _read_key(file, key)
+    if credentials is not None and not (credentials.is_file() and os.access(credentials, os.R_OK)):
+        raise UsageError(f"{credentials} isn't a file that you can read")
+    source = url or file
     at = config.listen
     if name and is_everywhere(at.host):
         raise UsageError(
@@ -156,19 +181,24 @@ def restore_folder(
         aside.mkdir(mode=0o700)
         try:
             found = unpack(file, aside / LEDGER, LocalBlobStore(folder.blobs))
+            about_bucket = settle_bucket(
+                aside / LEDGER, found, credentials or config.bucket_file, now, keep=bool(url)
+            )
             is_open = unlock_ledger(aside / LEDGER, folder.path, backup_key, author())
             if not is_open and key is not None:
-                raise Refused(f"{key} does not open the secrets in {file}: nothing was restored")
+                raise Refused(f"{key} does not open the secrets in {source}: nothing was restored")
             heartbeats = drop_old_alerts(aside / LEDGER, author(), quiet=quiet)
-            steps = _install(folder, aside / LEDGER, me, now)
+            if credentials is not None:
+                secret_file.write(folder.path / BUCKET_FILE, credentials.read_bytes())
+            steps = _install(folder, aside / LEDGER, me, now) + about_bucket
         finally:
             shutil.rmtree(aside)
     if found.missing:
-        note(f"{file} lacks {len(found.missing)} blobs; the first is {found.missing[0]}")
+        note(f"{source} lacks {len(found.missing)} blobs; the first is {found.missing[0]}")
     if not is_open:
         note(
-            f"the secrets and connections in {file} are locked, because their key is missing: after"
-            " the start, run grampus secret unlock FILE.key"
+            f"the secrets and connections in {source} are locked, because their key is missing:"
+            " after the start, run grampus secret unlock FILE.key"
         )
     if heartbeats:
         note(
@@ -176,7 +206,7 @@ def restore_folder(
             f" {', '.join(heartbeats)}. To call one from it: grampus connection put"
             f" {heartbeats[0]} heartbeat"
         )
-    note(f"{config.data} contains the state of {file}. Start it: {steps[0]}")
+    note(f"{config.data} contains the state of {source}. Start it: {steps[0]}")
     for line in steps[1:]:
         note(line)
     note("A snapshot doesn't include the logs and metric curves of earlier runs.")

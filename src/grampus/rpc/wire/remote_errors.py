@@ -7,6 +7,7 @@ class.
 
 from __future__ import annotations
 
+from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.errors import (
     NOT_ADMITTED,
     GrampusError,
@@ -26,6 +27,7 @@ class RemoteError(GrampusError):
     """The other side failed to answer a request because of an internal error."""
 
 
+_BUCKET = "bucket-unavailable"
 _BY_EXIT_CODE: dict[int, type[GrampusError]] = {
     kind.exit_code: kind for kind in (UsageError, ServerUnreachable, Refused, NotFound)
 }
@@ -37,10 +39,13 @@ def to_details(error: GrampusError, frame_limit: int) -> FailureDetails:
     """
     text = str(error)[: min(_MAX_TEXT_CHARS, frame_limit // 8)]
     text = text.encode("utf-8", "replace").decode("utf-8")
-    return FailureDetails(error.exit_code, text, name_of(error))
+    kind = _BUCKET if isinstance(error, BucketUnavailable) else name_of(error)
+    return FailureDetails(error.exit_code, text, kind)
 
 
 def from_details(details: FailureDetails) -> GrampusError:
     """Returns the exception for an error that the other side sent."""
+    if details.kind == _BUCKET:
+        return BucketUnavailable(details.text)
     named = NOT_ADMITTED.get(details.kind)
     return (named or _BY_EXIT_CODE.get(details.exit_code, RemoteError))(details.text)

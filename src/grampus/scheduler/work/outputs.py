@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from typing import BinaryIO, Protocol
 
 from grampus.clock import Clock
+from grampus.domain.cluster.bucket import MAX_BUCKET_WAIT_MS, BucketUnavailable
 from grampus.domain.run import IN_MEMORY_LIMIT, Value, describe_lost_output
 from grampus.domain.values.trailer import Trailer, read_trailer
 from grampus.errors import GrampusError, NotFound
@@ -79,6 +80,8 @@ class TaskOutputs:
             raise OutputLost(describe_lost_output(run, task)) from None
         except GrampusError as error:
             text = f"the output of {task} cannot be read now: {error}"
+            if isinstance(error, BucketUnavailable):
+                max_wait = max(max_wait, MAX_BUCKET_WAIT_MS)
             if self._failing_for(run, hash) > max_wait:
                 advice = f"when they are back: grampus run retry {run}"
                 tried = f"tried for {max_wait // 60_000} minutes"

@@ -1,7 +1,7 @@
 """Answers the requests of workers and servers for blobs, over their bulk connections.
 
-A blob that a worker uploads is acknowledged only after a majority of servers has it, because a
-report will reference it next. A blob that is missing on this server is fetched from another one.
+A blob that a worker uploads is acknowledged only after a majority of servers or the bucket has it,
+because a report will reference it next. A blob that is missing on this server is fetched first.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.errors import NoQuorum, NotFound, Refused
 from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.upload_limits import UploadLimits
@@ -37,11 +38,29 @@ class BlobPeers(Protocol):
         ...
 
 
+class BucketBlobs(Protocol):
+    """Access to the cluster's bucket, if it has one. Both methods raise BucketUnavailable."""
+
+    async def size_in_bucket(self, hash: str) -> int:
+        """Returns -1 unless the blob is stored durably there."""
+        ...
+
+    async def load(self, hash: str) -> bool:
+        """Downloads a blob into the local store. That continues if the call is cancelled."""
+        ...
+
+
 class BlobHandler:
-    def __init__(self, blobs: LocalBlobStore, peers: BlobPeers | None = None) -> None:
-        """`peers` is None if the requests come from servers, or if there are no other servers."""
+    def __init__(
+        self,
+        blobs: LocalBlobStore,
+        peers: BlobPeers | None = None,
+        bucket: BucketBlobs | None = None,
+    ) -> None:
+        """`peers` is None if the requests come from servers."""
         self._blobs = blobs
         self._peers = peers
+        self._bucket = bucket
         self._uploads = UploadLimits()
 
     async def answer(
@@ -69,15 +88,28 @@ class BlobHandler:
         if isinstance(message, GetBlob):
             if found.size < 0:
                 with suppress(NotFound):
-                    await peers.require(message.hash)
+                    if not await self._load_from_bucket(message.hash):
+                        await peers.require(message.hash)
                     return await on_blob_thread(self._answer, message)
         elif found.size >= 0:
             try:
                 async with asyncio.timeout(REPLICATION_TURN_S):
                     await peers.replicate(message.hash)
             except TimeoutError:
-                raise NoQuorum("it is still being copied to the other servers") from None
+                raise NoQuorum(
+                    "it is still being copied to the other servers or the bucket"
+                ) from None
+        elif isinstance(message, HasBlob) and self._bucket is not None:
+            if (size := await self._bucket.size_in_bucket(message.hash)) >= 0:
+                return BlobPiece(size)
         return found
+
+    async def _load_from_bucket(self, hash: str) -> bool:
+        try:
+            async with asyncio.timeout(REPLICATION_TURN_S):
+                return self._bucket is not None and await self._bucket.load(hash)
+        except TimeoutError:
+            raise BucketUnavailable("the server is still reading it from the bucket") from None
 
     async def answer_batch(self, message: HasBlobs | PutBlobs) -> BlobSizes:
         """Answers a request of another server for several blobs."""
@@ -98,6 +130,8 @@ class BlobHandler:
                 size = self._blobs.intact_size(message.hash)
                 if size < 0:
                     return BlobPiece(-1)
+                if size > PIECE_BYTES:  # A cached copy must not be evicted between two pieces.
+                    self._blobs.touch(message.hash)
                 return BlobPiece(size, self._blobs.read(message.hash, message.offset, PIECE_BYTES))
             case PutBlob():
                 piece = message.hash, message.offset, message.data, message.last

@@ -87,6 +87,7 @@ from grampus.sdk.answers.services import (
     ServiceUpdate,
     VersionTraffic,
 )
+from grampus.sdk.answers.storage import BucketSnapshot, StorageInfo
 from grampus.sdk.answers.tasks import Attempt, LogPiece, TaskResult, TaskRun
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFile, TaskFiles
 from grampus.sdk.answers.workflows import Applied, Origin, WorkflowInfo, WorkflowVersion
@@ -98,6 +99,7 @@ __all__ = [
     "Backfill",
     "BackfillPreview",
     "BatchProblem",
+    "BucketSnapshot",
     "ClusterInfo",
     "ClusterMember",
     "ConnectionInfo",
@@ -159,6 +161,7 @@ __all__ = [
     "ServiceTraffic",
     "ServiceUpdate",
     "Started",
+    "StorageInfo",
     "StoryLine",
     "Submitted",
     "TaskExplanation",

@@ -13,19 +13,23 @@ import msgspec
 from grampus.domain.secrets.backup_key import format_backup_key
 from grampus.errors import Refused, ServerUnreachable
 from grampus.sdk.answers import (
+    BucketSnapshot,
     ClusterInfo,
     JoinToken,
     LedgerCheck,
     Reservation,
     Reservations,
     ResourceQueue,
+    StorageInfo,
     TokenLine,
     Worker,
 )
+from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.transport import BACKUP_KEY, SNAPSHOT, create_private
 from grampus.sdk.operations.base import Operations
 
+_STORAGE = f"{API}/cluster/storage"
 Names = str | Sequence[str]
 
 
@@ -131,6 +135,38 @@ class ClusterOperations(Operations):
         size = self._transport.download(SNAPSHOT, file)
         self._save_backup_key(file.with_name(file.name + ".key"))
         return size
+
+    def save_snapshot_to_bucket(self, key: Path | None = None) -> BucketSnapshot:
+        """Writes a snapshot to the cluster's bucket. It stays complete for 14 days.
+
+        If the cluster has secrets, you need their key to restore them. It is written to `key`.
+        """
+        response = self._transport.request("POST", f"{_STORAGE}/snapshots", work=3600)
+        if key is not None:
+            self._save_backup_key(key)
+        return msgspec.json.decode(response.content, type=BucketSnapshot)
+
+    def storage(self) -> StorageInfo:
+        """Returns where the cluster keeps large results, files and models."""
+        response = self._transport.request("GET", _STORAGE, work=60)
+        return msgspec.json.decode(response.content, type=StorageInfo)
+
+    def set_storage(self, url: str) -> StorageInfo:
+        """Keeps everything over 1 MiB in a bucket. Existing data moves in the background.
+
+        Raises Refused if the server can't use the bucket, or if another one still holds data.
+        """
+        response = self._transport.request("PUT", _STORAGE, body={"url": url}, work=180)
+        return msgspec.json.decode(response.content, type=StorageInfo)
+
+    def unset_storage(self, *, abandon: bool = False) -> StorageInfo:
+        """Starts moving the data in the bucket back to the servers.
+
+        With `abandon`, nothing moves, and you lose the data that only the bucket has.
+        """
+        query = {"abandon": "true" if abandon else None}
+        response = self._transport.request("DELETE", _STORAGE, query=query)
+        return msgspec.json.decode(response.content, type=StorageInfo)
 
     def _save_backup_key(self, file: Path) -> None:
         """Writes no file if there are no secrets, or if the cluster cannot open them itself."""

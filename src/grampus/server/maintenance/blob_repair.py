@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from grampus.clock import SystemClock
@@ -32,10 +33,19 @@ CHECK_INTERVAL_S = 10_000
 PAGE_SIZE = 500
 
 
+async def _all_of(hashes: list[str]) -> list[str]:
+    return hashes
+
+
 class BlobRepair:
     def __init__(
-        self, blobs: LocalBlobStore, reads: RunReaders, replicator: BlobReplicator
+        self,
+        blobs: LocalBlobStore,
+        reads: RunReaders,
+        replicator: BlobReplicator,
+        outside_bucket: Callable[[list[str]], Awaitable[list[str]]] = _all_of,
     ) -> None:
+        self._outside_bucket = outside_bucket
         self._blobs = blobs
         self._reads = reads
         self._replicator = replicator
@@ -74,7 +84,7 @@ class BlobRepair:
         while page := await self._reads.query_with_retries(
             RunQueries.named_blobs, after, PAGE_SIZE
         ):
-            for hash in await on_blob_thread(self._missing_of, page):
+            for hash in await self._missing_of(page):
                 with suppress(DiskFull):  # Smaller blobs may still fit.
                     if await self._replicator.fetch(hash):
                         fetched += 1
@@ -93,9 +103,10 @@ class BlobRepair:
         while page := await self._reads.query_with_retries(
             RunQueries.named_blobs, after, PAGE_SIZE
         ):
-            missing += len(await on_blob_thread(self._missing_of, page))
+            missing += len(await self._missing_of(page))
             after = page[-1]
         return missing
 
-    def _missing_of(self, hashes: list[str]) -> list[str]:
-        return [hash for hash in hashes if self._blobs.size(hash) < 0]
+    async def _missing_of(self, hashes: list[str]) -> list[str]:
+        absent = await on_blob_thread(lambda: [h for h in hashes if self._blobs.size(h) < 0])
+        return await self._outside_bucket(absent)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager
 from typing import NamedTuple
 
+from grampus.domain.cluster.bucket import MAX_BUCKET_WAIT_MS, BucketUnavailable
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.run import INLINE_LIMIT, describe_lost_output
 from grampus.domain.workflow import NOTE_INPUT
@@ -33,6 +35,26 @@ class NeededBlobs:
         """`set_waiting` gets the number of an attempt and what it waits for, or ""."""
         self._transfer = transfer
         self._set_waiting = set_waiting
+        #: Restarts the time limit of an attempt, by its number.
+        self._restarts: dict[int, Callable[[], None]] = {}
+
+    @asynccontextmanager
+    async def time_limit(self, n: int, seconds: float) -> AsyncIterator[asyncio.Timeout]:
+        """Like `asyncio.timeout`, but starts over whenever attempt `n` has to wait for the bucket.
+        Another worker would have to wait too."""
+        loop = asyncio.get_running_loop()
+        latest = loop.time() + MAX_BUCKET_WAIT_MS / 1000
+
+        def restart() -> None:
+            if (due := limit.when()) is not None and not limit.expired():
+                limit.reschedule(max(due, min(loop.time() + seconds, latest)))
+
+        async with asyncio.timeout(seconds) as limit:
+            self._restarts[n] = restart
+            try:
+                yield limit
+            finally:
+                self._restarts.pop(n, None)
 
     async def fetch_for(self, n: int, blob: NeededBlob) -> None:
         """Fetches a blob for attempt `n`. Raises BlobLost if no server has it any more, else the
@@ -42,6 +64,8 @@ class NeededBlobs:
         def on_failure(error: GrampusError) -> None:
             nonlocal has_failed
             has_failed = True
+            if isinstance(error, BucketUnavailable) and n in self._restarts:
+                self._restarts[n]()
             self._set_waiting(n, f"{blob.what} cannot be fetched now: {error}")
 
         try:

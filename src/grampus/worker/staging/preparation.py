@@ -239,7 +239,7 @@ class Preparation:
         """Fetches what is missing and prepares the attempt. Returns True if it can be launched."""
         trouble = delay = ""
         try:
-            async with asyncio.timeout(PREPARE_TIMEOUT_S) as limit:
+            async with self._needed.time_limit(staged.n, PREPARE_TIMEOUT_S) as limit:
                 await self._wait_for_spark(staged)
                 for wait in retry_delays():
                     try:

@@ -1,0 +1,1 @@
+"""The optional bucket of a cluster, and which object holds which blob."""

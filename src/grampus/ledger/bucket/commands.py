@@ -1,0 +1,79 @@
+"""Commands about the bucket. They belong to apply version 9."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+#: Maximum number of objects in one command.
+MAX_NAMES = 200
+#: How long an object without a reference stays after its last use, in ms. The command that refers
+#: to it may still be on its way.
+UNUSED_MS = 25 * 3_600_000
+Names = Annotated[tuple[str, ...], Meta(max_length=MAX_NAMES)]
+
+
+class _Command(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    at: int
+
+
+class SetBucket(_Command, frozen=True, tag="set-bucket"):
+    """Refused while another bucket holds blobs."""
+
+    url: str
+
+
+class UnsetBucket(_Command, frozen=True, tag="unset-bucket"):
+    """Makes the leader move the blobs back. With `abandon`, it forgets all objects instead."""
+
+    abandon: bool
+
+
+class RecordObject(_Command, frozen=True, tag="record-object"):
+    """Records that an object holds a blob, or that it was used again. An earlier object of the blob
+    is retired. Refused if this one is retired, or if the setting has changed."""
+
+    generation: int
+    hash: str
+    name: str
+    size: int
+
+
+class RetireObjects(_Command, frozen=True, tag="retire-objects"):
+    """Retires those objects that hold no blob, or one that is neither referenced nor in use."""
+
+    generation: int
+    names: Names
+
+
+class ReleaseObject(_Command, frozen=True, tag="release-object"):
+    """Retires an object despite references: the servers have its blob again, or it is damaged."""
+
+    generation: int
+    name: str
+
+
+class ForgetObjects(_Command, frozen=True, tag="forget-objects"):
+    """Forgets retired objects after they were deleted."""
+
+    names: Names
+
+
+class ReportBucket(_Command, frozen=True, tag="report-bucket"):
+    """Records why a server can't use the bucket, or with an empty `problem` that it can again."""
+
+    server: str
+    problem: str
+    alert: bool
+
+
+BucketCommand = (
+    SetBucket
+    | UnsetBucket
+    | RecordObject
+    | RetireObjects
+    | ReleaseObject
+    | ForgetObjects
+    | ReportBucket
+)

@@ -1,0 +1,120 @@
+"""Decides which objects hold blobs, and which may be deleted. It never touches the bucket."""
+
+from __future__ import annotations
+
+from grampus.ledger.alerts.raising import find_channels, write_alert
+from grampus.ledger.apply_versions import BUCKET_VERSION
+from grampus.ledger.bucket.commands import (
+    UNUSED_MS,
+    ForgetObjects,
+    RecordObject,
+    ReleaseObject,
+    ReportBucket,
+    RetireObjects,
+    SetBucket,
+    UnsetBucket,
+)
+from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.queries.blobs import BLOB_TABLES, read_referenced_blobs
+from grampus.ledger.subject import Subject
+from grampus.storage.sqlite import Database
+
+_CHANGED = Refusal("conflict", "the cluster's storage setting has just changed")
+
+
+def set_bucket(tx: RunTransaction, command: SetBucket) -> Refusal | None:
+    db = tx.db
+    url, generation = db.one("SELECT url, generation FROM bucket") or ("", 0)
+    if url != command.url:
+        if db.one("SELECT 1 FROM bucket_object LIMIT 1"):
+            return Refusal(
+                "conflict",
+                f"{url} still holds data of this cluster: run `grampus cluster storage unset`, and"
+                " wait until `grampus cluster storage show` no longer lists the bucket",
+            )
+        db.execute("DELETE FROM bucket_trash")
+    db.execute("INSERT OR REPLACE INTO bucket VALUES (1, ?, 1, ?)", (command.url, generation + 1))
+    db.execute("DELETE FROM bucket_problem")
+    return None
+
+
+def unset_bucket(tx: RunTransaction, command: UnsetBucket) -> None:
+    tx.db.execute("UPDATE bucket SET active = 0, generation = generation + 1")
+    tx.db.execute("DELETE FROM bucket_problem")
+    if command.abandon:
+        tx.db.execute("DELETE FROM bucket_object")
+        tx.db.execute("DELETE FROM bucket_trash")
+
+
+def record_object(tx: RunTransaction, command: RecordObject) -> Refusal | None:
+    db = tx.db
+    if db.value("SELECT generation FROM bucket WHERE active") != command.generation:
+        return _CHANGED
+    if db.one("SELECT 1 FROM bucket_trash WHERE name = ?", (command.name,)):
+        return Refusal("conflict", "its object in the bucket has just been retired")
+    earlier = db.value("SELECT name FROM bucket_object WHERE hash = ?", (command.hash,))
+    if earlier not in (None, command.name):
+        _retire(db, earlier, command.at)
+    row = command.hash, command.name, command.size, command.at
+    db.execute("INSERT OR REPLACE INTO bucket_object VALUES (?, ?, ?, ?)", row)
+    return None
+
+
+def retire_objects(tx: RunTransaction, command: RetireObjects) -> Refusal | None:
+    db = tx.db
+    if db.value("SELECT generation FROM bucket") != command.generation:
+        return _CHANGED
+    tables = [table for table, since in BLOB_TABLES.items() if since <= tx.version]
+    for name in command.names:
+        if row := db.one("SELECT hash, used FROM bucket_object WHERE name = ?", (name,)):
+            hash, used = row
+            if used > command.at - UNUSED_MS or read_referenced_blobs(db, tables, [hash]):
+                continue
+        _retire(db, name, command.at)
+    return None
+
+
+def release_object(tx: RunTransaction, command: ReleaseObject) -> Refusal | None:
+    if tx.db.value("SELECT generation FROM bucket") != command.generation:
+        return _CHANGED
+    _retire(tx.db, command.name, command.at)
+    return None
+
+
+def _retire(db: Database, name: str, at: int) -> None:
+    db.execute("DELETE FROM bucket_object WHERE name = ?", (name,))
+    db.execute("INSERT OR IGNORE INTO bucket_trash VALUES (?, ?)", (name, at))
+
+
+def forget_objects(tx: RunTransaction, command: ForgetObjects) -> None:
+    for name in command.names:
+        tx.db.execute("DELETE FROM bucket_trash WHERE name = ?", (name,))
+
+
+def report_bucket(tx: RunTransaction, command: ReportBucket) -> None:
+    db = tx.db
+    if not command.problem:
+        db.execute("DELETE FROM bucket_problem WHERE server = ?", (command.server,))
+        return
+    # An outage affects every server, and should raise one alert.
+    if command.alert and not db.one("SELECT 1 FROM bucket_problem WHERE alerted"):
+        for channel in find_channels(tx, command.at, "worker", ""):
+            text = f"server {command.server}: {command.problem}"
+            write_alert(tx, command.at, channel, "worker", text=text)
+    row = command.server, command.problem, int(command.alert)
+    db.execute("INSERT OR REPLACE INTO bucket_problem VALUES (?, ?, ?)", row)
+
+
+BUCKET = Subject(
+    BUCKET_VERSION,
+    commands={
+        SetBucket: set_bucket,
+        UnsetBucket: unset_bucket,
+        RecordObject: record_object,
+        RetireObjects: retire_objects,
+        ReleaseObject: release_object,
+        ForgetObjects: forget_objects,
+        ReportBucket: report_bucket,
+    },
+)

@@ -1,0 +1,102 @@
+"""Reads the bucket setting and its objects."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from grampus.ledger.apply_versions import BUCKET_VERSION
+from grampus.ledger.bucket.commands import MAX_NAMES
+from grampus.ledger.runs.queries.queries import RunQueries
+
+
+class Setting(Struct, frozen=True):
+    url: str
+    #: False after `storage unset`.
+    active: bool
+    generation: int
+    has_objects: bool
+
+
+class StoredObject(Struct, frozen=True):
+    hash: str
+    name: str
+    size: int
+    used: int
+
+
+class StorageView(Struct, frozen=True):
+    """See `api.schemas.storage.StorageAnswer`."""
+
+    state: str = "embedded"
+    url: str | None = None
+    objects: int = 0
+    size: int = 0
+    pending: int = 0
+    retired: int = 0
+    problems: dict[str, str] = {}
+
+
+def read_setting(queries: RunQueries) -> Setting | None:
+    """Returns None if the cluster has nothing to do with a bucket, not even objects to delete."""
+    if not queries.has_version(BUCKET_VERSION):
+        return None
+    row = queries.database.one(
+        "SELECT url, active, generation, EXISTS (SELECT 1 FROM bucket_object) AS filled FROM bucket"
+        " WHERE active OR filled OR EXISTS (SELECT 1 FROM bucket_trash)"
+    )
+    return None if row is None else Setting(row[0], bool(row[1]), row[2], bool(row[3]))
+
+
+def find_objects(queries: RunQueries, hashes: Sequence[str]) -> dict[str, StoredObject]:
+    """Returns the objects of those blobs that have one, by hash."""
+    if read_setting(queries) is None:
+        return {}
+    sql = "SELECT hash, name, size, used FROM bucket_object WHERE hash = ?"
+    rows = (queries.database.one(sql, (hash,)) for hash in hashes)
+    return {row[0]: StoredObject(*row) for row in rows if row is not None}
+
+
+def list_objects(queries: RunQueries, after: str) -> list[StoredObject]:
+    """Returns the page of objects that follows the hash `after`."""
+    sql = "SELECT hash, name, size, used FROM bucket_object WHERE hash > ? ORDER BY hash LIMIT ?"
+    return [StoredObject(*row) for row in queries.database.query(sql, (after, MAX_NAMES))]
+
+
+def unknown_names(queries: RunQueries, names: Sequence[str]) -> list[str]:
+    sql = (
+        "SELECT 1 FROM bucket_object WHERE name = ?1"
+        " UNION SELECT 1 FROM bucket_trash WHERE name = ?1"
+    )
+    return [name for name in names if queries.database.one(sql, (name,)) is None]
+
+
+def retired_before(queries: RunQueries, before: int) -> list[str]:
+    sql = "SELECT name FROM bucket_trash WHERE retired < ? LIMIT ?"
+    return [name for (name,) in queries.database.query(sql, (before, MAX_NAMES))]
+
+
+def reported_problem(queries: RunQueries, server: str) -> tuple[str, bool]:
+    """Returns the problem of a server or "", and whether it has asked for an alert."""
+    sql = "SELECT text, alerted FROM bucket_problem WHERE server = ?"
+    text, alerted = queries.database.one(sql, (server,)) or ("", False)
+    return text, bool(alerted)
+
+
+def read_storage(queries: RunQueries, own_prefix: str) -> StorageView:
+    """`pending` counts only objects. The ledger doesn't know the sizes of other blobs."""
+    db, setting = queries.database, read_setting(queries)
+    if setting is None:
+        return StorageView()
+    retired = db.value("SELECT count(*) FROM bucket_trash")
+    if not (setting.active or setting.has_objects):
+        return StorageView(retired=retired)
+    ((objects, size, foreign),) = db.query(
+        "SELECT count(*), coalesce(sum(size), 0), coalesce(sum(instr(name, ?) != 1), 0)"
+        " FROM bucket_object",
+        (own_prefix,),
+    )
+    problems = {row[0]: row[1] for row in db.query("SELECT server, text FROM bucket_problem")}
+    state, pending = ("bucket", foreign) if setting.active else ("leaving", objects)
+    return StorageView(state, setting.url, objects, size, pending, retired, problems)

@@ -1,0 +1,34 @@
+"""Responses about the cluster's bucket."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class StorageInfo(Struct, frozen=True):
+    """Where the cluster keeps large results, files and models."""
+
+    #: `embedded`, `bucket`, or `leaving` while data moves back to the servers.
+    state: str
+    url: str | None
+    #: Number of objects in use.
+    objects: int
+    #: Their total size in bytes.
+    size: int
+    #: Number of blobs that still have to move.
+    pending: int
+    #: Number of unused objects that are waiting to be deleted.
+    retired: int
+    #: Why servers can't use the bucket, by server.
+    problems: dict[str, str]
+
+
+class BucketSnapshot(Struct, frozen=True):
+    """A snapshot in the bucket."""
+
+    #: What to pass to `grampus cluster restore`.
+    url: str
+    #: In bytes.
+    size: int
+    #: Number of blobs that neither a server nor the bucket has.
+    missing: int

@@ -1,0 +1,125 @@
+"""A server's blob store. It chooses between the bucket and the servers' disks for each blob."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping, Sequence
+from typing import BinaryIO, Protocol
+
+from grampus.api.backend import BlobStore
+from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.errors import NotFound
+from grampus.ledger.bucket.queries import find_objects, read_setting
+from grampus.scheduler.workers.blob_handler import BlobPeers
+from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
+from grampus.storage.blob_threads import on_blob_thread
+from grampus.storage.blob_uploads import PIECE, BlobFiles
+
+
+class ServerDisks(BlobStore, BlobPeers, Protocol):
+    """The embedded store: `BlobReplicator` in a cluster, and `SingleDisk` for `grampus up`."""
+
+    async def fetch(self, hash: str) -> bool:
+        """Returns False if the blob isn't on this disk, and no connected server can send it."""
+        ...
+
+
+class SingleDisk(BlobFiles):
+    async def fetch(self, hash: str) -> bool:
+        return await self.has(hash)
+
+    async def require(self, hash: str) -> None:
+        if not await self.has(hash):
+            raise NotFound(f"there is no blob {hash}: it is missing, or was damaged")
+
+    async def replicate(self, hash: str) -> None:
+        """There is no other server."""
+
+
+class TieredBlobs:
+    """Implements `BlobStore`, `BlobPeers` and `BucketBlobs`. It also raises BucketUnavailable."""
+
+    def __init__(self, disks: ServerDisks, transfers: Transfers) -> None:
+        self._disks, self._transfers = disks, transfers
+        self._local, self._files = transfers.local, BlobFiles(transfers.local)
+
+    async def replicate(self, hash: str) -> None:
+        """Makes a local blob durable."""
+        transfers = self._transfers
+        setting = await transfers.setting() if self._local.size(hash) > SMALL_BYTES else None
+        if setting is None or not setting.active:
+            await self._disks.replicate(hash)
+        elif await transfers.renew(setting, hash) < 0:
+            await transfers.upload(setting, hash)
+
+    async def size_in_bucket(self, hash: str) -> int:
+        """Returns the size of a blob if a command may rely on its object, otherwise -1."""
+        transfers = self._transfers
+        setting = await transfers.setting() if await transfers.find(hash) else None
+        if setting is None or not setting.active:
+            return -1
+        return await transfers.renew(setting, hash)
+
+    async def outside_bucket(self, hashes: list[str]) -> list[str]:
+        """Returns those of the blobs that every server should have."""
+        stored = await self._transfers.query(find_objects, hashes) if hashes else {}
+        return [hash for hash in hashes if hash not in stored]
+
+    async def require(self, hash: str) -> None:
+        if not await self.load(hash):
+            await self._disks.require(hash)
+
+    async def load(self, hash: str) -> bool:
+        """Returns True if the blob is on this disk, after downloading its object if necessary."""
+        if await self._files.has(hash):
+            return True
+        stored = await self._transfers.find(hash)
+        if stored is None or (setting := await self._transfers.query(read_setting)) is None:
+            return False
+        try:
+            return await self._transfers.download(setting, stored)
+        except BucketUnavailable:
+            if await self._disks.fetch(hash):
+                return True
+            raise
+
+    async def has(self, hash: str) -> bool:
+        if await self.size_in_bucket(hash) >= 0:
+            return True
+        if not (await self.load(hash) or await self._disks.fetch(hash)):
+            return False
+        await self.replicate(hash)
+        return True
+
+    async def sizes(self, hashes: Sequence[str]) -> dict[str, int]:
+        stored = await self._transfers.query(find_objects, hashes)
+        sizes = await self._disks.sizes([hash for hash in hashes if hash not in stored])
+        for hash, each in stored.items():
+            sizes[hash] = each.size if await self.has(hash) else -1
+        return sizes
+
+    async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None:
+        await self._files.put(hash, pieces)
+        await self.replicate(hash)
+
+    async def add(self, pieces: AsyncIterator[bytes]) -> tuple[str, int]:
+        hash, size = await self._files.add(pieces)
+        await self.replicate(hash)
+        return hash, size
+
+    async def put_many(self, contents: Mapping[str, bytes]) -> None:
+        await self._disks.put_many(contents)
+
+    async def least_spare_bytes(self) -> tuple[str, int]:
+        return await self._disks.least_spare_bytes()
+
+    async def read_local(self, sizes: Mapping[str, int]) -> dict[str, bytes]:
+        return await self._files.read_local(sizes)
+
+    async def open_file(self, hash: str) -> BinaryIO:
+        await self.require(hash)
+        return await self._files.open_file(hash)
+
+    async def open(self, hash: str) -> AsyncIterator[bytes]:
+        with await self.open_file(hash) as file:  # An open file survives its eviction.
+            while piece := await on_blob_thread(file.read, PIECE):
+                yield piece

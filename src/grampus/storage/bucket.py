@@ -1,0 +1,186 @@
+"""Reads and writes objects in S3, GCS, Azure or a shared folder. It is the only user of obstore."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from collections.abc import AsyncIterator, Iterator
+from contextlib import contextmanager, suppress
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.errors import Refused
+from grampus.storage.blob_threads import on_blob_thread
+from grampus.storage.bucket_access import SECRET_OPTIONS
+
+#: Size of one request. S3 allows 10,000 parts, which is then enough for the largest blob.
+PART_BYTES = 8 << 20
+#: Number of requests that one transfer makes at a time.
+PARALLEL_PARTS = 4
+#: How long the bucket may take to say whether an object exists, in seconds.
+LOOKUP_TIMEOUT_S = 20.0
+#: A missing object and a missing bucket give the same error. This object tells them apart.
+MARKER = "grampus-bucket"
+_MARKER_TEXT = b"Grampus stores data here. Don't delete this object.\n"
+
+
+def unavailable(url: str, reason: str) -> BucketUnavailable:
+    return BucketUnavailable(f"the bucket {url} is unavailable: {reason}")
+
+
+class Listed(NamedTuple):
+    name: str
+    size: int
+    #: In ms, by the bucket's clock.
+    modified: int
+
+
+class Bucket:
+    """Every method raises BucketUnavailable."""
+
+    def __init__(self, url: str, options: dict[str, str]) -> None:
+        """`options` come from `read_options`. Raises Refused if obstore isn't installed."""
+        try:
+            from obstore import exceptions, store
+        except ImportError:
+            raise Refused(
+                "obstore isn't installed: run pip install '.[bucket]' in a checkout of Grampus, on"
+                " every server"
+            ) from None
+        self.url, self.options = url, options
+        self._errors = (exceptions.BaseError, OSError, ValueError)
+        scheme, _, location = url.partition("://")
+        self._folder = Path(location) if scheme == "file" else None
+        self._store: Any
+        with self._explained():
+            if self._folder is not None:
+                self._store = store.LocalStore(self._folder)
+                return
+            kinds: dict[str, Any] = {
+                "s3": store.S3Store,
+                "gs": store.GCSStore,
+                "az": store.AzureStore,
+            }
+            name, _, prefix = location.partition("/")
+            is_plain = options.get("endpoint", "").startswith("http://")
+            self._store = kinds[scheme](
+                name,
+                prefix=prefix or None,
+                config=options,
+                client_options={"allow_http": is_plain, "timeout": "120s"},
+                retry_config={"max_retries": 4, "retry_timeout": timedelta(seconds=150)},
+            )
+
+    async def check(self, prefix: str) -> None:
+        """Writes, reads, lists and deletes an object below `prefix`."""
+        name = f"{prefix}/{os.urandom(8).hex()}"
+        with self._explained():
+            async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+                await self.put(name, _MARKER_TEXT)
+                try:
+                    await self.read(name, 0, len(_MARKER_TEXT))
+                    await self.sizes(prefix)
+                finally:
+                    await self.delete(name)
+
+    async def mark(self) -> None:
+        await self.put(MARKER, _MARKER_TEXT)
+
+    async def require_marker(self) -> None:
+        if await self._size(MARKER) < 0:
+            raise unavailable(
+                self.url,
+                f"it doesn't exist, or has lost the object {MARKER}. If it was emptied for good,"
+                f" run: grampus cluster storage set {self.url}",
+            )
+
+    async def size(self, name: str) -> int:
+        """Returns the size of an object, or -1 if the bucket works and doesn't have it."""
+        if (size := await self._size(name)) < 0:
+            await self.require_marker()
+            return await self._size(name)  # The bucket may have come back in between.
+        return size
+
+    async def _size(self, name: str) -> int:
+        with self._explained(), suppress(FileNotFoundError):
+            async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+                return int((await self._store.head_async(name))["size"])
+        return -1
+
+    async def put(self, name: str, content: Path | bytes | AsyncIterator[bytes]) -> None:
+        """Returns when the object is durable."""
+        with self._explained():
+            await self._store.put_async(
+                name, content, chunk_size=PART_BYTES, max_concurrency=PARALLEL_PARTS
+            )
+            if self._folder is not None:
+                await on_blob_thread(_sync_with_parents, self._folder, Path(name))
+
+    async def read(self, name: str, offset: int, size: int) -> bytes:
+        """Returns the part at `offset` of an object that has `size` bytes."""
+        end = min(offset + PART_BYTES, size)
+        with self._explained():
+            return bytes(await self._store.get_range_async(name, start=offset, end=end))
+
+    def pieces(self, name: str, size: int) -> Iterator[bytes]:
+        """Yields the content of an object. It blocks."""
+        for offset in range(0, size, PART_BYTES):
+            with self._explained():
+                part = self._store.get_range(name, start=offset, end=min(offset + PART_BYTES, size))
+            yield bytes(part)
+
+    async def pages(self, prefix: str, page_size: int) -> AsyncIterator[list[Listed]]:
+        with self._explained():
+            async for page in self._store.list(prefix, chunk_size=page_size):
+                yield [
+                    Listed(
+                        each["path"], each["size"], int(each["last_modified"].timestamp() * 1000)
+                    )
+                    for each in page
+                ]
+
+    async def sizes(self, prefix: str) -> dict[str, int]:
+        """Returns the size of each object below `prefix`, by name."""
+        return {each.name: each.size async for page in self.pages(prefix, 1000) for each in page}
+
+    async def delete(self, name: str) -> None:
+        with self._explained(), suppress(FileNotFoundError):
+            await self._store.delete_async(name)
+
+    @contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except TimeoutError:
+            raise unavailable(self.url, "it didn't respond in time") from None
+        except self._errors as error:
+            text = str(error)
+            for secret in filter(None, map(self.options.get, SECRET_OPTIONS)):
+                text = text.replace(secret, "***")
+            raise unavailable(self.url, _summarize(text)) from None
+
+
+def _summarize(error: str) -> str:
+    """Returns the cause from one of obstore's errors, which fill a screen. The result omits the
+    queries of URLs, which can contain signatures."""
+    headline, _, details = error.partition("\n\nDebug source")
+    if code := re.search(r"<Code>(\w+)</Code>", headline):
+        return f"it responded with {code[1]}"
+    if status := re.search(r"status code: (\d{3}[ A-Za-z]*)", headline):
+        return f"it responded with {status[1]}"
+    if cause := re.search(r'message: "([^"?]+)"', details):
+        return cause[1]
+    return " ".join(re.sub(r"\?\S+", "", headline).split())[:400]
+
+
+def _sync_with_parents(folder: Path, name: Path) -> None:
+    """obstore doesn't sync the files that it writes."""
+    for each in (name, *name.parents):
+        fd = os.open(folder / each, os.O_RDONLY)
+        try:
+            os.fsync(fd)
+        finally:
+            os.close(fd)

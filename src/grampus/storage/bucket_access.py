@@ -1,0 +1,79 @@
+"""Checks the URL of a bucket, and reads the server's credentials for it.
+
+Without credentials, obstore asks the cloud's metadata service. `read_options` therefore returns
+only complete credentials, unless the file opts in to that with `instance_role`.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from pathlib import Path
+
+from grampus.errors import Refused, UsageError
+
+#: The options of which each provider needs one complete group.
+_CREDENTIALS: dict[str, list[tuple[str, ...]]] = {
+    "s3": [("access_key_id", "secret_access_key")],
+    "gs": [("service_account",)],
+    "az": [("account_key",), ("sas_key",), ("client_id", "client_secret", "tenant_id")],
+    "file": [("shared_folder",)],
+}
+_OTHER_OPTIONS = {
+    "s3": ("region", "endpoint", "session_token"),
+    "gs": (),
+    "az": ("account_name", "endpoint"),
+    "file": (),
+}
+SECRET_OPTIONS = ("secret_access_key", "session_token", "account_key", "sas_key", "client_secret")
+_URL = re.compile(r"(?:(?:s3|gs|az)://[a-z0-9][a-z0-9._-]*|file://(?=/))(?:/[\w.=+-]+)*", re.ASCII)
+_ENDPOINT = re.compile(
+    r"https?://(?:[\w.-]+|\[[0-9a-fA-F:]+\])(?::\d{1,5})?(?:/[\w./-]*)?", re.ASCII
+)
+
+
+def check_url(url: str) -> str:
+    """Returns the URL without a final slash. The error doesn't repeat it, as it may hold a key."""
+    url = url.removesuffix("/")
+    if len(url) > 500 or not _URL.fullmatch(url) or {".", ".."} & set(url.split("/")):
+        raise UsageError(
+            "that isn't a bucket URL: use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,"
+            " az://CONTAINER/PREFIX or file:///FOLDER, with only letters, digits and ._-=+ in the"
+            " prefix. Keys and endpoints belong in each server's bucket.toml"
+        )
+    return url
+
+
+def read_options(url: str, file: Path) -> dict[str, str]:
+    """Returns obstore's options for a checked URL. Raises Refused."""
+    scheme, _, location = url.partition("://")
+    groups = _CREDENTIALS[scheme]
+    needed = ", or ".join(" and ".join(group) for group in groups)
+    if scheme != "file":
+        needed += ", or instance_role = true"
+    try:
+        options = tomllib.loads(file.read_text())
+    except FileNotFoundError:
+        raise Refused(f"{file} doesn't exist: create it, and set {needed}") from None
+    except (OSError, ValueError) as error:
+        raise Refused(f"{file} can't be read: {error}") from None
+    uses_role = scheme != "file" and options.pop("instance_role", False)
+    if not isinstance(uses_role, bool):
+        raise Refused(f"instance_role in {file} must be true or false, without quotes")
+    allowed = [*(name for group in groups for name in group), *_OTHER_OPTIONS[scheme]]
+    for name, value in options.items():
+        if name not in allowed:
+            raise Refused(f"{file} sets {name}, but {scheme}:// takes only {', '.join(allowed)}")
+        if not (isinstance(value, str) and value.strip() and value.isprintable()):
+            raise Refused(f"{name} in {file} must be one line of text")
+    if not uses_role and not any(options.keys() >= set(group) for group in groups):
+        raise Refused(f"{file} has no complete credentials: set {needed}")
+    if "endpoint" in options and not _ENDPOINT.fullmatch(options["endpoint"]):
+        raise Refused(f"endpoint in {file} must be an address such as https://s3.example.org:9000")
+    if not re.fullmatch(r"[A-Za-z0-9_-]*", options.get("region", "")):
+        raise Refused(f"region in {file} must be a name such as eu-west-1")
+    if scheme == "file" and not Path(location).is_relative_to(options["shared_folder"]):
+        raise Refused(f"{location} isn't inside the shared_folder that {file} names")
+    if scheme == "az" and not uses_role:
+        options["credential_type"] = "auto"  # Or the environment could select a managed identity.
+    return options
