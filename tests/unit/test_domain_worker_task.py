@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from grampus.domain import worker_task
 from grampus.domain.required_version import (
     describe_new_features,
@@ -11,7 +13,7 @@ from grampus.domain.required_version import (
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.strict_rules import with_strict_rules
 from grampus.domain.worker_task import for_worker, needed_definitions
-from grampus.domain.workflow import Http, Shell, StartWorkflow, Task, Wait, Workflow
+from grampus.domain.workflow import Http, Python, Shell, StartWorkflow, Task, Wait, Workflow
 from grampus.ledger.runs.graph import Graph
 
 
@@ -86,3 +88,9 @@ def test_a_task_whose_cleanup_reads_its_output_needs_a_worker_that_reports_parti
         assert describe_new_features(applied, 7) == "this workflow needs partial outputs"
     blind = Workflow("w", (make, Task("b", Shell("rm all"), cleanup="make")))
     assert with_strict_rules(blind) == blind
+
+
+@pytest.mark.parametrize("option", [{"keep": 1000}, {"cache": True}])
+def test_a_new_option_keeps_its_whole_module_from_old_workers(option):
+    tasks = Task("a", Python("flow:a")), Task("b", Python("flow:b"), **option)
+    assert Graph(Workflow("w", tasks), secret_names, needed_definitions).definitions_of(0) == 9

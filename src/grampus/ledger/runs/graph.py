@@ -36,6 +36,8 @@ from grampus.ledger.runs.events import EndpointNeeds
 
 #: Workers that know the definitions of this apply version report partial outputs.
 _PARTIAL_DEFINITIONS = 8
+#: Earlier workers fail to import a module in which any task has `keep` or `cache`.
+_DATA_DEFINITIONS = 9
 
 
 class Graph:
@@ -118,6 +120,7 @@ class Graph:
         self._secrets: dict[int, SecretNames] = {}
         self._needed_definitions = needed_definitions
         self._definitions: dict[int, int] = {}
+        self._has_data_options = any(t.cache or t.keep is not None for t in workflow.tasks)
         #: Names of the tasks whose workers must report partial outputs (`domain.strict_rules`).
         self._partial = frozenset(t.cleanup for t in workflow.tasks if t.cleanup and t.strict)
         self._needs = {i: needs_of(task) for i, task in enumerate(self.tasks) if is_booked(task)}
@@ -212,6 +215,8 @@ class Graph:
             known = self._needed_definitions(task, self.is_ruled)
             if task.name in self._partial and isinstance(task.action, Shell | Python):
                 known = max(known, _PARTIAL_DEFINITIONS)
+            if self._has_data_options and isinstance(task.action, Python):
+                known = max(known, _DATA_DEFINITIONS)
             self._definitions[index] = known
         return known
 
