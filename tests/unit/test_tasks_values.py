@@ -16,6 +16,7 @@ import pandas as pd
 import pyarrow as pa
 import pytest
 
+from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.domain.values.references import REFERRING
 from grampus.domain.values.trailer import read_trailer
@@ -28,6 +29,7 @@ from grampus.tasks.output import MalformedOutput, read_output
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.spec import Spec
 from grampus.tasks.values import room
+from grampus.tasks.values.pickler import refuse_lazy
 from grampus.tasks.values.preview import preview_of
 from grampus.tasks.values.reading import ResultReader
 from grampus.worker.staging.staged_attempts import RunningAttempt
@@ -136,8 +138,12 @@ def test_a_file_that_cannot_travel_is_named(store, monkeypatch, make):
     assert OUTPUT_NOT_KEPT in failure.value.names
 
 
-def test_a_lazy_frame_is_refused(store):
+def test_a_lazy_frame_is_refused_in_format_2(store, monkeypatch, tmp_path):
     result = {"rows": type("LazyFrame", (), {"__module__": "polars.lazyframe.frame"})()}
+    monkeypatch.setenv("GRAMPUS_METRICS", str(tmp_path / "metrics"))
+    refuse_lazy(type(result["rows"]))
+    assert "call .collect" in (tmp_path / "metrics").read_text()
+    monkeypatch.setenv(IMPORT_PATH, ".")
     with pytest.raises(TaskFailure, match=r"call \.collect"):
         store(result)
     with pytest.raises(TaskFailure, match=r"call \.collect"):

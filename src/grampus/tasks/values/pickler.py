@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import pickle
 import sys
 from pathlib import PosixPath, WindowsPath
 from typing import Any
 
+from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
 
 #: Smaller buffers stay inside the pickle.
@@ -27,12 +30,18 @@ def library_of(kind: type) -> str:
 
 
 def refuse_lazy(kind: type) -> None:
-    if method := _LAZY.get((library_of(kind), kind.__name__)):
-        raise TaskFailure(
-            f"the result has a {library_of(kind).lstrip('_')} {kind.__name__}, which is a query and"
-            f" not its rows: call .{method} on it, and return that",
-            (OUTPUT_NOT_KEPT,),
-        )
+    """Raises TaskFailure for a query. Those of polars can be pickled, so outside format 2 they only
+    cause a warning, and published workflows keep working."""
+    library = library_of(kind)
+    if (method := _LAZY.get((library, kind.__name__))) is None:
+        return
+    text = (
+        f"the result has a {library.lstrip('_')} {kind.__name__}, which is a query and not its"
+        f" rows: call .{method} on it, and return that"
+    )
+    if library != "polars" or IMPORT_PATH in os.environ:
+        raise TaskFailure(text, (OUTPUT_NOT_KEPT,))
+    warn(text)
 
 
 class ResultPickler(pickle.Pickler):
