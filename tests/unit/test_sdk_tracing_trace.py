@@ -151,10 +151,11 @@ def lambda_free() -> None:
 
 def test_the_public_surface_can_be_counted() -> None:
     names = (
-        "Client Context Deadline GrampusError InvalidInput NotYet Notify Retry after approve"
+        "Cancelled Client Context Deadline Future GrampusError InvalidInput NotYet Notify Retry"
+        " TaskFailed after approve"
         " context cron default either ended every failed fetch_folder files http log_metric"
-        " log_metrics model_service models notebook on_event score service shell should_stop sleep"
-        " sql start state task wait workflow"
+        " log_metrics model_service models notebook now on_event score service shell should_stop"
+        " sleep sql start state task wait workflow"
     )
     assert sorted(grampus.__all__) == names.split()
     for name in grampus.__all__:

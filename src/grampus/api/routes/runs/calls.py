@@ -105,6 +105,7 @@ async def exchange(state: TheState, request: Request) -> Response:
     try:
         asked = msgspec.msgpack.decode(body, type=Exchange)
     except (ValueError, RecursionError) as error:
+        await _run_of_driver(state, request)  # Other tasks are refused, whatever they send.
         raise HttpProblem("malformed", str(error)) from None
     for blob in {each.blob for each in asked.changes.calls if each.blob}:
         if not await (await get_uploads(request)).has(blob):
