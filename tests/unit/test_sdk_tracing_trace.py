@@ -155,7 +155,7 @@ def test_the_public_surface_can_be_counted() -> None:
         " TaskFailed after approve"
         " context cron default either ended every failed fetch_folder files http log_metric"
         " log_metrics model_service models notebook now on_event score service shell should_stop"
-        " sleep sql start state task wait workflow"
+        " sleep sql start state task template wait workflow"
     )
     assert sorted(grampus.__all__) == names.split()
     for name in grampus.__all__:
