@@ -115,6 +115,14 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 	@$(VENV)/dbt/bin/pip install -q 'dbt-core==1.10.*' 'dbt-duckdb==1.9.*'
 	@touch $@
 
+# A real S3 server, for the test of the bucket.
+SEAWEED := $(if $(shell command -v micromamba),$(VENV)/seaweed.stamp)
+$(VENV)/seaweed.stamp: | $(VENV)/dev.stamp
+	@echo "Installing SeaweedFS, for the test of the bucket ..."
+	@micromamba create -q -y -p $(abspath $(VENV))/seaweed -c conda-forge seaweedfs
+	@touch $@
+export WEED ?= $(if $(SEAWEED),$(abspath $(VENV))/seaweed/bin/weed,weed)
+
 # Python for Windows, which runs in Wine. Its folders `lib` and `Lib` would be the same there.
 # Wine 8 can't load the compiled part of pydantic, which typer uses from 0.29 on.
 WINDOWS := $(if $(and $(shell command -v wine),$(shell command -v micromamba)),$(VENV)/windows.stamp)
@@ -224,7 +232,7 @@ test-faults: $(VENV)/dev.stamp $(RAFT:raft.stamp=raft-tests.stamp) $(BROWSER) $(
 	@$(call beside,$(or $(LOWEST),true),$(PYTEST) -n $(or $(JOBS),3) -m faults)
 
 # One at a time, because these programs use all cores. ONLY=word selects tests by name.
-test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS)
+test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) -m peers $(if $(ONLY),-k "$(ONLY)")
 
 lowest: | $(BIN)/python

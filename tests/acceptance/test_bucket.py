@@ -1,7 +1,7 @@
 """Real nodes keep their large data in a bucket, through outages, snapshots and restores."""
 
 import os
-from contextlib import suppress
+from contextlib import chdir, suppress
 
 import pytest
 
@@ -28,6 +28,8 @@ def count(data):
 def pair(letter: str, size: int = 2_000_000):
     count(make(letter, size))
 """
+MODEL = "def predict(x):\n    return x\n" + "# weights\n" * 150_000
+NOTE = b"1,2\n" * 500_000
 
 
 def large_copies(*folders):
@@ -83,19 +85,26 @@ def test_a_single_node_moves_to_a_bucket_and_is_restored_with_and_without_it(tmp
         eventually(lambda: "is unavailable" in str(client.explain(new)))
         away.rename(bucket)
         succeeds_once(client, new)
+        client.notes.put("team/table.csv", NOTE)
+        with chdir(ground.tmp):
+            (ground.tmp / "heavy.py").write_text(MODEL)
+            client.models.add("heavy", "heavy:predict", alias="prod", example={"x": [5]})
         eventually(lambda: not large_copies(ground.data))
-        assert (client.storage().objects, client.storage().pending) == (2, 0)
+        assert (client.storage().objects, client.storage().pending) == (4, 0)
 
         client.save_snapshot(tmp_path / "all.tar")
         assert not large_copies(ground.data)
         assert "add --key FILE" in ground.cli("cluster", "snapshot", "--to-bucket").stderr
         url = cli(ground, "snapshot", "--to-bucket", "--key", key).strip()
         assert read_contents(next(bucket.glob("*/snapshots/*"))).size < 100_000
+        assert client.notes.get("team/table.csv").content == NOTE
+        client.models.download("heavy@prod", tmp_path / "model")
+        assert next((tmp_path / "model").rglob("heavy.py")).read_text() == MODEL
 
     cli(from_url, "restore", url, "--bucket-credentials", credentials, "--key", key, "--yes")
     with from_url.up(), from_url.client(60) as client:
         eventually(lambda: not client.storage().pending)
-        assert len(list(bucket.glob("*/blobs/*"))) == 4
+        assert len(list(bucket.glob("*/blobs/*"))) == 8
         assert has_result(client, old, b"o" * 2_000_000)
         assert [secret.locked for secret in client.secrets.list()] == [False]
 

@@ -65,7 +65,8 @@ class Bucket:
                 "az": store.AzureStore,
             }
             name, _, prefix = location.partition("/")
-            is_plain = options.get("endpoint", "").startswith("http://")
+            # A key file for GCS can name an emulator. Google's own address always uses HTTPS.
+            is_plain = scheme == "gs" or options.get("endpoint", "").startswith("http://")
             self._store = kinds[scheme](
                 name,
                 prefix=prefix or None,
