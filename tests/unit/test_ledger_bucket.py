@@ -73,14 +73,17 @@ def test_an_abandoned_bucket_is_left_alone(book):
     assert read_setting(book.queries) is None
 
 
-def test_an_outage_raises_one_alert(book):
+def test_each_outage_raises_one_alert(book):
     book.do(AddAlertRule(1, ("worker",), "*", "run:w", "ann"))
     book.do(ReportBucket(2, "a", "down", False))
     assert book.events == []
     book.do(*(ReportBucket(3, server, "down", True) for server in "abc"))
     assert [type(event) for event in book.events].count(AlertRaised) == 1
     book.do(ReportBucket(4, "a", "", False))
-    assert read_storage(book.queries, "h/").problems == {"b": "down", "c": "down"}
+    assert read_storage(book.queries, "h/").problems == {}
+    # The reports of servers that died during the first outage don't hide the second.
+    book.do(ReportBucket(5, "a", "down", True))
+    assert AlertRaised in map(type, book.events)
 
 
 def test_a_ledger_of_version_8_has_no_bucket():

@@ -95,7 +95,8 @@ def forget_objects(tx: RunTransaction, command: ForgetObjects) -> None:
 def report_bucket(tx: RunTransaction, command: ReportBucket) -> None:
     db = tx.db
     if not command.problem:
-        db.execute("DELETE FROM bucket_problem WHERE server = ?", (command.server,))
+        # A server that has died can't withdraw its report. The others repeat theirs.
+        db.execute("DELETE FROM bucket_problem")
         return
     # An outage affects every server, and should raise one alert.
     if command.alert and not db.one("SELECT 1 FROM bucket_problem WHERE alerted"):

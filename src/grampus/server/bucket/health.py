@@ -22,6 +22,7 @@ class Health:
         #: When the last check passed, and when the present problem began, in ms since boot.
         self._checked = 0
         self._since: int | None = None
+        self._has_alerted = False
         #: Why this server can't move blobs, or "". Set by the owner.
         self.stuck = ""
 
@@ -31,16 +32,18 @@ class Health:
         transfers, ticks = self._transfers, self._transfers.clock.ticks()
         problem = transfers.take_failure() or await self._probe(setting, ticks) or self.stuck
         if not problem:
-            self._since = None
+            self._since, self._has_alerted = None, False
         else:
             self._passed = 0
             self._since = ticks if self._since is None else self._since
         reported, has_alerted = await transfers.query(reported_problem, self._server)
-        alert = self._since is not None and (has_alerted or ticks - self._since >= ALERT_MS)
+        is_due = self._since is not None and ticks - self._since >= ALERT_MS
+        alert = bool(problem) and (has_alerted or (is_due and not self._has_alerted))
         if (problem, alert) != (reported, has_alerted):
             await transfers.commit(
                 ReportBucket(transfers.clock.now(), self._server, problem, alert)
             )
+        self._has_alerted |= alert
 
     async def _probe(self, setting: Setting, ticks: int) -> str:
         has_passed = self._passed == setting.generation
