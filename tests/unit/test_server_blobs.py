@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -26,6 +27,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.upload_limits import MAX_UPLOADS_PER_WORKER, UPLOAD_TIMEOUT_MS
+from grampus.server.bucket.blobs import TieredBlobs
 from grampus.server.maintenance import blob_repair, blob_replication, blob_sender
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
@@ -71,6 +73,12 @@ class Named:
         assert query is RunQueries.named_blobs
         after, limit = given
         return [hash for hash in self.hashes if hash > after][:limit]
+
+
+def without_bucket(here: LocalBlobStore, replica: Any, others: Any, reads: Any) -> TieredBlobs:
+    nothing = AsyncMock(return_value=None)
+    transfers: Any = SimpleNamespace(local=here, find=nothing, setting=nothing)
+    return TieredBlobs(BlobReplicator(here, replica, others, reads), transfers)
 
 
 def gather(here: LocalBlobStore, named: list[str], elsewhere: Elsewhere) -> BlobRepair:
@@ -182,7 +190,7 @@ async def test_a_blob_that_only_one_server_has_is_not_there_for_commands(
     replica: Any = SimpleNamespace(id=1, members=members)
     others: Any = OtherServers(tmp_path, (2, 3))
     reads: Any = Named([])
-    blobs = BlobReplicator(LocalBlobStore(tmp_path / "1"), replica, others, reads)
+    blobs = without_bucket(LocalBlobStore(tmp_path / "1"), replica, others, reads)
     hash = content_hash(b"part of a model")
     others.cut_off = True
     with pytest.raises(NoQuorum):
@@ -324,16 +332,16 @@ async def test_a_server_that_hangs_does_not_delay_the_fetch_of_a_blob(
     others: Any = OtherServers(tmp_path, (2, 3, 4))
     reads: Any = Named([])
     here = LocalBlobStore(tmp_path / "1")
-    blobs = BlobReplicator(here, replica, others, reads)
+    blobs = without_bucket(here, replica, others, reads)
     others.silent = {2, 3}
     hash = others.stores[4].put(b"an output")
     with busy_threads():
         append = here.append
         monkeypatch.setattr(here, "append", full)
         with pytest.raises(OSError, match="No space left"):
-            await blobs.fetch(hash)
+            await blobs.require(hash)
         monkeypatch.setattr(here, "append", append)
-        assert await blobs.fetch(hash)
+        await blobs.require(hash)
         assert b"".join([piece async for piece in blobs.open(hash)]) == b"an output"
     assert here.size(hash) == 9
 

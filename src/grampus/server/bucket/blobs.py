@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import BinaryIO, Protocol
 
-from grampus.api.backend import BlobStore
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.errors import NotFound
 from grampus.ledger.bucket.queries import find_objects, read_setting
@@ -15,12 +14,18 @@ from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.blob_uploads import PIECE, BlobFiles
 
 
-class ServerDisks(BlobStore, BlobPeers, Protocol):
+class ServerDisks(BlobPeers, Protocol):
     """The embedded store: `BlobReplicator` in a cluster, and `SingleDisk` for `grampus up`."""
 
     async def fetch(self, hash: str) -> bool:
         """Returns False if the blob isn't on this disk, and no connected server can send it."""
         ...
+
+    async def put_many(self, contents: Mapping[str, bytes]) -> None: ...
+
+    async def sizes(self, hashes: Sequence[str]) -> dict[str, int]: ...
+
+    async def least_spare_bytes(self) -> tuple[str, int]: ...
 
 
 class SingleDisk(BlobFiles):
@@ -83,6 +88,7 @@ class TieredBlobs:
             raise
 
     async def has(self, hash: str) -> bool:
+        """Also makes the blob durable, because its upload may have failed halfway."""
         if await self.size_in_bucket(hash) >= 0:
             return True
         if not (await self.load(hash) or await self._disks.fetch(hash)):

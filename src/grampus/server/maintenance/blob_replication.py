@@ -16,10 +16,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import BinaryIO
 
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.raft.replica import RaftReplica
@@ -68,7 +67,7 @@ class _Search:
 
 
 class BlobReplicator:
-    """Implements `api.backend.BlobStore` for a server of a cluster."""
+    """Implements `server.bucket.blobs.ServerDisks` for a server of a cluster."""
 
     def __init__(
         self, blobs: LocalBlobStore, replica: RaftReplica, peers: Peers, reads: RunReaders
@@ -84,25 +83,6 @@ class BlobReplicator:
         self._searches: weakref.WeakValueDictionary[str, _Search] = weakref.WeakValueDictionary()
         #: The spare bytes of the other servers, and when to ask again, in seconds of the loop.
         self._spare, self._spare_due = dict[int, int](), 0.0
-
-    async def has(self, hash: str) -> bool:
-        """Returns False if no connected server has the blob. Otherwise sends it to the voters that
-        lack it, and returns True when a majority has it. So no command references a blob whose
-        upload has failed on the other servers. Raises NoQuorum."""
-        if not await self.fetch(hash):
-            return False
-        await self.replicate(hash)
-        return True
-
-    async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None:
-        """Stores a blob like `BlobFiles.put`, then replicates it. Raises NoQuorum."""
-        await self._files.put(hash, pieces)
-        await self.replicate(hash)
-
-    async def add(self, pieces: AsyncIterator[bytes]) -> tuple[str, int]:
-        hash, size = await self._files.add(pieces)
-        await self.replicate(hash)
-        return hash, size
 
     async def put_many(self, contents: Mapping[str, bytes]) -> None:
         """Stores the blobs here and on the other servers at the same time. Raises NoQuorum."""
@@ -144,18 +124,6 @@ class BlobReplicator:
             found = await self._peers.request(server, question, GRACE_S, bulk=True)
             if isinstance(found, BlobPiece) and found.spare >= 0:
                 self._spare[server] = found.spare
-
-    async def read_local(self, sizes: Mapping[str, int]) -> dict[str, bytes]:
-        return await self._files.read_local(sizes)
-
-    async def open_file(self, hash: str) -> BinaryIO:
-        await self.require(hash)
-        return await self._files.open_file(hash)
-
-    async def open(self, hash: str) -> AsyncIterator[bytes]:
-        await self.require(hash)
-        async for piece in self._files.open(hash):
-            yield piece
 
     async def replicate(self, hash: str) -> None:
         """Sends a blob to all voters that lack it. Raises NoQuorum."""
