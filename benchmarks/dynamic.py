@@ -3,7 +3,8 @@
     python -m benchmarks.dynamic [--calls 200] [--rounds 5] [--replayed 10000] [--prefect PYTHON]
 
 Each figure comes from a chain of tiny tasks. The time of a run with one task is subtracted, and
-shown separately. `--prefect` is a Python with Prefect, which then persists its results.
+shown separately. `--prefect` is a Python with Prefect, which then persists its results. Prefect
+tells its server about a call in the background, so it has two figures.
 """
 
 from __future__ import annotations
@@ -79,7 +80,19 @@ def chain():
         n = add(n)
     return (time.perf_counter() - began) * 1000 / {calls}
 
-print(statistics.median(chain() for _ in range({rounds})))
+def play():
+    began, state = time.perf_counter(), chain(return_state=True)
+    query = dict(
+        flow_runs=dict(id=dict(any_=[str(state.state_details.flow_run_id)])),
+        task_runs=dict(state=dict(type=dict(any_=["COMPLETED"]))),
+    )
+    with prefect.get_client(sync_client=True) as client:
+        while client.request("POST", "/task_runs/count", json=query).json() < {calls}:
+            time.sleep(0.1)
+    return state.result(), (time.perf_counter() - began) * 1000 / {calls}
+
+play()
+print(*map(statistics.median, zip(*[play() for _ in range({rounds})])))
 """
 
 
@@ -129,7 +142,7 @@ def replay(node: Running, calls: int) -> None:
     print(f"  ratio {again / first:.3f} (goal {MAX_REPLAY} for 10,000 calls)")
 
 
-def prefect_call(python: str, folder: Path, source: str) -> float:
+def prefect_call(python: str, folder: Path, source: str) -> list[float]:
     (script := folder / "chain.py").write_text(source)
     env = {name: value for name, value in os.environ.items() if not name.startswith("PREFECT_")}
     env |= {
@@ -139,7 +152,8 @@ def prefect_call(python: str, folder: Path, source: str) -> float:
         "PREFECT_SERVER_EPHEMERAL_STARTUP_TIMEOUT_SECONDS": "180",
         "DO_NOT_TRACK": "1",
     }
-    return float(subprocess.check_output([python, script], env=env, timeout=900).split()[-1])
+    printed = subprocess.check_output([python, script], env=env, timeout=900)
+    return [float(each) for each in printed.split()[-2:]]
 
 
 def main(arguments: list[str] | None = None) -> None:
@@ -157,7 +171,8 @@ def main(arguments: list[str] | None = None) -> None:
             replay(node, given.replayed)
         if given.prefect:
             theirs = prefect_call(given.prefect, Path(folder), PREFECT.format(**vars(given)))
-            print(f"Prefect: {theirs:.1f} ms for a call, ratio {call / theirs:.2f} (goal 1)")
+            for what, ms in zip(("the call returns", "its server has it"), theirs, strict=True):
+                print(f"Prefect, until {what}: {ms:.1f} ms, ratio {call / ms:.2f} (goal 1)")
 
 
 if __name__ == "__main__":
