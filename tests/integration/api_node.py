@@ -41,6 +41,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.protocol import LogChunk, ReadLog
 from grampus.scheduler.trusted_clock import TrustedClock
+from grampus.scheduler.workers.task_inputs import read_invocation
 from grampus.server.api_backend.clock_status import ForwardedClockStatus
 from grampus.server.api_backend.explain import LocalExplainer
 from grampus.server.api_backend.leader import NoLeaderClient
@@ -229,6 +230,7 @@ async def a_node(folder: Path, version: int | None = None) -> AsyncIterator[Node
         explain=LocalExplainer(reads, lambda: None, shelf.read, clock),
         propose=proposer.propose,
         reads=reads,
+        read_invocation=lambda run, task: reads.query(read_invocation, run, task),
         blobs=BlobFiles(blobs),
         read_log=shelf.read,
         status=status,

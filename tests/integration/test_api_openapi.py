@@ -42,6 +42,7 @@ EXPECTED = {
     "GET /api/v1/runs/{id}/calls", "POST /api/v1/calls", "PUT /api/v1/calls/arguments/{hash}",
     "GET /api/v1/calls/{number}/value",
     "GET /api/v1/runs/{id}/tasks/{task}/files",
+    "GET /api/v1/runs/{id}/tasks/{task}/inputs",
     "GET /api/v1/runs/{id}/tasks/{task}/files/{name}",
     "GET /api/v1/reservations", "POST /api/v1/reservations", "DELETE /api/v1/reservations",
     "GET /api/v1/questions", "GET /api/v1/runs/{id}/tasks/{task}/question",

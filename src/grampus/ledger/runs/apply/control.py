@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from grampus.domain.flow.elements import element_index, element_number, task_index
+from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.flow.rules import TaskEnd
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
@@ -153,7 +153,7 @@ def _named_element(tx: RunTransaction, command: RetryRun, graph: Graph) -> int |
         return None
     sql = "SELECT total FROM map WHERE run = ? AND idx = ?"
     total = tx.db.value(sql, (command.run, task_index(index))) or 0
-    return index if element_number(index) < total else None
+    return index if index < element_index(task_index(index), total) else None
 
 
 def planned_tick(tx: RunTransaction, run: str) -> int | None:
