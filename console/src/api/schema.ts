@@ -286,6 +286,11 @@ export interface components {
         BatchRequest: {
             items: components["schemas"]["RunRequest"][];
         };
+        BucketSnapshotAnswer: {
+            missing: number;
+            size: number;
+            url: string;
+        };
         BundleAnswer: {
             files: string[];
         };
@@ -2272,6 +2277,20 @@ export interface components {
              *     ]
              */
             steps: number[];
+        };
+        StorageAnswer: {
+            objects: number;
+            pending: number;
+            problems: {
+                [key: string]: string;
+            };
+            retired: number;
+            size: number;
+            state: string;
+            url: string | null;
+        };
+        StorageRequest: {
+            url: string;
         };
         StoryLineAnswer: {
             /** Format: date-time */

@@ -107,6 +107,21 @@ CREATE TABLE booking (
     PRIMARY KEY (session, n)
 ) WITHOUT ROWID;
 
+CREATE TABLE bucket (
+    id INTEGER PRIMARY KEY, url TEXT NOT NULL, active INTEGER NOT NULL, generation INTEGER NOT NULL
+);
+
+CREATE TABLE bucket_object (
+    hash TEXT PRIMARY KEY, name TEXT NOT NULL, size INTEGER NOT NULL, used INTEGER NOT NULL
+) WITHOUT ROWID;
+CREATE UNIQUE INDEX bucket_object_by_name ON bucket_object (name);
+
+CREATE TABLE bucket_problem (
+    server TEXT PRIMARY KEY, text TEXT NOT NULL, alerted INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE bucket_trash (name TEXT PRIMARY KEY, retired INTEGER NOT NULL) WITHOUT ROWID;
+
 CREATE TABLE cache_entry (
     workflow TEXT NOT NULL, key TEXT NOT NULL, trial INTEGER NOT NULL, record TEXT NOT NULL,
     source TEXT NOT NULL, made INTEGER NOT NULL, token INTEGER NOT NULL,
