@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 import msgspec
 from fastapi import Query, Response
+from msgspec.structs import replace
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
@@ -40,7 +41,9 @@ async def get_inputs(
 ) -> Response:
     invocation = await backend.read_invocation(run, task)
     if part == "invocation":
-        return Response(msgspec.msgpack.encode(invocation), media_type=RAW)
+        # Each input is downloaded separately, and an item can be too large for this message.
+        inputs = {key: replace(value, data=None) for key, value in invocation.inputs.items()}
+        return Response(msgspec.msgpack.encode(replace(invocation, inputs=inputs)), media_type=RAW)
     if part == "input" and name in invocation.inputs:
         return await raw_result(backend, invocation.inputs[name])
     archive = {"code": invocation.bundle, "files": invocation.files.get(name)}.get(part)
