@@ -73,8 +73,10 @@ def subfolders(folder: str) -> list[str]:
     return found
 
 
-def written_files(folder: str) -> Iterator[str]:
-    """Yields the paths of the files that were created or changed in a tree, except in caches."""
+def written_files(folder: str, source: str = "") -> Iterator[str]:
+    """Yields the paths of the files that were created or changed in a tree, except in caches. With
+    the tree's `source`, it also finds files that were moved, or copied with their time."""
+    has_source = os.path.isdir(source)
     for parent, names, files in os.walk(folder):
         if os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files):
             names.clear()
@@ -83,7 +85,10 @@ def written_files(folder: str) -> Iterator[str]:
         for name in sorted(files):
             with suppress(OSError):
                 status = os.lstat(f"{parent}/{name}")
-                if stat.S_ISREG(status.st_mode) and status.st_mtime_ns != UNMODIFIED_MTIME_NS:
+                is_new = status.st_mtime_ns != UNMODIFIED_MTIME_NS or (
+                    has_source and not os.path.lexists(f"{source}{parent[len(folder) :]}/{name}")
+                )
+                if stat.S_ISREG(status.st_mode) and is_new:
                     yield f"{parent}/{name}"
 
 

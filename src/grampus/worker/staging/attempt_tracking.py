@@ -154,14 +154,14 @@ class AttemptTracking:
         return Summary()
 
     def keep_files(
-        self, stem: str, masks: Masks | None, blobs: LocalBlobStore, was_stopped: bool = False
+        self, stem: str, masks: Masks | None, blobs: LocalBlobStore, was_stopped: bool, bundle: str
     ) -> tuple[str | None, int, Packed]:
         """Stores the files of an ended attempt as a blob of this machine. Returns its hash, or None
         without files, its size and its contents. Raises OSError and DecodeError."""
         root, sources = self.folder_of(stem), self._sources(stem)
         patterns = [pattern for source in sources for pattern in source.patterns]
         earlier = Source(str(root / _EARLIER), patterns, is_expected=False, is_earlier=True)
-        extras, too_large = self._job_files(root, blobs, was_stopped)
+        extras, too_large = self._job_files(root, blobs, was_stopped, bundle)
         path = root / _ARCHIVE
         path.unlink(missing_ok=True)  # One that an earlier process has left may be a blob.
         try:
@@ -177,12 +177,12 @@ class AttemptTracking:
             path.unlink(missing_ok=True)
 
     def _job_files(
-        self, root: Path, blobs: LocalBlobStore, was_stopped: bool
+        self, root: Path, blobs: LocalBlobStore, was_stopped: bool, bundle: str
     ) -> tuple[list[Extra], list[LeftOut]]:
         if not (root / _JOB).exists():
             return [], []
         job = msgspec.json.decode((root / _JOB).read_bytes(), type=JobFiles)
-        extras, left_out = job.select(str(root / _EARLIER), was_stopped)
+        extras, left_out = job.select(str(root / _EARLIER), was_stopped, bundle)
         try:
             blobs.require_spare(sum(each.status.st_size for each in extras))
         except OSError:

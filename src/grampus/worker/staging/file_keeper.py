@@ -105,7 +105,7 @@ class FileKeeper:
         else:
             try:
                 blob, size, packed = self._tracking.keep_files(
-                    staged.stem, staged.masks, blobs, was_stopped=self._ended.cause == "end"
+                    staged.stem, staged.masks, blobs, self._ended.cause == "end", staged.source
                 )
             except (OSError, msgspec.DecodeError) as error:
                 if may_repeat and isinstance(error, OSError) and error.errno in FULL_DISK:
@@ -125,7 +125,8 @@ class FileKeeper:
         written = list(islice(written_files(folder.path), _MAX_WRITTEN_FILES))
         kept = {f"{folder.path}/{SCRIPT_FILE}", *map(os.path.realpath, packed.kept)}
         returned = self._returned_paths(read.output, returned)
-        dangling = find_dangling(folder, returned, written, kept)
+        new = islice(written_files(folder.path, staged.source), _MAX_WRITTEN_FILES)
+        dangling = find_dangling(folder, returned, list(new), kept) if returned else []
         left_out = packed.left_out
         if staged.invocation is not None and staged.invocation.rank:
             # Usually only the first member of a gang saves anything.

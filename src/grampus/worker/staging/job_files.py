@@ -24,11 +24,14 @@ class JobFiles(Struct, frozen=True):
     #: If so, a stopped attempt doesn't upload its checkpoints, because another task is waiting.
     is_preemptible: bool
 
-    def select(self, earlier: str, was_stopped: bool) -> tuple[list[Extra], list[LeftOut]]:
+    def select(
+        self, earlier: str, was_stopped: bool, bundle: str
+    ) -> tuple[list[Extra], list[LeftOut]]:
         """Returns the files that fit, and the others. `earlier` is the folder with the files of
-        earlier attempts. Small files come first, and then the newest checkpoints."""
+        earlier attempts, and `bundle` has those that were sent. Small files come first, and then
+        the newest checkpoints."""
         inherited = _all_files(earlier) if self.folder else []
-        own = {each.name: each for each in (*inherited, *_written(self.folder))}
+        own = {each.name: each for each in (*inherited, *_written(self.folder, bundle))}
         wanted = [each for name, each in own.items() if not _is_reserved(name)]
         wanted.sort(key=lambda each: each.status.st_size)
         if not (was_stopped and self.is_preemptible):
@@ -52,8 +55,8 @@ def _is_reserved(name: str) -> bool:
     return name == SCRIPT_FILE or name.startswith(f"{CHECKPOINTS}/")
 
 
-def _written(folder: str) -> list[Extra]:
-    return _describe(folder, written_files(folder))
+def _written(folder: str, bundle: str) -> list[Extra]:
+    return _describe(folder, written_files(folder, bundle))
 
 
 def _all_files(folder: str) -> list[Extra]:

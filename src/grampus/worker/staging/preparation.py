@@ -94,6 +94,8 @@ class StagedAttempt(Struct):
     shell: bool
     #: Hash of the unpacked bundle that it uses, as soon as it does.
     bundle: str | None = None
+    #: The folder of that bundle, once the attempt has ended.
+    source: str = ""
     #: Its working directory: a copy of the bundle, or an empty folder.
     folder: str | None = None
     #: Its environment and model, as soon as it uses them.
@@ -584,13 +586,13 @@ class Preparation:
         if staged.folder_record is None:
             return
         path = staged.folder_record.path
+        staged.source = "" if staged.bundle is None else self._bundles.folder(staged.bundle)
         if staged.process is None:
             staged.has_written = True  # Its bundle may be large, so a thread has to look.
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
         else:
-            bundle = None if staged.bundle is None else self._bundles.folder(staged.bundle)
-            staged.has_written = self._work_folders.is_written(path, bundle)
+            staged.has_written = self._work_folders.is_written(path, staged.source or None)
 
     def remove_old_folders(self) -> None:
         """Removes the working directories of earlier processes: all their attempts are over."""
