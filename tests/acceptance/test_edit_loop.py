@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+import tracemalloc
 
 import pytest
 
@@ -140,3 +141,51 @@ tasks:
     monkeypatch.setitem(ground.env, "SECRET_KEY", "mine")
     done = debug(ground, run.id, "use.1", "--yes", typed="echo in $GRAMPUS_TASK\n")
     assert done.stdout == "y made mine\nin use.1\n", done.stderr
+
+
+def test_an_element_with_a_large_item_can_be_debugged(ground, client):
+    text = """
+from grampus import task, workflow
+
+@task
+def batches():
+    return [list(range(10_000))]
+
+@task
+def count(batch):
+    return len(batch)
+
+@workflow
+def batched():
+    count.map(batches())
+"""
+    run = client.start(ground.write("batched.py", text), wait=True)
+    done = debug(ground, run.id, "count.0", "--yes")
+    assert "returned 10000" in done.stdout, done.stderr
+
+
+def test_one_command_fetches_the_files_of_a_sweep(ground, tmp_path):
+    (tmp_path / "config").write_text("same\n")
+    (tmp_path / "job.sh").write_text("test $1 != b && echo $1 > model && cp -p config copy")
+    options = ["--folder", str(tmp_path), "--each", "n=a,b,c"]
+    submitted = ground.cli("submit", *options, "sh", "job.sh", "{n}")
+    target = tmp_path / "fetched"
+    done = ground.cli("run", "files", "last", "--to", str(target))
+    assert {str(x.relative_to(target)): x.read_text() for x in target.glob("*/*")} == {
+        "0/model": "a\n", "0/copy": "same\n", "2/model": "c\n", "2/copy": "same\n",
+    }, done.stderr  # fmt: skip
+    assert ground.cli("run", "files", "last", "job", "model", "--to", "-").stdout == "a\nc\n"
+    assert "run files" in submitted.stderr
+
+
+def test_a_large_file_is_downloaded_in_pieces(ground, client, tmp_path):
+    text = "workflow: big\ntasks:\n  make: {shell: truncate -s 30M model, files: [model]}"
+    run = client.start(ground.write("big.yaml", text), wait=True)
+    tracemalloc.start()
+    try:
+        with open(tmp_path / "model", "wb") as file:
+            client.download_file(run, "make", "model", file)
+        assert tracemalloc.get_traced_memory()[1] < 10 << 20
+    finally:
+        tracemalloc.stop()
+    assert (tmp_path / "model").stat().st_size == 30 << 20

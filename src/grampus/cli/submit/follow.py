@@ -229,6 +229,7 @@ class _Job:
             yield f"  retry those that failed:  grampus run retry {view.id}"
         if self._grid:
             yield f"  compare them:  grampus run metrics {view.id}"
+            yield f"  get their files:  grampus run files {view.id} --to DIR"
         elif count := len(self._client.files(view.id, TASK).items):
             kept = "1 file" if count == 1 else f"{count:,} files"
             yield f"  kept {kept}:  grampus run files {view.id} --to DIR"

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import BinaryIO
 from urllib.parse import quote
 
 from msgspec import Struct
 
 from grampus.domain.tracking.metric_lines import Point, StreamReader, join_attempts
 from grampus.domain.tracking.summary import join_summaries, summarize
-from grampus.errors import Refused
+from grampus.errors import Refused, ServerUnreachable
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFiles
+from grampus.sdk.http.connections import ExchangeFailed
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import AnyRun, run_segment, segment
+from grampus.sdk.http.transport import DOWNLOAD_TIMEOUT_S
 from grampus.sdk.operations.outputs import OutputOperations
 
 
@@ -73,6 +76,17 @@ class TrackingOperations(OutputOperations):
         """Returns the content of one of the `files` of a task."""
         path = f"{API}{_files_path(run, task)}/{quote(name, safe='')}"
         return self._transport.request("GET", path, query={"attempt": attempt}).content
+
+    def download_file(
+        self, run: AnyRun, task: str, name: str, out: BinaryIO, *, attempt: int | None = None
+    ) -> None:
+        """Writes one of the `files` of a task to `out`, without loading it into memory."""
+        path, query = f"{API}{_files_path(run, task)}/{quote(name, safe='')}", {"attempt": attempt}
+        try:
+            with self._transport.stream(path, query=query, read_timeout=DOWNLOAD_TIMEOUT_S) as body:
+                out.writelines(body.iter_bytes())
+        except ExchangeFailed as error:
+            raise ServerUnreachable(f"the download of {name} was interrupted: {error}") from error
 
     def _metric_rows(
         self, run: str, task: str | None, via: tuple[str, ...], inherited: dict[str, str]

@@ -7,7 +7,6 @@ address, in a sandbox (`signed_pages`).
 from __future__ import annotations
 
 import asyncio
-import zipfile
 from collections.abc import AsyncIterator, Mapping
 from pathlib import PurePosixPath
 from typing import Annotated
@@ -20,6 +19,7 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, TheBackend, TheState, new_router, wait_until_current
 from grampus.api.http.request_guard import PAGES
 from grampus.api.problems import responses
+from grampus.api.routes.runs.archive_index import index_of, open_member
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, read_page_token, sign_page
@@ -65,7 +65,7 @@ async def list_files(
     if kept.blob is not None:
         base = sign_page(shared, _KIND, kept.blob)
         with await shared.backend.blobs.open_file(kept.blob) as file:
-            members = (await asyncio.to_thread(zipfile.ZipFile, file)).infolist()
+            members = (await asyncio.to_thread(index_of, kept.blob, file)).values()
         for member in sorted(members, key=lambda each: each.filename):
             name, url = member.filename, f"{base}/{quote(member.filename)}"
             items.append(
@@ -129,12 +129,12 @@ async def _send(
 ) -> Response:
     async def read() -> AsyncIterator[bytes]:
         with await backend.blobs.open_file(hash) as file:
-            archive = await asyncio.to_thread(zipfile.ZipFile, file)
-            if name not in archive.NameToInfo:
+            index = await asyncio.to_thread(index_of, hash, file)
+            if name not in index:
                 raise NotFound(f"the task has kept no file {name[:200]}")
-            sent["Content-Length"] = str(archive.getinfo(name).file_size)
+            sent["Content-Length"] = str(index[name].file_size)
             yield b""
-            with archive.open(name) as member:
+            with await asyncio.to_thread(open_member, file, index[name]) as member:
                 while piece := await asyncio.to_thread(member.read, _PIECE_BYTES):
                     yield piece
 

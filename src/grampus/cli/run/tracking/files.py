@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import sys
+from collections.abc import Callable
+from contextlib import suppress
 from fnmatch import fnmatchcase
+from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, BinaryIO, NamedTuple
 
 import typer
 
@@ -15,7 +19,15 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import NotFound, Refused, UsageError
 
 if TYPE_CHECKING:
+    from grampus.sdk.answers.tracking import TaskFiles
     from grampus.sdk.client import Client
+
+
+class _Source(NamedTuple):
+    task: str
+    #: Where its files go: "3/" for the element `fit.3` of a whole `map`, else "".
+    folder: str
+    files: TaskFiles
 
 
 def files(
@@ -43,7 +55,8 @@ def files(
 ) -> None:
     """List or download the files that a task has kept.
 
-    A task keeps the files that its option `files` names, also if it fails.
+    A task keeps the files that its option `files` names, also if it fails. For a sweep or a
+    `map`, each element's files go into a folder with its number.
 
     \b
     Examples:
@@ -55,11 +68,17 @@ def files(
         id = find_run(client, run).id
         task = task or _only_task(client, id)
         found = client.files(id, task, attempt=attempt)
+        sources = [_Source(task, "", found)]
         if not found.items and client.task(id, task).elements is not None:
-            raise UsageError(
-                f"each element of {task} keeps its own files: name one, as in `grampus run files"
-                f" {id} {task}.0`"
-            )
+            if not names and to is None:
+                raise UsageError(
+                    f"each element of {task} keeps its own files: name one, as in `grampus run"
+                    f" files {id} {task}.0`, or download them all with --to DIR"
+                )
+            sources = [
+                _Source(each.name, f"{each.number}/", client.files(id, each.name, attempt=attempt))
+                for each in client.elements(id, task)
+            ]
         if not names and to is None:
             if output is Format.json:
                 print_json(found)
@@ -68,19 +87,40 @@ def files(
             elif not found.left_out:
                 note(f"{task} has kept no files. Those that `files` names are kept when it ends")
         else:
-            chosen = _choose([each.name for each in found.items], names or ["*"], found.left_out)
-            targets = {} if to == "-" else _targets(chosen, Path(to or "."), force)
-            for name in chosen:
-                data = client.read_file(id, task, name, attempt=found.attempt)
-                if to == "-":
-                    sys.stdout.buffer.write(data)
-                else:
-                    _save(targets[name], data)
+            targets = _download(client, id, sources, names or ["*"], to or ".", force)
             if output is Format.json and targets:
                 print_json({name: str(path) for name, path in targets.items()})
     if output is Format.text and not names:
-        for line in found.left_out:
+        for line in _left_out(sources):
             note(f"not kept: {escape(line)}")
+
+
+def _left_out(sources: list[_Source]) -> list[str]:
+    return [source.folder + line for source in sources for line in source.files.left_out]
+
+
+def _download(
+    client: Client, run: str, sources: list[_Source], wanted: list[str], to: str, force: bool
+) -> dict[str, Path]:
+    """Returns where each file was saved."""
+    owners: dict[str, list[_Source]] = {}
+    for source in sources:
+        for each in source.files.items:
+            owners.setdefault(each.name, []).append(source)
+    writers = {
+        source.folder + name: partial(
+            client.download_file, run, source.task, name, attempt=source.files.attempt
+        )
+        for name in _choose(list(owners), wanted, _left_out(sources))
+        for source in owners[name]
+    }
+    targets = {} if to == "-" else _targets(list(writers), Path(to), force)
+    for name, write in writers.items():
+        if to == "-":
+            write(sys.stdout.buffer)
+        else:
+            _save(targets[name], write)
+    return targets
 
 
 def _only_task(client: Client, run: str) -> str:
@@ -114,10 +154,17 @@ def _targets(names: list[str], folder: Path, force: bool) -> dict[str, Path]:
     return {name: folder / name for name in names}
 
 
-def _save(path: Path, data: bytes) -> None:
+def _save(path: Path, write: Callable[[BinaryIO], None]) -> None:
+    """The file appears when it is complete."""
+    unfinished = path.with_name(f".grampus-{os.getpid()}.part")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(data)
+        with open(unfinished, "wb") as file:
+            write(file)
+        unfinished.replace(path)
     except OSError as error:
         raise Refused(f"{path} can't be written: {error.strerror}") from None
-    note(f"saved {path} ({short_size(len(data))})")
+    finally:
+        with suppress(OSError):
+            unfinished.unlink()
+    note(f"saved {path} ({short_size(path.stat().st_size)})")
