@@ -189,6 +189,15 @@ def test_the_preview_of_a_table(library, make):
     assert preview_of(table["n"]).rows[2] == ("2",)
 
 
+def test_a_column_that_python_cannot_represent_leaves_the_others_visible():
+    preview = preview_of(pa.table({"at": pa.array([10**15], pa.timestamp("s")), "n": [7]}))
+    assert (preview.shape, preview.rows) == ((1, 2), (("?", "7"),))
+
+
+def test_the_preview_of_a_slice_has_its_row_labels():
+    assert preview_of(pd.DataFrame({"n": [5, 6, 7]}).tail(1)).rows == (("2", "7"),)
+
+
 def test_the_preview_of_other_values():
     value = {"mean": np.float64(0.5), "grid": np.ones((3, 2)), "other": object()}
     assert preview_of(value).text == (

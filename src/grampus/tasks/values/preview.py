@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import datetime
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sized
 from enum import Enum
 from itertools import islice
 from numbers import Number
@@ -78,16 +78,17 @@ def _columns(value: Any) -> list[_Column]:
         columns: list[_Column] = [(name, each.dtype, list(each.array)) for name, each in named]
         index = top.index
         if index.name is None and _is(index, "pandas", "RangeIndex"):
-            return columns
+            if list(index) == list(range(len(index))):
+                return columns
         name = ", ".join(str(each) for each in index.names if each is not None)
         return [(name, "index", list(index)), *columns]
     if _is(value, "polars", "DataFrame", "Series"):
         top = value.head(MAX_ROWS)
         series = [top] if _is(top, "polars", "Series") else top.get_columns()[:MAX_COLUMNS]
-        return [(each.name, each.dtype, each.to_list()) for each in series]
+        return [(each.name, each.dtype, _cells(each, each.to_list)) for each in series]
     if _is(value, "pyarrow", "Table", "RecordBatch"):
         pairs = zip(value.schema, value.slice(0, MAX_ROWS).columns[:MAX_COLUMNS], strict=False)
-        return [(field.name, field.type, each.to_pylist()) for field, each in pairs]
+        return [(field.name, field.type, _cells(each, each.to_pylist)) for field, each in pairs]
     if _is(value, "pyarrow", "Array", "ChunkedArray"):
         return [("", value.type, value.slice(0, MAX_ROWS).to_pylist())]
     if _is(value, "numpy", "ndarray") and value.ndim:
@@ -98,6 +99,16 @@ def _columns(value: Any) -> list[_Column]:
             return [("", top.dtype, list(top))]
         return [(n, top.dtype, list(top[:, n])) for n in range(min(top.shape[1], MAX_COLUMNS))]
     return []
+
+
+def _cells(column: Sized, convert: Callable[[], list[Any]]) -> list[Any]:
+    """Python can't represent all values of Arrow and polars, such as dates after the year 9999."""
+    try:
+        return convert()
+    except (KeyboardInterrupt, SystemExit):
+        raise
+    except BaseException:  # A panic in Rust is no `Exception`.
+        return ["?"] * len(column)
 
 
 class _Texts:
