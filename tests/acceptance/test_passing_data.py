@@ -10,6 +10,7 @@ from tests.acceptance.node import Ground, until
 pytestmark = pytest.mark.faults
 
 FLOWS = """
+import shutil
 from pathlib import Path
 import numpy as np
 from grampus import shell, task, workflow
@@ -84,6 +85,32 @@ def firsts(nested):
 @workflow
 def outer():
     firsts(inner.map([3, 4]))
+
+@task
+def plot(folder):
+    (folder / "n.txt").write_text("changed")
+    (folder / "plot.png").touch()
+    folder.with_suffix(".zip").touch()
+    (folder / "empty/returned").touch()
+    return folder / "empty"
+
+@task
+def pick(folder):
+    return {"best": str(folder / "n.txt")}
+
+@workflow
+def careless():
+    folder = write(1)
+    plot(folder)
+    pick(folder)
+
+@task
+def copy():
+    return Path(shutil.copy2(__file__, "copy.txt"))
+
+@workflow
+def copying():
+    read(copy())
 """
 REPORT = [[2, 4, 4, 10, 12], [20_000, 40_000], ["7!", "8!"], ["A", "B"]]
 
@@ -136,6 +163,19 @@ def test_lists_of_references_can_be_nested(client):
     run = client.start("outer", wait=True)
     assert client.result(run, "firsts") == [[3, 9], [4, 9]], run.reason
     assert pickle.loads(client.result_bytes(run, "inner"))[1][0][-1] == 4
+
+
+def test_nothing_beside_an_input_vanishes_in_silence(client):
+    run = client.start("careless", wait=True)
+    assert run.state == "SUCCEEDED", run.reason
+    warnings = {each.task: each.text for each in run.warnings}
+    assert "deleted with out.zip, out/plot.png. " in warnings["plot"]
+    assert "out/n.txt as a string" in warnings["pick"]
+
+
+def test_a_copy_with_its_old_timestamp_is_not_taken_for_a_project_file(client):
+    run = client.start("copying", wait=True)
+    assert "copy.txt in its own folder" in client.task(run, "copy").reason
 
 
 def test_run_result_shows_a_preview(ground, run):

@@ -23,7 +23,7 @@ from grampus.tasks.output import check_size, write_value
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
 from grampus.tasks.value import encode, encode_plain, not_picklable, without_view
-from grampus.tasks.values.carried_files import OWN, RECEIVED, CarriedFiles, walk
+from grampus.tasks.values.carried_files import OWN, RECEIVED, UNPACKED, CarriedFiles, walk
 from grampus.tasks.values.memory import MIN_MAPPED_BYTES
 from grampus.tasks.values.pickler import ResultPickler
 from grampus.tasks.values.preview import preview_of
@@ -40,7 +40,7 @@ _MAX_TRIES = 100
 
 def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
     """`folder` is where the attempt has started. Raises TaskFailure."""
-    result, paths = without_view(result), list[Path]()
+    result, paths, carried = without_view(result), list[Path](), set[str]()
     own = (spec.bundle or folder).encode(errors="replace")
     # Workers of earlier releases name no scratch folder, and need a header.
     if encoded := encode_plain(result) if spec.scratch else encode(result, spec.outlined):
@@ -52,6 +52,11 @@ def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
         files = _files_of(spec, folder)
         names_folder = _write_patiently(output, result, files, spec, own)
         paths = [path for path, name in files.names.items() if not name]
+        carried = files.paths()
+    if UNPACKED:
+        from grampus.tasks.returned_paths import check_input_folders
+
+        check_input_folders(result, spec.scratch, carried)
     if names_folder or paths:
         from grampus.tasks.returned_paths import record_returned_paths
 

@@ -2,6 +2,7 @@
 carrying their content.
 
 That folder is deleted with the attempt. The worker never unpickles, so it can't find them itself.
+The same goes for the folders with the attempt's copies of its inputs.
 """
 
 from __future__ import annotations
@@ -9,12 +10,18 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
+import re
 from collections.abc import Iterable, Iterator
 from pathlib import PurePath
 
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
+from grampus.tasks.run_warnings import warn
+from grampus.tasks.secret_values import held
+from grampus.tasks.values.carried_files import UNPACKED
 
 _MAX_PATHS = 100
+#: What comes before the name that a received file had in the task that wrote it.
+_INPUT_FOLDER = re.compile(r".*/input\.\d+/own/")
 
 
 def record_returned_paths(
@@ -39,6 +46,42 @@ def record_returned_paths(
     if found and (stream := os.environ.get("GRAMPUS_METRICS")):
         with open(stream, "a") as file:
             file.write(json.dumps({RETURNED_FIELD: found}) + "\n")
+
+
+def check_input_folders(result: object, scratch: str, carried: set[str]) -> None:
+    """Warns of new files beside the attempt's inputs that aren't `carried` by its result, and of
+    strings in the result that lead there."""
+    # A reused process may still have the folders of an attempt that failed.
+    received = {top: names for top, names in UNPACKED.items() if top.startswith(f"{scratch}/")}
+    UNPACKED.clear()
+    new = (path for top, names in received.items() for path in _new_files(top, names))
+    if lost := [path for path in new if path not in carried]:
+        warn(
+            f"its copy of an input was deleted with {_name(lost)}. To keep such files, return their"
+            " Path, or write them to the task's own folder and list them in `files`"
+        )
+    below = (text for text in _texts_in(result) if text.startswith(f"{scratch}/"))
+    if dangling := [text for text in below if _INPUT_FOLDER.match(text)]:
+        warn(
+            f"it returned the path of {_name(dangling)} as a string, but other tasks can't see its"
+            " copy of that input. Return a Path, which brings its content"
+        )
+
+
+def _new_files(top: str, known: set[str]) -> Iterator[str]:
+    top = os.path.realpath(top)
+    for parent, _, names in os.walk(top):
+        if not parent.endswith("/__pycache__"):
+            paths = (f"{parent}/{name}" for name in names)
+            yield from (path for path in paths if path[len(top) + 1 :] not in known)
+
+
+def _name(paths: list[str]) -> str:
+    from grampus.tasks.masking.masks import Masks
+    from grampus.tasks.tracking.file_archive import name_files
+
+    names = sorted({_INPUT_FOLDER.sub("", path) for path in paths})
+    return name_files(names, Masks(held().values).mask_text if held().values else str)
 
 
 def _texts_in(result: object) -> Iterator[str]:

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 #: The top folders in an archive: for the attempt's own folder, and for the files of its inputs.
 OWN, RECEIVED = "own", "received"
 _PIECE_BYTES = 1024 * 1024
+#: The names of the files that this task has received, by the folder of their archive.
+UNPACKED: dict[str, set[str]] = {}
 
 
 class CarriedFiles:
@@ -76,6 +78,10 @@ class CarriedFiles:
         """Returns `Description.carried`."""
         own = (name for name in self.names.values() if name.startswith(OWN))
         return tuple(name[len(OWN) + 1 :] for name in own if name.isprintable())
+
+    def paths(self) -> set[str]:
+        """Returns the real paths of all files and folders that travel."""
+        return {path for path, _, _ in self._members.values()}
 
     def check_secrets(self, masks: Masks) -> None:
         """The worker would refuse the result too, but it can't name the file."""
@@ -141,6 +147,8 @@ class Destination:
                 (folder := root / f"input.{next(self._numbers)}").mkdir(0o700, parents=True)
             except FileExistsError:
                 continue
+            if self._folder:
+                UNPACKED[str(folder)] = set()
             return folder
 
 
@@ -171,6 +179,7 @@ class Archive:
         """Writes a file, or a folder with its content."""
         # "0" is the character after the slash.
         own, first, end = (bisect_left(self._members, [name + tail]) for tail in ("", "/", "0"))
+        unpacked = UNPACKED.get(str(self.folder), set())
         for number in (own, *range(first, end)):
             member, size, mode = self._members[number]
             path, start = self.folder / member, self._starts[number]
@@ -180,6 +189,7 @@ class Archive:
                     wait_for_room(str(self.folder), size, "its input")
                 path.write_bytes(self._data[start : start + size])
                 path.chmod(stat.S_IMODE(mode))
+                unpacked.add(member)
 
 
 def restore_path(archive: Archive, name: str) -> Path:
