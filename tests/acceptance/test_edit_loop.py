@@ -189,3 +189,26 @@ def test_a_large_file_is_downloaded_in_pieces(ground, client, tmp_path):
     finally:
         tracemalloc.stop()
     assert (tmp_path / "model").stat().st_size == 30 << 20
+
+
+@pytest.mark.parametrize("arguments", ["data=REFERRING", "blob=history.store(REFERRING)"])
+def test_the_arguments_of_a_call_cannot_name_stored_results(ground, client, arguments):
+    text = f"""
+import os
+from grampus import task, workflow
+from grampus.domain.flow.calls import Call, Changes, Exchange, NewCall
+from grampus.domain.values.references import REFERRING
+from grampus.sdk.dynamic.cluster_history import ClusterHistory
+from grampus.tasks.spec import decode_spec
+
+@task
+def read(): ...
+
+@workflow(dynamic=True, tasks=[read])
+def by_hash():
+    history = ClusterHistory(decode_spec(open(os.environ["GRAMPUS_SPEC"], "rb").read()))
+    call = NewCall(Call("read", "x", 0), "pickle", {arguments})
+    history.exchange(Exchange(Changes(0, (call,)), 0, 0, False))
+"""
+    run = client.start(ground.write("by_hash.py", text), wait=True)
+    assert "can't refer to stored results" in run.reason

@@ -5,6 +5,7 @@ A driver's credential names its run and its fencing token, so it can't reach any
 
 from __future__ import annotations
 
+import asyncio
 from typing import Annotated
 
 import msgspec
@@ -32,6 +33,7 @@ from grampus.domain.flow.calls import (
     HistoryPage,
 )
 from grampus.domain.secrets.url_passwords import hide_passwords
+from grampus.domain.values.references import REFERRING
 from grampus.errors import NotFound, Overloaded, Refused
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.calls.queries import is_driver, list_calls, read_call_value, read_page
@@ -110,8 +112,18 @@ async def exchange(state: TheState, request: Request) -> Response:
     for blob in {each.blob for each in asked.changes.calls if each.blob}:
         if not await (await get_uploads(request)).has(blob):
             raise Refused(f"the arguments {blob} were not uploaded")
+        with await state.backend.blobs.open_file(blob) as file:
+            _refuse_references(await asyncio.to_thread(file.read, len(REFERRING)))
+    for call in asked.changes.calls:
+        _refuse_references(call.data)
     page = await _exchange(state, run, token, asked)
     return Response(msgspec.msgpack.encode(page), media_type=RAW)
+
+
+def _refuse_references(start: bytes) -> None:
+    """Only servers refer to results by hash. Otherwise, knowing a hash would give access."""
+    if start.startswith(REFERRING):
+        raise Refused("the arguments of a call can't refer to stored results")
 
 
 async def _exchange(state: AppState, run: str, token: int, asked: Exchange) -> HistoryPage:
