@@ -8,9 +8,12 @@ changed.
 from __future__ import annotations
 
 import base64
+import contextlib
 import fcntl
+import logging
 import os
 import shutil
+import stat
 import sys
 import tomllib
 from collections.abc import Sequence
@@ -21,6 +24,8 @@ from msgspec import Struct
 from grampus.errors import FolderCopied, FolderError
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
+
+log = logging.getLogger("grampus.storage")
 
 #: Increased when an older Grampus could misread the folder.
 FORMAT_VERSION = 1
@@ -34,6 +39,9 @@ WORKER_PARTS = ("blobs", "worker")
 _GET_GENERATION = 0x80087601
 _IDENTITY = "node.toml"
 _LOCK = "lock"
+#: How many levels of folders `restore_privacy` visits. The private folders among them protect
+#: what is deeper.
+_PRIVATE_DEPTH = 3
 #: Names that a folder without an identity may contain. They come from an interrupted first start,
 #: the file system (lost+found), the settings of the future node, or an account without a home
 #: folder (state).
@@ -90,11 +98,12 @@ class DataFolder:
             try:
                 founded = not (path / _IDENTITY).exists()
                 if founded:
-                    os.chmod(path, 0o700)
+                    _make_private(path)
                     found = Identity(*_ids(entropy), machine="", place="")
                     if _LOG in parts:
                         _begin_log(path)
                 else:
+                    restore_privacy(path)
                     found = _read(path / _IDENTITY)
                 identity = _settle(path, found, machine)
                 if _LOG in parts:
@@ -156,6 +165,48 @@ class DataFolder:
 def read_node_id(path: Path) -> str:
     """Returns the node id in a data folder, also in a copy of one. Raises FolderError."""
     return _read(path / _IDENTITY).node
+
+
+def restore_privacy(path: Path) -> None:
+    """Takes back the group rights that were added to all files of a data folder, as Kubernetes does
+    for `fsGroup` at each mount. A secret that everybody can read stays so, and is refused later."""
+    identity = path / _IDENTITY
+    try:
+        if not _is_shared_with_group(identity.lstat()):
+            return
+    except OSError:
+        return  # The folder is new, or `DataFolder.open` reports the problem.
+    try:
+        _remove_group_rights(path.resolve(), _PRIVATE_DEPTH)
+        identity.chmod(0o600)  # Last, so that the next start completes an interrupted repair.
+    except OSError as error:
+        raise FolderError(f"{error.filename} cannot be made private: {error.strerror}") from error
+    log.warning("removed the group rights that were added to the private files in %s", path)
+
+
+def _is_shared_with_group(found: os.stat_result) -> bool:
+    is_own = found.st_uid == os.geteuid()
+    return is_own and bool(found.st_mode & stat.S_IRWXG) and not found.st_mode & stat.S_IRWXO
+
+
+def _remove_group_rights(path: Path, depth: int) -> None:
+    found = path.lstat()
+    if _is_shared_with_group(found):  # Never a link, which has all rights.
+        path.chmod(found.st_mode & stat.S_IRWXU)
+    if depth and stat.S_ISDIR(found.st_mode) and os.access(path, os.R_OK | os.X_OK):
+        for child in path.iterdir():
+            if child.name != _IDENTITY:
+                with contextlib.suppress(FileNotFoundError):
+                    _remove_group_rights(child, depth - 1)
+
+
+def _make_private(path: Path) -> None:
+    try:
+        os.chmod(path, 0o700)
+    except PermissionError:
+        # Root owns the top of a mounted volume. What the node puts there is private by itself.
+        if path.stat().st_uid != 0:
+            raise
 
 
 def _make(path: Path) -> None:

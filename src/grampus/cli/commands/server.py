@@ -75,11 +75,15 @@ def start(
     import logging
 
     from grampus.config import load_config, require_data_folder
+    from grampus.storage.data_folder import restore_privacy
+    from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
 
     config = load_config({"data": data, "listen": listen, "name": name})
     require_data_folder(config)
+    fork_if_init()
     start_logging(logging.INFO)
+    restore_privacy(config.data)
     asyncio.run(_run(config, _start_options(config, init, join, token_file)))
 
 

@@ -68,7 +68,9 @@ def up(
     import asyncio
 
     from grampus.config import load_config, require_data_folder
+    from grampus.processes.container import fit_to_container
     from grampus.processes.up_options import with_last_options
+    from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
 
     said = {"data": data, "listen": listen, "slots": slots, "name": name}
@@ -76,8 +78,9 @@ def up(
     offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
     config = load_config({**said, **offered, "containment": containment, "pass_env": pass_env})
     require_data_folder(config)
+    fork_if_init()
     start_logging()
-    config, restored = with_last_options(config)
+    config, restored = with_last_options(fit_to_container(config))
     asyncio.run(_run(config, restored, detach))
 
 
