@@ -90,7 +90,9 @@ class NoCluster:
         status["held_back"] = ["n1"]
         return json.dumps({**status, **numbers, "members": members, "advice": []}).encode()
 
-    async def make_token(self, role: str, name: str, life: int, group: str = "") -> tuple[str, int]:
+    async def make_token(
+        self, role: str, name: str, life: int, group: str = "", reusable: bool = False
+    ) -> tuple[str, int]:
         raise Refused("there is no cluster")
 
 

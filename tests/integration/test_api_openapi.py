@@ -31,7 +31,7 @@ EXPECTED = {
     "GET /api/v1/runs/{id}/tasks/{task}/result", "GET /api/v1/runs/{id}/logs",
     "GET /api/v1/runs/{id}/events", "GET /api/v1/workers", "GET /api/v1/attempts",
     "POST /api/v1/workers/{name}/drain", "POST /api/v1/workers/{name}/undrain",
-    "GET /api/v1/openapi.json", "DELETE /api/v1/workers/{name}",
+    "GET /api/v1/openapi.json", "DELETE /api/v1/workers/{name}", "GET /api/v1/demand/{group}",
     "GET /api/v1/cluster/tokens", "DELETE /api/v1/cluster/tokens/{id}",
     "POST /api/v1/runs:batch", "POST /api/v1/runs:trial",
     "POST /api/v1/runs/{id}/pause", "POST /api/v1/runs/{id}/resume",

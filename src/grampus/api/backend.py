@@ -251,7 +251,9 @@ class Cluster(Protocol):
         """Returns the size and the bytes of a snapshot of the ledger with its blobs."""
         ...
 
-    async def make_token(self, role: str, name: str, life: int, group: str = "") -> tuple[str, int]:
+    async def make_token(
+        self, role: str, name: str, life: int, group: str = "", reusable: bool = False
+    ) -> tuple[str, int]:
         """Creates a join token that is valid for `life` ms. Returns its text and the time at which
         it expires, in wall ms.
 

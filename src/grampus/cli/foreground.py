@@ -6,7 +6,7 @@ import asyncio
 import atexit
 import os
 import signal
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from grampus.cli.output import note
@@ -22,20 +22,28 @@ def print_hints(config: Config, url: str) -> None:
         note("the setting tls_certificate has no effect, because the API uses HTTP on this machine")
 
 
-async def run_until_signal(process: Coroutine[Any, Any, None], *, detach: bool) -> None:
+async def run_until_signal(
+    process: Coroutine[Any, Any, None],
+    *,
+    detach: bool,
+    intercept: Callable[[int], bool] = lambda number: False,
+) -> None:
     """Runs `process` until it ends or SIGINT or SIGTERM arrives, which cancels it.
 
-    Returns normally after a signal. `detach` only selects the message."""
+    Returns normally after a signal. `detach` only selects the message. A signal for which
+    `intercept` returns True cancels nothing."""
     me = asyncio.current_task()
     assert me is not None
     cancel = me.cancel
     stopped = False
 
-    def stop() -> None:
+    def stop(number: int) -> None:
         nonlocal stopped
         if stopped:
             why = "" if detach else ": running tasks have their grace period to end"
             note(f"still stopping{why}")
+            return
+        if intercept(number):
             return
         stopped = True
         cancel()
@@ -47,7 +55,7 @@ async def run_until_signal(process: Coroutine[Any, Any, None], *, detach: bool) 
 
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, stop)
+        loop.add_signal_handler(number, stop, number)
     try:
         await process
     except asyncio.CancelledError:

@@ -14,6 +14,8 @@ import asyncio
 import hmac
 from collections.abc import Awaitable, Callable, Sequence
 
+from msgspec.structs import replace
+
 from grampus.clock import Clock
 from grampus.cluster.join_token import secret_hash
 from grampus.errors import (
@@ -25,7 +27,7 @@ from grampus.errors import (
     VersionMismatch,
 )
 from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.join_token_commands import UseToken
+from grampus.ledger.keys.join_token_commands import AdmitEphemeral, UseToken
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.protocol import (
     AuthorityResponse,
@@ -65,7 +67,7 @@ class JoinHandler:
         *,
         tls: TlsFolder | None,
         server_secret: str,
-        propose: Callable[[UseToken], Awaitable[object]],
+        propose: Callable[[UseToken | AdmitEphemeral], Awaitable[object]],
         find_token: Callable[[str], Awaitable[TokenRow | None]],
         servers: Callable[[], Sequence[str]],
         clock: Clock,
@@ -153,14 +155,13 @@ class JoinHandler:
                 raise Refused(why)
         # Issued before the token is used up, because issuing may fail; returned afterwards.
         issued = self._issue(join)
-        answer = await self._propose(
-            UseToken(self._clock.now(), join.token, hashed, join.role, join.name, join.key)
-        )
+        use = UseToken(self._clock.now(), join.token, hashed, join.role, join.name, join.key)
+        answer = await self._propose(AdmitEphemeral(use.at, use) if join.ephemeral else use)
         if isinstance(answer, Refusal):
             spent = answer.code in ("no-token", "used", "expired")
             reason = answer.reason + _how_to_make_token(join, named=not spent)
             raise (Unauthorized if spent else Refused)(reason)
-        return issued
+        return replace(issued, ephemeral=True, group=str(answer)) if join.ephemeral else issued
 
     def _check(self, join: Join) -> None:
         """Raises an error unless the request is valid, apart from its token."""
@@ -219,5 +220,7 @@ def _how_to_make_token(join: Join, named: bool) -> str:
     """Returns the end of a refusal, with the command for a token that this node can use. A `named`
     token also admits a worker whose key has changed."""
     role = "" if join.role == SERVER else f" --role {join.role}"
-    name = f" --name {join.name}" if named else ""
-    return f"; to make a new token: grampus cluster token{role}{name}"
+    which = f" --name {join.name}" if named else ""
+    if join.ephemeral:
+        which = " --reusable"
+    return f"; to make a new token: grampus cluster token{role}{which}"

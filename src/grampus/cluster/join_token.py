@@ -1,4 +1,4 @@
-"""Creates and parses join tokens: `grampus-join.<authority>.<id>.<secret>`. Each admits one node.
+"""Creates and parses join tokens: `grampus-join.<authority>.<id>.<secret>`.
 
 A token contains the hash of the authority that the new node may trust, or `plain` where there is no
 TLS. So the node sends the secret to no other server. The ledger keeps only a hash of the secret.
@@ -19,6 +19,8 @@ ENTROPY = 40
 #: Default and longest validity of a token, in ms.
 LIFE = 3_600_000
 LONGEST_LIFE = 7 * 86_400_000
+#: Default and longest validity of a reusable token, in ms.
+REUSABLE_LIFE = 3650 * 86_400_000
 #: Stands in place of the authority's hash where there is no TLS.
 PLAIN = "plain"
 _TEXT = re.compile(r"grampus-join\.(plain|[0-9a-f]{64})\.([a-z2-7]{12})\.([a-z2-7]{52})\Z")

@@ -58,6 +58,7 @@ class Newcomer(Struct, frozen=True):
     #: For a server: the newest apply version that it supports, and its Raft id.
     apply: int = 0
     id: int = 0
+    ephemeral: bool = False
 
 
 async def join(
@@ -162,7 +163,7 @@ def _own_credentials(data: Path, entropy: bytes) -> Credentials:
 def _join(token: JoinToken, newcomer: Newcomer, request: bytes, key: str) -> Join:
     return Join(
         PROTOCOL_VERSION, token.id, token.secret, newcomer.role, newcomer.name,
-        newcomer.address, newcomer.hosts, request, key,
+        newcomer.address, newcomer.hosts, request, key, newcomer.ephemeral,
     )  # fmt: skip
 
 

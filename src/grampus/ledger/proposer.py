@@ -17,6 +17,7 @@ from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.deployments.commands import DeploymentCommand
+from grampus.ledger.elastic.commands import ElasticCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.models.commands import ModelCommand
@@ -47,6 +48,7 @@ AnyCommand = (
     | BucketCommand
     | DeadlineCommand
     | DeploymentCommand
+    | ElasticCommand
     | FireFollower
     | LoginCommand
     | ModelCommand

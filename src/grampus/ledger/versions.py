@@ -31,6 +31,7 @@ from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.deployments import handlers as deployments
+from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.following import handlers as following
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
@@ -73,6 +74,7 @@ SUBJECTS: tuple[Subject, ...] = (
     deployments.SOURCES,
     run_warnings.WARNINGS,
     outputs.OUTPUTS,
+    elastic.EPHEMERAL,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -88,6 +90,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.CHAINS,
     alerts.GPUS,
     bucket.BUCKET,
+    elastic.LEAVING,
     publishing.PUBLISHING,
     deployments.DEPLOYMENTS,
     access.LEAVERS,
@@ -147,6 +150,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.runs", "schema_9_blobs.sql"),
         ("grampus.ledger.outputs", "schema_9.sql"),
         ("grampus.ledger.bucket", "schema_9.sql"),
+        ("grampus.ledger.elastic", "schema_9.sql"),
     ),
 }
 

@@ -61,7 +61,9 @@ from grampus.scheduler.worker_alerts import WorkerAlertDriver
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.connections import WorkerConnections
+from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
+from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
 from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.task_inputs import read_invocation
@@ -183,6 +185,7 @@ class LeaderServices:
             config.name, cluster, accepts_worker, self.proposer, self.report_writer, blob_handler,
             self.clock, directory, receiver, self._find_deleted,
             partial(slots_of_ended, connections.loop_reader),
+            Departures(self.proposer, queries, self.clock),
         )  # fmt: skip
         #: Returns sentences about unreachable workers that keep attempts.
         self.advice_on_kept = partial(advice_on_kept, connections.loop_reader, queries.graphs)
@@ -250,6 +253,10 @@ class LeaderServices:
                 WorkerAlertDriver(self.proposer, connections.run_readers, self.clock),
                 GpuAlertDriver(
                     self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads
+                ),
+                EphemeralWorkerDriver(
+                    self.proposer, connections.run_readers, self.clock,
+                    lambda: core.workers if (core := self.leadership.scheduler) else {},
                 ),
                 NotificationDriver(
                     self.proposer, connections.run_readers, self.clock, self.alert_sender

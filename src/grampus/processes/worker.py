@@ -17,6 +17,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.clock import SystemClock
 from grampus.cluster.monitor import keep_registered, worker_key
@@ -24,7 +25,7 @@ from grampus.cluster.server_side.key_handler import KEYS
 from grampus.config import Config
 from grampus.domain.cluster.history import Histories
 from grampus.domain.workbench import WorkerKernels, kernels_key
-from grampus.errors import GrampusError
+from grampus.errors import GrampusError, UsageError
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
 from grampus.processes.supervised_tasks import clear_cancellation
@@ -37,6 +38,7 @@ from grampus.system import garbage_collector
 from grampus.system.side_work import contained, keep_running
 from grampus.system.user_folders import home_folder
 from grampus.system.worker_settings import NONE
+from grampus.worker.departure import Departure
 from grampus.worker.driver import Worker
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.installed_kernels import account_id, installed_kernels
@@ -59,8 +61,10 @@ async def run_worker(
     ready: Callable[[], None],
     *,
     detach: bool = False,
+    departure: Departure,
 ) -> None:
     """Runs a worker until it is cancelled, then stops it in order and raises CancelledError.
+    Returns if `departure` has stopped it.
 
     `credential` is the join token or credential with which an empty folder joins the cluster, "" if
     it has joined. With `detach`, or after a failure, running attempts continue, and the next start
@@ -71,7 +75,10 @@ async def run_worker(
             config.data, machine=machine_id(), entropy=os.urandom(ENTROPY), parts=WORKER_PARTS
         )
         stack.callback(folder.close)
-        access = await ensure_joined(folder, config.name, servers, credential, os.urandom(32))
+        access = await ensure_joined(
+            folder, config.name, servers, credential, os.urandom(32), departure.ephemeral
+        )
+        config = _with_group(config, access.group)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
         worker = Worker(
             folder.worker, name=config.name, slots=config.slots, addresses=servers,
@@ -80,22 +87,35 @@ async def run_worker(
             folder_id=folder.identity.node, tls=access.tls, leased=True, histories=histories,
             on_servers=LastOptionsFile(config, servers).save, state=config.state,
             make_relay=lambda host: make_relay(config.data, host, access, config.relay),
-            pass_env=config.pass_env, offer=Offer.of(config),
+            pass_env=config.pass_env, offer=Offer.of(config), ephemeral=departure.ephemeral,
         )  # fmt: skip
         cleanup = worker.enable_eviction()
         try:
             async with asyncio.TaskGroup() as group:
+                presence = group.create_task(_present(config, servers, access, histories, worker))
                 background = [
-                    group.create_task(_present(config, servers, access, histories, worker)),
+                    presence,
                     group.create_task(keep_running("deleting old blobs", cleanup.run)),
                 ]
                 try:
-                    await _work(worker, group, ready, config.kill_grace, detach)
+                    await _work(
+                        worker, group, ready, config.kill_grace, detach, departure, presence
+                    )
                 finally:
                     for task in background:
                         task.cancel()
         except* (GrampusError, OSError) as errors:
             raise exit_error(errors) from errors
+
+
+def _with_group(config: Config, group: str) -> Config:
+    """Returns the settings with the group that the join token names, if any."""
+    if not group or group == config.group:
+        return config
+    if config.sources["group"] != "default":
+        raise UsageError(f"the join token is for the group {group}, not {config.group}")
+    log.info("this worker is in the group %s, which its join token names", group)
+    return replace(config, group=group)
 
 
 def make_relay(folder: Path, host: str, access: ClusterAccess, port: int | None = None) -> Relay:
@@ -120,26 +140,36 @@ async def _work(
     ready: Callable[[], None],
     grace: int,
     detach: bool,
+    departure: Departure,
+    presence: asyncio.Task[None],
 ) -> None:
-    """Runs the worker until it ends or this task is cancelled, then stops it or detaches from its
-    attempts."""
+    """Runs the worker until it ends or departs, or this task is cancelled. Then stops it, or
+    detaches from its attempts. `presence` is the task that publishes its keys."""
     working = group.create_task(worker.run())
     registered = group.create_task(worker.registered.wait())
+    departed = group.create_task(departure.wait(worker))
     try:
-        await asyncio.wait((working, registered), return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait((working, registered, departed), return_when=asyncio.FIRST_COMPLETED)
         if registered.done():
             garbage_collector.end_start()
             ready()
-        await asyncio.wait((working,))
+        await asyncio.wait((working, departed), return_when=asyncio.FIRST_COMPLETED)
     finally:
         clear_cancellation()
         failure = working.exception() if working.done() and not working.cancelled() else None
         ExitTimer(log.error, kind="worker", grace=grace).start(str(failure or ""))
         registered.cancel()
-        if detach or working.done():
+        departure.is_stopping = True
+        has_departed = departed.done()
+        departed.cancel()
+        if (detach and not has_departed) or working.done():
             worker.detach()
         else:
+            if departure.ephemeral:
+                presence.cancel()  # Once it has left, it can't delete its keys.
             await worker.stop(grace)
+    if has_departed and (error := departed.result()):
+        raise error
 
 
 async def _present(

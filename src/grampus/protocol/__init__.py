@@ -60,6 +60,8 @@ from grampus.protocol.peers import (
     StampUpdate,
 )
 from grampus.protocol.session import (
+    Drain,
+    Draining,
     EnvironmentState,
     Leave,
     Left,
@@ -121,6 +123,8 @@ __all__ = [
     "ConnectedWorker",
     "ConnectedWorkersResponse",
     "CopyLogs",
+    "Drain",
+    "Draining",
     "EndpointContext",
     "EndpointHealth",
     "EnvironmentState",
@@ -202,6 +206,8 @@ Message = (
     | RedirectToLeader
     | Ping
     | Pong
+    | Drain
+    | Draining
     | Leave
     | Left
     | OpenBulk

@@ -35,6 +35,8 @@ class Join(Struct, frozen=True, array_like=True, tag="join"):
     request: bytes
     #: Hash of the public key of the node; without TLS, hash of the credential that it will present.
     key: str
+    #: True for a worker that the cluster should forget once it is gone.
+    ephemeral: bool = False
 
     def __repr__(self) -> str:
         return f"Join(token={self.token!r}, role={self.role!r}, name={self.name!r})"
@@ -56,6 +58,10 @@ class Joined(Struct, frozen=True, array_like=True, tag="joined"):
     ca_key: bytes
     #: Addresses where the servers listen for nodes.
     servers: tuple[str, ...]
+    #: Confirms `Join.ephemeral`, which earlier releases ignore.
+    ephemeral: bool = False
+    #: For an ephemeral worker: the group that its token names, or "".
+    group: str = ""
 
     def __repr__(self) -> str:
         return f"Joined(cluster={self.cluster!r}, servers={self.servers!r})"

@@ -73,6 +73,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     task_processors: Count = 0
     #: See `domain.cluster.site`; "" from earlier releases.
     site: Annotated[str, Meta(max_length=255)] = ""
+    #: True has the effect of `Drain`, and False undoes it.
+    draining: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):
@@ -89,6 +91,8 @@ class Registered(Struct, frozen=True, array_like=True, tag="registered"):
     workers: Count = 0
     #: True if the servers keep copies of the metrics of attempts, as a third stream of their logs.
     keeps_metrics: bool = False
+    #: True if the server answers Drain.
+    drains: bool = False
 
 
 class RedirectToLeader(Struct, frozen=True, array_like=True, tag="elsewhere"):
@@ -163,10 +167,26 @@ class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):
     image: str = ""
 
 
+class Drain(Struct, frozen=True, array_like=True, tag="drain"):
+    """Drains the session of a worker that is about to stop. Answered by `Draining`."""
+
+    session: int
+
+
+class Draining(Struct, frozen=True, array_like=True, tag="draining"):
+    """Confirms that no more attempts start in the session."""
+
+    #: Number of its live attempts, including those whose `Assign` is still under way. None if
+    #: it is not drained, because the ledger is below apply version 9.
+    attempts: Count | None
+
+
 class Leave(Struct, frozen=True, array_like=True, tag="leave"):
     """Ends the session of a worker that stops and has no attempts left. Answered by `Left`."""
 
     session: int
+    #: Numbers of the attempts whose output an ephemeral worker could not upload.
+    unsent_logs: Annotated[tuple[Count, ...], Meta(max_length=MAX_RESULTS)] = ()
 
 
 class Left(Struct, frozen=True, array_like=True, tag="left"):

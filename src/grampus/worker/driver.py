@@ -24,6 +24,7 @@ from grampus.clock import SystemClock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.errors import GrampusError, Refused
 from grampus.protocol import Message, ReadLog
+from grampus.protocol.session import MAX_RESULTS
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.system.side_work import keep_running
@@ -91,6 +92,8 @@ LAST_HEALTH_S = 1.0
 LAST_REPORTS_TIMEOUT_S = 3.0
 #: How long `stop` waits until the servers have the output of the last attempts.
 LAST_LOGS_TIMEOUT_S = 5.0
+#: How much longer an ephemeral worker tries, because nobody can read its files later.
+EPHEMERAL_LOGS_TIMEOUT_S = 15.0
 #: How long `stop` waits until the server has ended the worker session.
 LEAVE_TIMEOUT_S = 2.0
 
@@ -121,6 +124,7 @@ class Worker:
         authority: Path | None = None,
         pass_env: Sequence[str] = (),
         offer: Offer | None = None,
+        ephemeral: bool = False,
     ) -> None:
         """`addresses` are the servers to connect to. `blobs` may be the store of a server in the
         same data folder. `folder_id` identifies the data folder.
@@ -134,7 +138,11 @@ class Worker:
         argument is the address at which the relay listens. It is None if there are no other
         machines. `authority` is the file with which tasks check the certificates of servers; None
         if the system knows the authority, or if servers have no certificates. With `tls` the
-        authority of the cluster is used instead. `pass_env` is the setting of that name."""
+        authority of the cluster is used instead. `pass_env` is the setting of that name.
+        `ephemeral` says that the folder ends with this process."""
+        self._is_ephemeral = ephemeral
+        #: True if an attempt was live since the last call of `was_busy`.
+        self._had_attempts = False
         self._addresses = list(addresses)
         self._cluster, self._credential = cluster, credential
         self._tls, self._leased = tls, leased
@@ -158,6 +166,8 @@ class Worker:
         checkpoints = CheckpointDirectory(folder / "checkpoints", folder_id or name)
         if offer.checkpoint_dir is not None:
             checkpoints = CheckpointDirectory.open_shared(Path(offer.checkpoint_dir), cluster)
+        # A task would wait forever for the worker that has its checkpoint.
+        keeps_checkpoints = offer.checkpoint_dir is not None or not ephemeral
         self._logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=checkpoints)
         history = WriteHistory(folder / "habits")
         transfer = self._transfer = BlobTransfer(blobs, self._request)
@@ -259,7 +269,7 @@ class Worker:
             capacity=self._health.capacity,
             offer=offer,
             results=lambda: self._core.attempts.results(),
-            checkpoint_folder=checkpoints.id,
+            checkpoint_folder=checkpoints.id if keeps_checkpoints else "",
             runs_images=lambda: self._shared.image_support.works,
             site=hardware.site_of(folder),
         )
@@ -374,6 +384,39 @@ class Worker:
         """See `ServerLink.shared_connection`."""
         return None if self._link is None else self._link.shared_connection()
 
+    def has_work(self) -> bool:
+        """Returns True if attempts are live, or if the servers lack their results or logs."""
+        return not self._core.idle or bool(self._log_sender.unsent())
+
+    def was_busy(self) -> bool:
+        """Returns True if it had work since the last call, or builds an environment for some."""
+        had_attempts, self._had_attempts = self._had_attempts, False
+        return had_attempts or self.has_work() or "making" in self._shared.states().values()
+
+    def rejected_ms(self) -> int:
+        """See `ServerLink.rejected_ms`."""
+        return 0 if self._link is None else self._link.rejected_ms
+
+    async def drain(self) -> bool:
+        """Asks the leader for no new attempts. Returns True if nothing is left to do."""
+        self._registration.is_draining = True
+        try:
+            live = 0 if self._link is None else await self._link.drain(LEAVE_TIMEOUT_S)
+        except GrampusError as error:
+            log.debug("the drain is not confirmed: %s", error)
+            # A slow leader may still assign attempts, but one that is not connected can't.
+            return not self.registered.is_set() and not self.has_work()
+        if live is None:
+            # This keeps new attempts away under old servers too, but moves nothing.
+            self._health.set_stopping()
+            self._send_health()
+        return not live and not self.has_work()
+
+    def undrain(self) -> None:
+        self._registration.is_draining = False
+        self._health.set_stopping(False)
+        self._reregister("work has arrived, so the worker stays")
+
     def detach(self) -> None:
         """Ends `run` and leaves the attempts to the next worker in this folder."""
         self._stopped.set()
@@ -404,6 +447,9 @@ class Worker:
                 ": stop workers before the servers" if is_alone else "",
             )
         await self._log_sender.finish(LAST_LOGS_TIMEOUT_S)
+        until = loop.time() + (EPHEMERAL_LOGS_TIMEOUT_S if self._is_ephemeral else 0)
+        while self._log_sender.unsent() and loop.time() < until:  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
         await self._end_session()
         self._stopped.set()
 
@@ -424,8 +470,9 @@ class Worker:
         the worker as unreachable, which differs only in what is displayed."""
         session, known = self._core.session, self.registered.is_set()
         if self._link is not None and session is not None and known and self._core.idle:
+            unsent = sorted(self._log_sender.unsent())[:MAX_RESULTS] if self._is_ephemeral else []
             try:
-                await self._link.end_session(session, LEAVE_TIMEOUT_S)
+                await self._link.end_session(session, LEAVE_TIMEOUT_S, tuple(unsent))
             except GrampusError as error:
                 log.warning("the server could not be informed of the stop: %s", error)
 
@@ -455,6 +502,8 @@ class Worker:
                 batch, self._inbox = self._inbox, []
                 for instruction in self._core.step(self._clock.now(), batch):
                     self._executor.execute(instruction, self._core)
+                if self._core.attempts.live:
+                    self._had_attempts = True
         except StorageFailed as error:
             # Nothing may happen that is not in the journal. The warden continues the attempts.
             self._failure = error
@@ -510,7 +559,7 @@ class Worker:
 
     def _on_registered(self) -> None:
         self._deleted_runs.on_registered()
-        if self._is_stopping or self._gpus.is_on:
+        if self._is_stopping or self._gpus.is_on or self._is_ephemeral:
             # A new leader knows no GPUs, and would assign again what a stopping worker returns.
             self._send_health()
 

@@ -68,11 +68,11 @@ class WorkerHealth:
         self._reported_trouble, self._reported_stuck = trouble, stuck
         return changed
 
-    def set_stopping(self) -> None:
+    def set_stopping(self, is_stopping: bool = True) -> None:
         """Makes all further reports say that the worker stops. Otherwise the scheduler would assign
         each attempt that the worker returns to it again, many times a second."""
-        self._is_stopping = True
-        self._reported_trouble = STOPPING
+        self._is_stopping = is_stopping
+        self._reported_trouble = STOPPING if is_stopping else ""
 
     def on_stuck(self, n: int) -> None:
         """Records that the warden cannot kill attempt `n`. The warden repeats this notice."""

@@ -9,19 +9,24 @@ the same token and gets the same result.
 from __future__ import annotations
 
 import asyncio
+import logging
+import random
 from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec import Struct
 
 from grampus.cluster.credentials import Credentials, read_credentials, write_credentials
-from grampus.cluster.join_token import parse
+from grampus.cluster.join_token import JoinToken, parse
 from grampus.cluster.joining import Newcomer, join
 from grampus.config import Listen
 from grampus.errors import (
     FolderError,
+    NotLeader,
+    Overloaded,
     ServerUnreachable,
     UsageError,
+    VersionMismatch,
     first_error,
 )
 from grampus.protocol import (
@@ -29,6 +34,7 @@ from grampus.protocol import (
     HELLO_TIMEOUT,
     PROTOCOL_VERSION,
     Hello,
+    Joined,
     Message,
     Welcome,
     accept_welcome,
@@ -43,6 +49,10 @@ from grampus.storage import secret_file
 from grampus.storage.data_folder import DataFolder
 from grampus.worker.server_selection import Address
 
+log = logging.getLogger("grampus.worker")
+
+#: How long a new worker waits for DNS and for a server, and its longest pause, in seconds.
+JOIN_WAIT_S, MAX_PAUSE_S = 600.0, 5.0
 #: File that contains the name under which the folder has joined.
 _JOINED = "joined"
 _TOKEN = "grampus-join."
@@ -54,6 +64,8 @@ class ClusterAccess(Struct, frozen=True):
     cluster: str
     credential: str
     tls: NodeTls | None
+    #: The group that the token of an ephemeral worker names, or "".
+    group: str = ""
 
     def __repr__(self) -> str:
         return f"ClusterAccess(cluster={self.cluster!r})"
@@ -66,13 +78,24 @@ def joined_name(folder: Path) -> str:
 
 
 async def ensure_joined(
-    folder: DataFolder, name: str, servers: Sequence[Address], shown: str, entropy: bytes
+    folder: DataFolder,
+    name: str,
+    servers: Sequence[Address],
+    shown: str,
+    entropy: bytes,
+    ephemeral: bool = False,
 ) -> ClusterAccess:
     """Joins a cluster if the folder has not joined one yet.
 
     `shown` is a join token, or the credential that a server keeps for the workers of its machine.
     It may be "" if the folder has joined. `entropy` is 32 random bytes. Raises UsageError,
     FolderError, Refused, ServerUnreachable."""
+    if ephemeral and not shown.startswith(_TOKEN):
+        raise UsageError(
+            "--ephemeral needs the join token of a cluster, in --token-file or GRAMPUS_JOIN_TOKEN."
+            " Create one with: grampus cluster token --role worker --reusable"
+        )
+    group = ""
     if known := joined_name(folder.path):
         if known != name:
             raise FolderError(
@@ -87,8 +110,11 @@ async def ensure_joined(
         )
     else:
         if shown.startswith(_TOKEN):
-            newcomer = Newcomer(folder.path, WORKER, name)
-            joined = await join(servers, parse(shown), newcomer, entropy)
+            newcomer = Newcomer(folder.path, WORKER, name, ephemeral=ephemeral)
+            joined = await _join_patiently(servers, parse(shown), newcomer, entropy)
+            if ephemeral and not joined.ephemeral:
+                raise VersionMismatch("the servers are too old for --ephemeral: upgrade them first")
+            group = joined.group
             folder.adopt(joined.cluster, joined.history)
         else:
             cluster = await _cluster_of(servers, name, shown)
@@ -96,8 +122,27 @@ async def ensure_joined(
             folder.adopt(cluster, folder.identity.history)
         secret_file.write(folder.path / _JOINED, name.encode() + b"\n")
     if TlsFolder(folder.path).ready:
-        return ClusterAccess(folder.cluster, "", NodeTls(TlsFolder(folder.path)))
-    return ClusterAccess(folder.cluster, read_credentials(folder.path).worker, None)
+        return ClusterAccess(folder.cluster, "", NodeTls(TlsFolder(folder.path)), group)
+    return ClusterAccess(folder.cluster, read_credentials(folder.path).worker, None, group)
+
+
+async def _join_patiently(
+    servers: Sequence[Address], token: JoinToken, newcomer: Newcomer, entropy: bytes
+) -> Joined:
+    """Joins as soon as a server responds. A worker from a template may start before them."""
+    loop = asyncio.get_running_loop()
+    until, pause_s, logged = loop.time() + JOIN_WAIT_S, 0.5, ""
+    while True:
+        try:
+            return await join(servers, token, newcomer, entropy)
+        except (ServerUnreachable, NotLeader, Overloaded) as error:
+            if loop.time() >= until:
+                raise
+            if str(error) != logged:
+                logged = str(error)
+                log.warning("retrying for up to %.0f s, because %s", until - loop.time(), error)
+        await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
+        pause_s = min(2 * pause_s, MAX_PAUSE_S)
 
 
 async def _cluster_of(servers: Sequence[Address], name: str, credential: str) -> str:

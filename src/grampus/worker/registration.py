@@ -86,6 +86,8 @@ class Registration:
         self.registered = asyncio.Event()
         #: Set after each message of the server, and when the connection is lost.
         self.changed = asyncio.Event()
+        #: For `Register.draining`.
+        self.is_draining = False
         self._supervisor = supervisor
         self._staged = staged
         self._logs = logs
@@ -143,6 +145,7 @@ class Registration:
             address=offer.address or "",
             checkpoint_folder=self._checkpoint_folder,
             site=self._site,
+            draining=self.is_draining,
             runs_images=self._offered_images,
         )
 

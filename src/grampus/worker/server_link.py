@@ -26,12 +26,22 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.history import ABANDONED_HISTORY, Histories
 from grampus.domain.cluster.pace import WorkerPace, slowdown
-from grampus.errors import GrampusError, NotLeader, ProtocolError, Refused, ServerUnreachable
+from grampus.errors import (
+    GrampusError,
+    NotLeader,
+    ProtocolError,
+    Refused,
+    ServerUnreachable,
+    Unauthorized,
+    WrongCluster,
+)
 from grampus.protocol import (
     BULK_FRAME,
     CONTROL_FRAME,
     HELLO_TIMEOUT,
     PROTOCOL_VERSION,
+    Drain,
+    Draining,
     FindDeleted,
     Goodbye,
     Hello,
@@ -157,6 +167,15 @@ class ServerLink:
         self.keeps_metrics: bool | None = None
         #: Whether the server of the newest registration answers `FindDeleted`.
         self.finds_deleted = False
+        self._drains = False
+        #: When a server first and last rejected the worker's key since its last registration, in ms
+        #: since boot.
+        self._rejected: tuple[int, int] | None = None
+
+    @property
+    def rejected_ms(self) -> int:
+        """For how long servers have kept rejecting the worker's key."""
+        return 0 if self._rejected is None else self._rejected[1] - self._rejected[0]
 
     @property
     def local_host(self) -> str:
@@ -197,6 +216,7 @@ class ServerLink:
             try:
                 connection = await self._open_control(address)
                 logged.clear()
+                self._rejected = None
                 self._unreachable.clear()
                 begun = loop.time()
                 reason = await self._keep_alive(connection)
@@ -209,6 +229,9 @@ class ServerLink:
                 self._servers.mark_failed(address, answered=isinstance(error, NotLeader))
                 if isinstance(error, NotLeader):
                     level = logging.INFO
+                elif isinstance(error, Unauthorized | WrongCluster):
+                    now = self._ticks()
+                    self._rejected = self._rejected[0] if self._rejected else now, now
                 elif isinstance(error, ServerUnreachable):
                     self._unreachable.add(address)
             if reason not in logged and len(logged) < MAX_LOGGED_REASONS:
@@ -319,11 +342,25 @@ class ServerLink:
             return await control.request(message, timeout_s)
         return await self._bulk.request(message, timeout_s)
 
-    async def end_session(self, session: int, timeout_s: float) -> None:
+    async def drain(self, timeout_s: float) -> int | None:
+        """Drains the session, and returns the number of its live attempts; None if the servers are
+        too old for that. Raises GrampusError."""
+        if self._control is None:
+            raise ServerUnreachable("no server is connected")
+        if not self._drains:
+            return None
+        answer = await self._control.request(Drain(self._session), timeout_s)
+        if not isinstance(answer, Draining):
+            raise ProtocolError(f"Drain got the unexpected response {type(answer).__name__}")
+        return answer.attempts
+
+    async def end_session(
+        self, session: int, timeout_s: float, unsent_logs: tuple[int, ...] = ()
+    ) -> None:
         """Ends the session of a worker that stops. Raises GrampusError."""
         if self._control is None:
             raise ServerUnreachable("no server is connected")
-        await self._control.request(Leave(session), timeout_s)
+        await self._control.request(Leave(session, unsent_logs), timeout_s)
 
     def reregister(self, reason: str) -> None:
         """Closes the control connection, so that the worker registers again at the same server."""
@@ -379,6 +416,7 @@ class ServerLink:
             self.keeps_logs = answer.keeps_logs
             self.keeps_metrics = answer.keeps_metrics
             self.finds_deleted = answer.finds_deleted
+            self._drains = answer.drains
             self._bulk.set_home(address)
             self._listener.on_confirmed(sent)
             self._listener.on_registered(answer.session)

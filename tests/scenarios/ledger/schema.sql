@@ -192,6 +192,8 @@ CREATE TABLE endpoint (
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX endpoint_by_key ON endpoint (key) WHERE key IS NOT NULL;
 
+CREATE TABLE ephemeral_worker (name TEXT PRIMARY KEY) WITHOUT ROWID;
+
 CREATE TABLE event (
     run TEXT NOT NULL, revision INTEGER NOT NULL, at INTEGER NOT NULL, kind TEXT NOT NULL,
     data BLOB NOT NULL,
@@ -244,7 +246,7 @@ CREATE TABLE join_token (
     id TEXT PRIMARY KEY, hash TEXT NOT NULL, role TEXT NOT NULL, name TEXT NOT NULL,
     created INTEGER NOT NULL, expires INTEGER NOT NULL, used INTEGER, used_by TEXT NOT NULL,
     key TEXT NOT NULL
-) WITHOUT ROWID;
+, reusable INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
 CREATE INDEX join_token_by_end ON join_token (expires, id);
 
 CREATE TABLE keyspace (
@@ -519,8 +521,9 @@ CREATE TABLE session (
     busy INTEGER NOT NULL, next_n INTEGER NOT NULL, opened INTEGER NOT NULL,
     registered INTEGER NOT NULL, silent INTEGER, draining INTEGER NOT NULL,
     leased INTEGER NOT NULL, ended INTEGER, reason TEXT NOT NULL
-, endpoints INTEGER NOT NULL DEFAULT 0, memory INTEGER NOT NULL DEFAULT 0, processors INTEGER NOT NULL DEFAULT 0, running_endpoints INTEGER NOT NULL DEFAULT 0, draining_since INTEGER, available_since INTEGER NOT NULL DEFAULT 0);
+, endpoints INTEGER NOT NULL DEFAULT 0, memory INTEGER NOT NULL DEFAULT 0, processors INTEGER NOT NULL DEFAULT 0, running_endpoints INTEGER NOT NULL DEFAULT 0, draining_since INTEGER, available_since INTEGER NOT NULL DEFAULT 0, leaving INTEGER NOT NULL DEFAULT 0, forgotten INTEGER NOT NULL DEFAULT 0);
 CREATE INDEX session_by_name ON session (name, id);
+CREATE INDEX session_listed ON session (name, id) WHERE forgotten = 0;
 CREATE INDEX session_live ON session (name) WHERE ended IS NULL;
 
 CREATE TABLE source (
@@ -631,6 +634,10 @@ CREATE TABLE work (
 
 CREATE TABLE worker_key (
     name TEXT PRIMARY KEY, key TEXT NOT NULL, token TEXT NOT NULL, at INTEGER NOT NULL
+) WITHOUT ROWID;
+
+CREATE TABLE worker_size (
+    grp TEXT PRIMARY KEY, size BLOB NOT NULL, at INTEGER NOT NULL
 ) WITHOUT ROWID;
 
 CREATE TABLE workflow (

@@ -6,6 +6,7 @@ from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole,
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
+from grampus.ledger.keys.join_token_commands import CreateReusableToken
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
@@ -44,6 +45,8 @@ def target_of(command: object) -> str:
             return f"{token.person} {token.kind} {token.label}".strip()
         case ReserveGroups() | UnreserveGroups():
             return f"{', '.join(command.groups)} for {', '.join(command.patterns) or 'anything'}"
+        case CreateReusableToken():
+            return f"{command.token.id} reusable {command.group}".strip()
         case MoveNote():
             return f"{command.path} to {command.to}"
         case RenewServiceToken():

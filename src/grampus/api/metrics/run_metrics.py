@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from grampus.api.run_counts import LIMITS_S, Durations, RunCounts
+from grampus.domain.resources.demand import Demand
 from grampus.domain.run import FINAL_ATTEMPT, FINAL_RUN
 from grampus.ledger.runs.queries.measures import Measures
 
@@ -24,6 +25,20 @@ def render_runs(counts: RunCounts, measures: Measures, now: int) -> str:
         *_pool_lines(measures),
         *_notification_lines(measures),
     )
+    return "".join(f"{line}\n" for line in lines)
+
+
+def render_demand(demand: dict[str, Demand]) -> str:
+    lines: list[str] = []
+    for field, text in (
+        ("workers", "Workers that the running and waiting work of the group needs."),
+        ("slots", "Busy slots, plus those of waiting tasks that a worker of the group could run."),
+        ("unfit", "Waiting tasks and replicas that another such worker could not run."),
+    ):
+        name = f"grampus_demand_{field}"
+        lines += _head(name, "gauge", text)
+        for group, each in demand.items():
+            lines.append(f'{name}{{group="{_escape(group)}"}} {getattr(each, field)}')
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -31,8 +31,10 @@ from grampus.api.schemas.cluster import (
     TokenRequest,
 )
 from grampus.api.stale_header import mark_stale_without_leader
+from grampus.cluster.join_token import LONGEST_LIFE, REUSABLE_LIFE
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.alerts.queries import list_troubled
+from grampus.ledger.elastic.queries import list_reusable_tokens
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.reservations.queries import list_token_groups
@@ -140,8 +142,8 @@ def _check(found: LedgerCheck) -> Response:
     "/cluster/tokens",
     operation_id="makeToken",
     summary="Create a join token",
-    description="One node can join with it, once, until it expires. Only this response contains"
-    " the token.",
+    description="One node can join with it, or any number of workers if it is reusable. Only this"
+    " response contains the token.",
     status_code=201,
     response_model=TokenAnswer,
     responses=responses(*WRITES, "conflict", "no-quorum"),
@@ -149,8 +151,15 @@ def _check(found: LedgerCheck) -> Response:
 async def make_token(backend: TheBackend, asked: TokenRequest) -> Response:
     if asked.group and asked.role != "worker":
         raise InvalidInput([Problem("only a token for a worker can name a group", field="group")])
+    if asked.reusable and (asked.role != "worker" or asked.name):
+        raise InvalidInput(
+            [Problem("a reusable token is for workers, and cannot name one", field="reusable")]
+        )
+    if asked.life > LONGEST_LIFE and not asked.reusable:
+        raise InvalidInput([Problem("a single-use token lives for at most 7 days", field="life")])
+    life = REUSABLE_LIFE if asked.reusable and "life" not in asked.model_fields_set else asked.life
     text, expires = await backend.cluster.make_token(
-        asked.role, asked.name, asked.life, asked.group
+        asked.role, asked.name, life, asked.group, asked.reusable
     )
     answer = TokenAnswer(token=text, role=asked.role, expires=time_text(expires))
     return respond(answer, 201, {"Cache-Control": "no-store"})
@@ -166,13 +175,14 @@ async def make_token(backend: TheBackend, asked: TokenRequest) -> Response:
 async def list_tokens(backend: TheBackend) -> TokenList:
     rows = await backend.cluster.list_tokens()
     groups = await backend.reads.query(list_token_groups)
-    return TokenList(items=[_line(row, groups.get(row.id, "")) for row in rows])
+    reusable = await backend.reads.query(list_reusable_tokens)
+    return TokenList(items=[_line(row, groups.get(row.id, ""), row.id in reusable) for row in rows])
 
 
-def _line(row: TokenRow, group: str) -> TokenLine:
+def _line(row: TokenRow, group: str, reusable: bool) -> TokenLine:
     used = None if row.used is None else time_text(row.used)
     role: Literal["server", "worker"] = "server" if row.role == "server" else "worker"
-    return TokenLine.of(row, role=role, used=used, group=group)
+    return TokenLine.of(row, role=role, used=used, group=group, reusable=reusable)
 
 
 @router.delete(

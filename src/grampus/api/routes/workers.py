@@ -10,13 +10,14 @@ from fastapi import Depends, Path, Query, Response
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
 from grampus.api.metrics.gpu_metrics import render_gpus
-from grampus.api.metrics.run_metrics import render_runs
+from grampus.api.metrics.run_metrics import render_demand, render_runs
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
 from grampus.api.responses import respond, worker_answer
 from grampus.api.rights.rights import TheRights
 from grampus.api.room_answers import RoomAnswers
 from grampus.api.schemas.workers import (
+    DemandAnswer,
     Health,
     LiveAttemptAnswer,
     LiveAttemptList,
@@ -26,8 +27,11 @@ from grampus.api.schemas.workers import (
     WorkerList,
 )
 from grampus.domain.cluster.worker_trouble import STOPPING
+from grampus.domain.definition.groups import GROUP_NAME
+from grampus.domain.resources.demand import Demand
 from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
+from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.runs.commands import DrainWorker
 from grampus.ledger.runs.queries.measures import read_measures
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -71,6 +75,22 @@ def _attempts_answer(view: WorkerAttemptsView) -> WorkerAttemptsAnswer:
     return WorkerAttemptsAnswer.of(
         view, attempts=[LiveAttemptAnswer.of(each) for each in view.attempts]
     )
+
+
+@router.get(
+    "/api/v1/demand/{group}",
+    operation_id="getDemand",
+    summary="Show how many workers a group needs",
+    description="For autoscalers. A group that has no work gets zeros, even if it is unknown.",
+    dependencies=[Depends(wait_until_current)],
+    tags=["workers"],
+)
+async def get_demand(
+    backend: TheBackend,
+    group: Annotated[str, Path(pattern=f"^{GROUP_NAME}$", description="Name of the group.")],
+) -> DemandAnswer:
+    demand = await backend.reads.query(read_demand, backend.clock.now())
+    return DemandAnswer.of(demand.get(group, Demand()), group=group)
 
 
 _DRAINS = responses("not-found", *WRITES)
@@ -199,6 +219,7 @@ async def get_metrics(shared: TheState) -> Response:
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
+    text += render_demand(await backend.reads.query(read_demand, now)).encode()
     # Only the leader has workers. Others don't ask it, so that they respond while it is down.
     if backend.status.connected():
         views = await backend.reads.query(RunQueries.workers)

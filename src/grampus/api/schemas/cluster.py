@@ -7,6 +7,7 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from grampus.api.schemas.base import Answer, Time
+from grampus.cluster.join_token import REUSABLE_LIFE
 from grampus.domain.definition.groups import GROUP_NAME
 
 
@@ -99,13 +100,18 @@ class TokenRequest(BaseModel):
         "", max_length=63, description="Name of the only node that may use it; empty for any node."
     )
     life: int = Field(
-        3_600_000, ge=1_000, le=604_800_000, description="Time in ms for which the token is valid."
+        3_600_000,
+        ge=1_000,
+        le=REUSABLE_LIFE,
+        description="Time in ms for which the token is valid: at most 7 days. For a reusable"
+        " token, the default and the limit are 3,650 days.",
     )
     group: str = Field(
         "",
         pattern=f"^({GROUP_NAME})?$",
         description="The only group in which the worker can run. A reserved group needs this.",
     )
+    reusable: bool = Field(False, description="Lets any number of workers join with it.")
 
 
 class TokenAnswer(Answer):
@@ -127,6 +133,7 @@ class TokenLine(Answer):
     expires: Time
     used: Time | None
     used_by: str = Field(description="Name of the node that joined with it; empty if unused.")
+    reusable: bool = Field(description="True if it admits many workers. It never counts as used.")
 
 
 class TokenList(Answer):

@@ -89,3 +89,12 @@ class Readiness(Answer):
         description="Problems that a person has to solve, while the server continues to work.",
         examples=[[]],
     )
+
+
+class DemandAnswer(Answer):
+    group: str
+    workers: int = Field(description="Workers that the running and waiting work needs.")
+    slots: int = Field(description="Busy slots, plus those of the waiting tasks that fit.")
+    unfit: int = Field(
+        description="Waiting tasks and replicas that another such worker could not run."
+    )

@@ -25,7 +25,7 @@ Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of a server.")]
 
 
 #: Limits of `--life` of a join token.
-MIN_TOKEN_LIFE_MS, MAX_TOKEN_LIFE_MS = 1_000, 604_800_000
+MIN_TOKEN_LIFE_MS, MAX_TOKEN_LIFE, MAX_REUSABLE_LIFE = 1_000, "7d", "3650d"
 
 
 #: Number of checks whether a server is silent before it is replaced, and seconds between them.
@@ -179,17 +179,26 @@ def token(
         str, typer.Option("--name", metavar="NAME", help="Accept only a node with this name.")
     ] = "",
     life: Annotated[
-        str, typer.Option("--life", metavar="TIME", help="How long the token is valid: 1s to 7d.")
-    ] = "1h",
+        str | None,
+        typer.Option(
+            "--life",
+            metavar="TIME",
+            help="How long the token is valid: 1s to 7d (default: 1h). With --reusable, the"
+            " default and the limit are 3650d.",
+        ),
+    ] = None,
     group: Annotated[
         str,
         typer.Option(
             "--group", metavar="GROUP", help="Bind the worker to this group; reserved ones need it."
         ),
     ] = "",
+    reusable: Annotated[
+        bool, typer.Option("--reusable", help="Let any number of workers join, under new names.")
+    ] = False,
     output: Output = Format.text,
 ) -> None:
-    """Create a single-use token for a node to join with.
+    """Create a token for a node to join with.
 
     Write it to a file that only you can read, and start the new node with --token-file.
 
@@ -200,12 +209,19 @@ def token(
     from grampus.config import load_config, read_duration
     from grampus.errors import UsageError
 
+    if reusable and role is not Role.worker:
+        raise UsageError("--reusable is for workers: add --role worker")
+    if reusable and name:
+        raise UsageError("a reusable token admits many workers, so it takes no --name")
+    longest = MAX_REUSABLE_LIFE if reusable else MAX_TOKEN_LIFE
+    if life is None:
+        life = longest if reusable else "1h"
     try:
         milliseconds = read_duration(life)
     except ValueError as error:
         raise UsageError(f"--life {life}: {error}") from None
-    if not MIN_TOKEN_LIFE_MS <= milliseconds <= MAX_TOKEN_LIFE_MS:
-        raise UsageError(f"--life {life}: a join token lives for 1s to 7d")
+    if not MIN_TOKEN_LIFE_MS <= milliseconds <= read_duration(longest):
+        raise UsageError(f"--life {life}: a join token lives for 1s to {longest}")
     if group and role is not Role.worker:
         raise UsageError("--group is for workers: add --role worker")
     if group:
@@ -213,14 +229,18 @@ def token(
     if name:
         load_config({"name": name})  # Raises if this is not a valid name of a node.
     with connect() as client:
-        made = client.join_token(role.value, name, milliseconds, group)
+        if reusable:
+            made = client.reusable_join_token(group, milliseconds)
+        else:
+            made = client.join_token(role.value, name, milliseconds, group)
     if output is Format.json:
         print_json(made)
         return
     print(made.token)
-    note(f"one {role.value} may join with it until {made.expires:%Y-%m-%d %H:%M:%SZ}")
+    who = "any number of workers" if reusable else f"one {role.value}"
+    note(f"{who} may join with it until {made.expires:%Y-%m-%d %H:%M:%SZ}")
     if group:
-        note(f"start it with --group {group}")
+        note(f"start {'them' if reusable else 'it'} with --group {group}")
 
 
 @app.command()
@@ -242,7 +262,8 @@ def tokens(connect: Connect, output: Output = Format.text) -> None:
         elif each.expires.timestamp() * 1000 <= now:
             state = "expired"
         else:
-            state = f"open until {each.expires:%Y-%m-%d %H:%M:%SZ}"
+            kind = "reusable" if each.reusable else "open"
+            state = f"{kind} until {each.expires:%Y-%m-%d %H:%M:%SZ}"
         role = f"{each.role} of {each.group}" if each.group else each.role
         rows.append((each.id, role, each.name or "any", state))
     print_table(("ID", "FOR", "NAME", "STATE"), rows)

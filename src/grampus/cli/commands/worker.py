@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from grampus.config import Config
     from grampus.sdk.answers.cluster import Worker
     from grampus.sdk.client import Client
+    from grampus.worker.departure import Departure
     from grampus.worker.server_selection import Address
 
 #: Interval at which `worker drain --wait` reads the state of the worker.
@@ -40,9 +41,13 @@ app = CommandGroup("worker")
 @app.command()
 def start(
     data: Annotated[
-        str,
-        typer.Option("--data", metavar="DIR", help="Data folder. Each worker needs its own."),
-    ],
+        str | None,
+        typer.Option(
+            "--data",
+            metavar="DIR",
+            help="Data folder. Each worker needs its own, unless it is --ephemeral.",
+        ),
+    ] = None,
     name: Annotated[
         str | None,
         typer.Option(
@@ -76,7 +81,7 @@ def start(
         typer.Option(
             metavar="FILE",
             help="File with a join token; for a `grampus up`, the file worker-credential in its"
-            " data folder. Needed only to join.",
+            " data folder (default: the token in $GRAMPUS_JOIN_TOKEN). Needed only to join.",
         ),
     ] = None,
     containment: Annotated[
@@ -112,6 +117,24 @@ def start(
     detach: Annotated[
         bool, typer.Option("--detach", help="Let running tasks continue when the worker stops.")
     ] = False,
+    ephemeral: Annotated[
+        bool,
+        typer.Option(
+            "--ephemeral",
+            help="Use a temporary folder, and add a random suffix to the name. The cluster forgets"
+            " the worker once it is gone.",
+        ),
+    ] = False,
+    drain: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TIME",
+            help="On SIGTERM, take no new tasks and give running ones this long to finish.",
+        ),
+    ] = None,
+    idle_exit: Annotated[
+        str | None, typer.Option(metavar="TIME", help="Stop after this long without work.")
+    ] = None,
 ) -> None:
     """Start a worker, which runs tasks for a node or a cluster.
 
@@ -131,28 +154,37 @@ def start(
 
     from msgspec.structs import replace
 
+    from grampus.cli.worker_lifetime import data_folder, read_departure, with_suffix
     from grampus.config import load_config
+    from grampus.processes.container import fit_to_container
+    from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
     from grampus.worker.last_options import read_last_options, with_last_options
 
-    said = {"data": data, "name": name, "group": group, "slots": slots}
-    said |= {"checkpoint_dir": checkpoint_dir, "address": address}
-    offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
-    config = load_config(
-        {**said, **offered, "containment": containment, "relay": relay, "pass_env": pass_env}
-    )
-    last = read_last_options(config.data)
-    config = with_last_options(config, last)
-    if config.sources["state"] == "default":
-        # Commands in its tasks look for a node in the user's state folder, not in the worker's.
-        config = replace(config, state=load_config().state)
-    servers = _servers(join, config, last.addresses)
+    departure = read_departure(data, ephemeral, drain, idle_exit, detach)
     shown = _read_join_token(token_file)
-    start_logging(logging.INFO)
-    asyncio.run(_run(config, servers, shown, detach))
+    said = {"name": name, "group": group, "slots": slots, "containment": containment}
+    said |= {"checkpoint_dir": checkpoint_dir, "address": address, "relay": relay}
+    offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
+    fork_if_init()
+    with data_folder(data) as folder:
+        config = load_config({**said, **offered, "data": folder, "pass_env": pass_env})
+        start_logging(logging.INFO)
+        config = fit_to_container(config)
+        last = read_last_options(config.data)
+        config = with_last_options(config, last)
+        if ephemeral:
+            config = replace(config, name=with_suffix(config.name))
+        if config.sources["state"] == "default":
+            # Commands in its tasks look for a node in the user's state folder, not in the worker's.
+            config = replace(config, state=load_config().state)
+        servers = _servers(join, config, last.addresses)
+        asyncio.run(_run(config, servers, shown, detach, departure))
 
 
-async def _run(config: Config, servers: list[Address], shown: str, detach: bool) -> None:
+async def _run(
+    config: Config, servers: list[Address], shown: str, detach: bool, departure: Departure
+) -> None:
     from grampus.cli.foreground import note_variables, run_until_signal
     from grampus.cli.output import note
     from grampus.processes.worker import run_worker
@@ -165,8 +197,8 @@ async def _run(config: Config, servers: list[Address], shown: str, detach: bool)
         f" data in {config.data}"
     )
     note_variables(config)
-    work = run_worker(config, servers, shown, ready, detach=detach)
-    await run_until_signal(work, detach=detach)
+    work = run_worker(config, servers, shown, ready, detach=detach, departure=departure)
+    await run_until_signal(work, detach=detach, intercept=departure.on_signal)
 
 
 def _servers(join: str | None, config: Config, before: list[Address]) -> list[Address]:
@@ -193,14 +225,17 @@ def _servers(join: str | None, config: Config, before: list[Address]) -> list[Ad
 
 
 def _read_join_token(path: str | None) -> str:
-    """Returns the join token in the file, or "" without a file. Raises UsageError."""
+    """Returns the join token in the file, else in the environment, else "". Raises UsageError."""
+    import os
     from pathlib import Path
 
     from grampus.errors import UsageError
     from grampus.system.text_files import decode_text
 
+    # Removed, so that no process that the worker starts inherits it.
+    variable = os.environ.pop("GRAMPUS_JOIN_TOKEN", "")
     if path is None:
-        return ""
+        return variable.strip()
     try:
         text = decode_text(Path(path).read_bytes(), path).strip()
     except OSError as error:
@@ -317,6 +352,8 @@ def drain(
 
 def _await_drain(client: Client, worker: Worker, wait: bool, end_interpreters: bool) -> Worker:
     """Says what stays on a drained worker. With `wait`, returns when nothing runs there."""
+    from msgspec.structs import replace
+
     from grampus.cli.output import note
     from grampus.sdk.http.waiting import RepeatedRead
 
@@ -340,7 +377,9 @@ def _await_drain(client: Client, worker: Worker, wait: bool, end_interpreters: b
         if not wait:
             break
         time.sleep(POLL_INTERVAL_S)
-        worker = next((w for w in list_workers() if w.name == name), worker)
+        # An ephemeral worker that has left is no longer listed.
+        gone = replace(worker, state="ENDED", connected=False, busy=0, endpoints=0)
+        worker = next((w for w in list_workers() if w.name == name), gone)
     return worker
 
 

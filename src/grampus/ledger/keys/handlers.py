@@ -10,11 +10,19 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
-from grampus.ledger.keys import apply_keys, apply_sessions, endpoint_keys, join_tokens
+from grampus.ledger.keys import (
+    apply_keys,
+    apply_sessions,
+    endpoint_keys,
+    join_tokens,
+    reusable_tokens,
+)
 from grampus.ledger.keys.apply_sessions import once
 from grampus.ledger.keys.commands import BeginSession, Compact, Delete, EndSession, Put, Txn
 from grampus.ledger.keys.join_token_commands import (
+    AdmitEphemeral,
     CreateGroupToken,
+    CreateReusableToken,
     CreateToken,
     RevokeToken,
     RevokeWorker,
@@ -55,6 +63,13 @@ _VERSION_8: dict[type[Any], Handler] = {
     CreateGroupToken: join_tokens.create_group_token,
 }
 
+_VERSION_9: dict[type[Any], Handler] = {
+    **_VERSION_8,
+    CreateReusableToken: reusable_tokens.create_reusable_token,
+    UseToken: reusable_tokens.use_token,
+    AdmitEphemeral: reusable_tokens.admit_ephemeral,
+}
+
 HANDLERS: dict[int, dict[type[Any], Handler]] = {
     1: _VERSION_1,
     2: _VERSION_1,
@@ -64,5 +79,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     6: _VERSION_3,
     7: _VERSION_3,
     8: _VERSION_8,
-    9: _VERSION_8,
+    9: _VERSION_9,
 }

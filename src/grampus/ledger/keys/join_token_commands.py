@@ -31,6 +31,17 @@ class CreateGroupToken(
     group: str
 
 
+class CreateReusableToken(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-create-reusable"
+):
+    """Creates a token for any number of workers. Answers like CreateToken."""
+
+    at: int
+    token: CreateToken
+    #: The only group in which they can be, or "".
+    group: str
+
+
 class UseToken(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-use"):
     """Admits a node. Answer: "admitted"; also for a repetition with the same node and key until the
     token expires."""
@@ -42,6 +53,15 @@ class UseToken(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     name: str
     #: Identifies the node from now on: hash of its public key, or of its credential.
     key: str
+
+
+class AdmitEphemeral(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="token-use-ephemeral"
+):
+    """Admits a worker that is forgotten once it is gone. Answer: the token's group, or ""."""
+
+    at: int
+    use: UseToken
 
 
 class RevokeToken(
@@ -62,4 +82,12 @@ class RevokeWorker(
     name: str
 
 
-TokenCommand = CreateToken | CreateGroupToken | UseToken | RevokeToken | RevokeWorker
+TokenCommand = (
+    CreateToken
+    | CreateGroupToken
+    | CreateReusableToken
+    | UseToken
+    | AdmitEphemeral
+    | RevokeToken
+    | RevokeWorker
+)

@@ -34,6 +34,8 @@ from grampus.protocol import (
     BULK_FRAME,
     CONTROL_FRAME,
     PROTOCOL_VERSION,
+    Drain,
+    Draining,
     FindDeleted,
     Forget,
     GetBlob,
@@ -75,6 +77,7 @@ from grampus.scheduler.core.inputs import (
 )
 from grampus.scheduler.core.stall_detector import StallDetector
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.keep_alives import KeepAliveBatches
 from grampus.scheduler.workers.offers import GpuWatch, offer_of
 from grampus.scheduler.workers.reports import ReportWriter
@@ -142,12 +145,14 @@ class WorkerConnections:
         logs: LogReceiving | None = None,
         find_deleted: Callable[[list[str]], Awaitable[list[str]]] | None = None,
         slots_of_ended: Callable[[int, Sequence[int]], int] = lambda session, numbers: 0,
+        departures: Departures | None = None,
     ) -> None:
         """`admits` returns True if a Hello contains the credential of a worker. `logs` is None if
         only the workers store the output of attempts. `find_deleted` returns those of the given
         runs that do not exist any more. `slots_of_ended` returns how many slots those of the given
         attempts of a session had that have ended in the ledger."""
         self._slots_of_ended = slots_of_ended
+        self._departures = departures
         self._logs = logs
         self._find_deleted = find_deleted
         self._directory = directory or StandaloneDirectory()
@@ -308,6 +313,9 @@ class WorkerConnections:
                 return await self._register(connection, message)
             case Ping():
                 return await self._ping(connection, message)
+            case Drain(session) if self._departures is not None:
+                self._check_session(connection, session)
+                return Draining(await self._departures.drain(session))
             case Leave():
                 return await self._leave(connection, message)
             case HasBlob() | GetBlob() | PutBlob():
@@ -336,6 +344,7 @@ class WorkerConnections:
             self._results.pop(session, None)
             self.gpu_watch.idle_since.pop(session, None)
             self.leadership.add_inputs([WorkerGone(session, last_heartbeat)])
+            self._bulk_opened.pop(self._names.get(session, ""), None)
             log.info("worker %s is disconnected: %s", self._names.pop(session, None), reason)
         hello = connection.greeting
         for by_name in (self._bulk, self._opens_bulk):
@@ -361,6 +370,8 @@ class WorkerConnections:
             )
         async with self._registering:
             answer = await self._worker_sessions.open(message) if self.leadership.is_open else None
+            if isinstance(answer, int) and self._departures is not None:
+                await self._departures.set_leaving(answer, message.draining)
         if isinstance(answer, Refusal):
             raise Refused(answer.reason)
         if answer is None or not self.leadership.is_open:
@@ -401,6 +412,7 @@ class WorkerConnections:
             self._find_deleted is not None,
             self._cluster_size(),
             self._logs is not None and self._report_writer.takes_metrics(),
+            drains=self._departures is not None,
         )
 
     def _cluster_size(self) -> int:
@@ -430,6 +442,8 @@ class WorkerConnections:
         of `propose`."""
         if self._sessions.get(connection) != message.session:
             raise Refused("a worker can end only its own session")
+        if self._departures is not None:
+            await self._departures.warn_of_unsent_logs(message.session, message.unsent_logs)
         command = EndWorkerSession(self._clock.now(), message.session, "its worker was stopped")
         (answer,) = await self._proposer.propose(command)
         if isinstance(answer, Refusal):

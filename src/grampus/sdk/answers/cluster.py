@@ -162,6 +162,7 @@ class TokenLine(Struct, frozen=True, kw_only=True):
     `name`: name of the only node that may use it, or "" for any.
     `used`: when a node joined with it, or None.
     `used_by`: name of that node, or "".
+    `reusable`: whether any number of workers can join with it.
     """
 
     id: str
@@ -172,6 +173,7 @@ class TokenLine(Struct, frozen=True, kw_only=True):
     used: datetime | None
     used_by: str
     group: str = ""
+    reusable: bool = False
 
 
 class Reservation(Struct, frozen=True, kw_only=True):

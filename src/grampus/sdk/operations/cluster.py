@@ -115,6 +115,17 @@ class ClusterOperations(Operations):
         body = {"role": role, "name": name, "life": life, **({"group": group} if group else {})}
         return self._api.post("/cluster/tokens", JoinToken, body=body, idempotent=False)
 
+    def reusable_join_token(self, group: str = "", life: int | None = None) -> JoinToken:
+        """Creates a token that lets any number of workers join the cluster, under new names.
+
+        `group`: the only group that they can join. Required for a reserved group.
+        `life`: how long the token is valid, in milliseconds. Default: ten years.
+        """
+        body: dict[str, object] = {"role": "worker", "reusable": True, "group": group}
+        if life is not None:
+            body["life"] = life
+        return self._api.post("/cluster/tokens", JoinToken, body=body, idempotent=False)
+
     def join_tokens(self) -> list[TokenLine]:
         """Returns all join tokens without their secrets, newest first, also used and expired
         ones."""

@@ -14,6 +14,7 @@ from grampus.ledger.keys import join_tokens
 from grampus.ledger.keys.commands import encode_command
 from grampus.ledger.keys.join_token_commands import (
     CreateGroupToken,
+    CreateReusableToken,
     CreateToken,
     RevokeToken,
     RevokeWorker,
@@ -46,7 +47,9 @@ class JoinTokenAdmin:
         self._clock = clock
         self._entropy = entropy
 
-    async def make(self, role: str, name: str, life: int, group: str = "") -> tuple[str, int]:
+    async def make(
+        self, role: str, name: str, life: int, group: str = "", reusable: bool = False
+    ) -> tuple[str, int]:
         """Returns the text of a new token and the wall time at which it expires, in ms. `life` is
         in ms. Raises Refused."""
         token = join_token.make(self._authority, self._entropy(join_token.ENTROPY))
@@ -56,7 +59,10 @@ class JoinTokenAdmin:
             expires=now + life,
         )  # fmt: skip
         await self._make_room(now)
-        await self._propose(CreateGroupToken(now, command, group) if group else command)
+        if reusable:
+            await self._propose(CreateReusableToken(now, command, group))
+        else:
+            await self._propose(CreateGroupToken(now, command, group) if group else command)
         return token.text, now + life
 
     async def _make_room(self, now: int) -> None:

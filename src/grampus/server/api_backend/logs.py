@@ -29,6 +29,8 @@ from grampus.worker.output.logs import AttemptLogs
 LOG_TIMEOUT_S, LOG_TIMEOUT_WITH_COPIES_S = 10.0, 4.0
 #: Time in ms for which only copies are read after a worker has not answered.
 SILENCE_MS = 3_000
+#: How many names of workers are cached.
+MAX_NAMES = 256
 
 
 class FolderLogs(NamedTuple):
@@ -79,6 +81,8 @@ class LocalLogs:
                 raise NotFound(f"session {session} is not in the ledger")
             name = owner.worker
         answer = await self._workers.request_worker(name, request, self._timeout_s)
+        if len(self._names) >= MAX_NAMES:
+            self._names.clear()
         self._names[session] = name
         if not isinstance(answer, LogChunk):
             raise ProtocolError(f"ReadLog got the unexpected response {type(answer).__name__}")

@@ -57,7 +57,9 @@ class StandaloneCluster:
         self._apply_version = apply_version
         self.snapshot = snapshots.snapshot
 
-    async def make_token(self, role: str, name: str, life: int, group: str = "") -> tuple[str, int]:
+    async def make_token(
+        self, role: str, name: str, life: int, group: str = "", reusable: bool = False
+    ) -> tuple[str, int]:
         raise Refused(_WORKERS if role == WORKER else _ALONE)
 
     async def begin_check(self) -> int:

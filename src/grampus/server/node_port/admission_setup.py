@@ -16,7 +16,7 @@ from grampus.consensus.peers.identity_check import key_refusal
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.ledger.keys import join_tokens
 from grampus.ledger.keys.commands import encode_command
-from grampus.ledger.keys.join_token_commands import UseToken
+from grampus.ledger.keys.join_token_commands import AdmitEphemeral, UseToken
 from grampus.rpc.certificates import authority_hash
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.api_backend.join_tokens import JoinTokenAdmin
@@ -43,7 +43,7 @@ def make_token_admin(
 def make_join_handler(
     identity: ServerIdentity, replica: RaftReplica, readers: Database, clock: Clock
 ) -> JoinHandler:
-    async def propose(command: UseToken) -> object:
+    async def propose(command: UseToken | AdmitEphemeral) -> object:
         (answer,) = await replica.propose([encode_command(command)])
         return answer
 

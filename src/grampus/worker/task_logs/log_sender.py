@@ -177,6 +177,10 @@ class LogSender:
                 if not has_room:
                     await asyncio.sleep(NO_ROOM_PAUSE_S)
 
+    def unsent(self) -> set[int]:
+        """Returns the numbers of the ended attempts whose output is still to be sent."""
+        return {n for n, _ in self._ended}
+
     async def finish(self, within: float) -> None:
         """Sends the remaining output of ended attempts, because this worker stops. Takes at most
         `within` seconds."""

@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.site import is_other_device, is_same_hardware, is_upgraded
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import SITE_VERSION
+from grampus.ledger.apply_versions import ELASTIC_VERSION, SITE_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.leases import record_leadership
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -156,10 +156,11 @@ def _name_taken_text(tx: RunTransaction, old: OldSession, command: OpenWorkerSes
 
 
 def _open(tx: RunTransaction, command: OpenWorkerSession) -> int:
-    """Creates a worker session. It is draining if the last session of that name was."""
+    """Creates a worker session. It is draining if an admin drained the last one of that name."""
     db = tx.db
+    column = "draining AND NOT leaving" if tx.version >= ELASTIC_VERSION else "draining"
     draining = db.value(
-        "SELECT draining FROM session WHERE name = ? ORDER BY id DESC LIMIT 1", (command.name,)
+        f"SELECT {column} FROM session WHERE name = ? ORDER BY id DESC LIMIT 1", (command.name,)
     )
     db.execute(
         "INSERT INTO session (name, instance, machine, boot, folder, grp, slots, busy, next_n,"

@@ -90,7 +90,7 @@ def read_measures(
     """Returns the values at the wall time `now`."""
     db = queries.database
     with db.transaction():
-        pools = _read_pools(queries)
+        pools = read_pools(queries)
         return Measures(
             _read_groups(queries, now, pools),
             pools,
@@ -104,7 +104,15 @@ def read_measures(
         )
 
 
-def _read_pools(queries: RunQueries) -> dict[str, PoolMeasures]:
+def read_ready(queries: RunQueries, now: int) -> list[tuple[str, int, int, int, int]]:
+    """Returns workflow, version, index, number and oldest due time of tasks that could start."""
+    ready = list(queries.database.query(_READY, (now,)))
+    if queries.has_version(_POOLS):
+        ready += queries.database.query(_READY_ELEMENTS, (now,))
+    return ready
+
+
+def read_pools(queries: RunQueries) -> dict[str, PoolMeasures]:
     if not queries.has_version(_POOLS):
         return {}
     rows = queries.database.query("SELECT name, places, used FROM pool ORDER BY name")
@@ -126,10 +134,7 @@ def _read_groups(
             group.unavailable += worker.slots - worker.busy
         else:
             group.free += worker.slots - worker.busy
-    ready = list(queries.database.query(_READY, (now,)))
-    if queries.has_version(_POOLS):
-        ready += queries.database.query(_READY_ELEMENTS, (now,))
-    for workflow, version, index, count, oldest in ready:
+    for workflow, version, index, count, oldest in read_ready(queries, now):
         graph = queries.graph(workflow, version)
         assert graph is not None
         task = graph.task(index)

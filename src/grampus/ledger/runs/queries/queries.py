@@ -11,6 +11,7 @@ from grampus.domain.definition.labels import NO_LABELS, Labels
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import TaskState, Value
 from grampus.ledger.apply_versions import (
+    ELASTIC_VERSION,
     FLOW_VERSION,
     LABEL_VERSION,
     SERVICE_VERSION,
@@ -401,7 +402,9 @@ class RunQueries:
 
     def workers(self) -> list[WorkerView]:
         """Returns the newest session of each worker name."""
-        return read_workers(self._db, self.has_version(SERVICE_VERSION))
+        return read_workers(
+            self._db, self.has_version(SERVICE_VERSION), self.has_version(ELASTIC_VERSION)
+        )
 
     def live_attempts(self, visible: Visible = ALL_NAMES) -> list[WorkerAttemptsView]:
         """Returns the attempts that have not ended, by worker."""

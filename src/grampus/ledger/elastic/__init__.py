@@ -1,0 +1,1 @@
+"""Workers that come and go: ephemeral workers, drains before a stop, and demand per group."""

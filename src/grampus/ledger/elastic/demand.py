@@ -1,0 +1,77 @@
+"""Reads the demand for workers from the ledger, so that every server can answer an autoscaler."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import msgspec
+
+from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.resources.booking import is_booked
+from grampus.domain.resources.demand import Demand, Work, WorkerSize, estimate_demand
+from grampus.domain.resources.needs import Needs, needs_of
+from grampus.ledger.apply_versions import ELASTIC_VERSION, SERVICE_VERSION
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.queries.measures import read_pools, read_ready
+from grampus.ledger.runs.queries.queries import RunQueries
+
+_RUNNING = f"""
+SELECT r.workflow, r.version, min(a.task), count(*)
+FROM attempt a INDEXED BY attempt_live CROSS JOIN run r ON r.id = a.run WHERE a.ended IS NULL
+GROUP BY r.workflow, r.version, a.task / {FIRST_ELEMENT}, min(a.task, {FIRST_ELEMENT})
+"""
+_LARGEST = """
+SELECT grp, max(slots), max(endpoints), max(memory), max(processors) FROM session
+INDEXED BY session_live WHERE ended IS NULL GROUP BY grp
+"""
+
+
+def read_demand(queries: RunQueries, now: int) -> dict[str, Demand]:
+    """Returns the demand of each group that has work, or whose size of workers is known."""
+    with queries.database.transaction():
+        sizes, works = _read_sizes(queries), _read_work(queries, now)
+    return {
+        group: estimate_demand(works.get(group, ()), sizes.get(group, WorkerSize()))
+        for group in sorted({*sizes, *works})
+    }
+
+
+def _read_sizes(queries: RunQueries) -> dict[str, WorkerSize]:
+    """A new worker will be like the last ephemeral one, or else like the largest present one."""
+    db, sizes = queries.database, {}
+    if queries.has_version(SERVICE_VERSION):
+        for group, slots, endpoints, memory, cpu in db.query(_LARGEST):
+            sizes[group] = WorkerSize(slots, endpoints, memory or None, memory or None, cpu or None)
+    if queries.has_version(ELASTIC_VERSION):
+        for group, size in db.query("SELECT grp, size FROM worker_size"):
+            sizes[group] = msgspec.json.decode(size, type=WorkerSize)
+    return sizes
+
+
+def _read_work(queries: RunQueries, now: int) -> dict[str, list[Work]]:
+    works = defaultdict(list)
+    for workflow, version, index, count in list(queries.database.query(_RUNNING)):
+        graph = queries.graph(workflow, version)
+        assert graph is not None
+        works[graph.task(index).group].append(_work(graph, index, count, is_running=True))
+    free = {name: pool.places - pool.used for name, pool in read_pools(queries).items()}
+    for workflow, version, index, ready, _ in read_ready(queries, now):
+        graph = queries.graph(workflow, version)
+        assert graph is not None
+        task = graph.task(index)
+        # More workers would not help the tasks for which a pool has no place.
+        count = min([ready, *(free.get(claim.pool, 0) // claim.places for claim in task.claims)])
+        if count <= 0 or graph.is_member(index):
+            continue
+        for claim in task.claims:
+            free[claim.pool] -= count * claim.places
+        works[task.group].append(_work(graph, index, count * task.nodes, is_running=False))
+    return works
+
+
+def _work(graph: Graph, index: int, count: int, *, is_running: bool) -> Work:
+    task = graph.task(index)
+    # A kernel that has chosen no resources fits on a worker of any size.
+    has_needs = is_booked(task) or graph.workflow.service is not None
+    needs = needs_of(task) if has_needs else Needs()
+    return Work(count, task.slots, needs, task.endpoint is not None, is_running)

@@ -1,0 +1,104 @@
+"""Workers from a template join a real server, drain, exit when idle, and are forgotten."""
+
+import signal
+
+import httpx
+import pytest
+
+from grampus.domain.run import RunState
+from tests.acceptance.cluster import site
+from tests.acceptance.node import COMMAND, Node, until
+
+pytestmark = [pytest.mark.faults, pytest.mark.raft]
+
+FLOW = """
+workflow: GROUP
+defaults: {group: GROUP}
+tasks:
+  first:
+    shell: touch GATE.begun; until [ -e GATE ]; do sleep 0.1; done; env; echo last line
+  quiet: {shell: "true", after: first}
+"""
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    with site(tmp_path_factory.mktemp("elastic"), "a") as made:
+        made.found()
+        yield made
+
+
+def launch(ground, *options):
+    name = f"pod{len(ground.workers)}"
+    command = [*COMMAND, "worker", "start", "--ephemeral", "--name", "pod", "--slots", "1"]
+    ground.workers[name] = Node(ground, [*command, "--join", ground.address("a"), *options], name)
+    return ground.workers[name]
+
+
+def submit(ground, client, group):
+    """Starts a run, and gives later workers a token for its group."""
+    gate = ground.folder / group
+    text = FLOW.replace("GROUP", group).replace("GATE", str(gate))
+    (ground.folder / "flows").mkdir(exist_ok=True)
+    client.apply(ground.write(f"flows/{group}.yaml", text))
+    ground.env["GRAMPUS_JOIN_TOKEN"] = client.reusable_join_token(group).token
+    return client.submit(group).id, gate
+
+
+def get(ground, path):
+    token = (ground.folder_of("a") / "token").read_text().strip()
+    headers = {"Authorization": f"Bearer {token}"}
+    return httpx.get(f"http://{ground.address('a')}{path}", headers=headers, trust_env=False)
+
+
+def test_a_group_scales_from_zero_and_back_without_repeating_a_task(ground):
+    with ground.client() as client:
+        run, gate = submit(ground, client, "batch")
+        wanted = {"group": "batch", "workers": 1, "slots": 1, "unfit": 0}
+        assert get(ground, "/api/v1/demand/batch").json() == wanted
+        ground.servers["a"].stop()
+        one = launch(ground, "--drain", "5m")
+        until(lambda: "retrying" in one.said())
+        ground.launch("a").ready()
+        one.ready(pattern=r"ready pod-[0-9a-f]{8}\n")
+        until(gate.with_suffix(".begun").exists)
+        one.process.send_signal(signal.SIGTERM)
+        until(lambda: client.workers()[0].draining)
+        gate.touch()
+        assert one.ended()[0] == 0, one.said()
+        assert not client.task(run, "quiet").attempts
+
+        code, said = launch(ground, "--idle-exit", "3s").ended()
+        assert (code, "stopping: idle" in said) == (0, True), said
+        assert client.wait(run, timeout=30).state is RunState.SUCCEEDED
+        assert [len(client.task(run, name).attempts) for name in ("first", "quiet")] == [1, 1]
+        logs = "".join(piece.text for piece in client.logs(run))
+        assert logs.endswith("last line\n")
+        assert "grampus-join" not in logs
+        assert client.workers() == []
+        assert not list((ground.folder / "tmp").glob("grampus-worker-*"))
+        assert 'grampus_demand_workers{group="batch"} 0' in get(ground, "/metrics").text
+
+
+def test_a_second_signal_ends_the_drain(ground):
+    with ground.client() as client:
+        run, gate = submit(ground, client, "impatient")
+        worker = launch(ground, "--drain", "1h")
+        until(gate.with_suffix(".begun").exists)
+        worker.process.send_signal(signal.SIGTERM)
+        until(lambda: client.workers()[0].draining)
+        worker.stop()
+        assert [each.state for each in client.task(run, "first").attempts] == ["CANCELLED"]
+        assert client.workers() == []
+
+
+def test_a_wrong_group_and_a_revoked_token_are_refused(ground):
+    with ground.client() as client:
+        ground.env["GRAMPUS_JOIN_TOKEN"] = client.reusable_join_token("gpu").token
+        code, said = launch(ground, "--group", "other").ended()
+        assert (code, "for the group gpu, not other" in said) == (2, True), said
+        newest = client.join_tokens()[0]
+        assert (newest.reusable, newest.used) == (True, None)
+        client.revoke_token(newest.id)
+        code, said = launch(ground).ended()
+        assert (code, "has been removed" in said) == (4, True), said

@@ -1,0 +1,241 @@
+"""Workers that come and go, in the ledger and the scheduler."""
+
+import asyncio
+import gc
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from grampus.domain.resources.demand import Demand, WorkerSize
+from grampus.domain.workflow import Endpoint, PoolClaim, Resources, Service, Workflow
+from grampus.ledger.elastic.commands import ForgetWorker, SetLeaving, SetWorkerSize
+from grampus.ledger.elastic.demand import read_demand
+from grampus.ledger.elastic.queries import list_vanished
+from grampus.ledger.keys.join_token_commands import (
+    AdmitEphemeral,
+    CreateReusableToken,
+    CreateToken,
+    RevokeToken,
+    UseToken,
+)
+from grampus.ledger.keys.join_tokens import worker_key
+from grampus.ledger.pools.commands import SetPool
+from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
+    DrainWorker,
+    EndWorkerSession,
+    OpenWorkerSession,
+    Refusal,
+    Retain,
+    pack_definition,
+)
+from grampus.ledger.services.commands import ApplyService
+from grampus.scheduler.core.inputs import WorkerConnected, WorkerGone
+from grampus.scheduler.workers.departures import Departures
+from grampus.scheduler.workers.ephemeral_workers import FORGET_AFTER_MS, EphemeralWorkerDriver
+from tests.flow_world import FlowWorld, task
+
+GB = 1 << 30
+
+
+class Fleet(FlowWorld):
+    """The task `a` waits for the group `spot`, for which there is the reusable token `t`."""
+
+    def __init__(self, **options):
+        super().__init__(task("a", group="spot", **options))
+        self.db = self.ledger.database
+        self.do(CreateReusableToken(1, CreateToken(1, "t", "hash", "worker", "", 2**50), "spot"))
+
+        async def propose(*commands):
+            return self.propose(*commands)
+
+        async def read(query):
+            return query(self.queries())
+
+        proposer, reads = SimpleNamespace(propose=propose), SimpleNamespace(query_with_retries=read)
+        clock = SimpleNamespace(now=lambda: self.now, ticks=lambda: self.now)
+        self.driver = EphemeralWorkerDriver(proposer, reads, clock, lambda: self.scheduler.workers)
+        self.departures = Departures(proposer, self.queries(), clock)
+
+    def join(self, name, key="key"):
+        return self.do(AdmitEphemeral(1, UseToken(1, "t", "hash", "worker", name, key)))
+
+    def register(self, name):
+        session = self.do(
+            OpenWorkerSession(self.now, name, name, "m", "b", True, "spot", 1, name, True)
+        )
+        self.pending.append(WorkerConnected(session, definitions=9))
+        self.turn()
+        return session
+
+    def come(self, name):
+        assert self.join(name) == "spot"
+        return self.register(name)
+
+    def wait(self, times=5):
+        for _ in range(times):
+            self.turn()
+            self.now += FORGET_AFTER_MS
+            self.turn()
+            asyncio.run(self.driver.check())
+
+    def listed(self):
+        return [each.name for each in self.queries().workers()]
+
+    def warnings(self):
+        return [text for (text,) in self.db.query("SELECT text FROM run_warning WHERE run = 'r'")]
+
+    def footprint(self):
+        """Returns the rows of each table, and the entries of all containers of the leader."""
+        tables = list(self.db.query("SELECT name FROM sqlite_master WHERE type = 'table'"))
+        rows = {name: self.db.value(f'SELECT count(*) FROM "{name}"') for (name,) in tables}
+        entries, seen, left = 0, set(), [self.scheduler, self.driver]
+        while left:
+            found = left.pop()
+            if id(found) not in seen and not callable(found):
+                seen.add(id(found))
+                entries += len(found) if isinstance(found, dict | list | set) else 0
+                left += gc.get_referents(found)
+        return rows, entries
+
+
+def test_a_reusable_token_takes_over_no_name_and_can_be_revoked():
+    fleet = Fleet()
+    assert [fleet.join(name) for name in ("x", "y", "x")] == ["spot"] * 3
+    assert "another key" in fleet.join("x", "other").reason
+    assert "another key" in fleet.do(UseToken(1, "t", "hash", "worker", "x", "other")).reason
+    assert "is for a worker" in fleet.do(UseToken(1, "t", "hash", "server", "s", "key")).reason
+    assert fleet.do(UseToken(1, "t", "wrong", "worker", "z", "key")).code == "no-token"
+    assert fleet.do(UseToken(2**50, "t", "hash", "worker", "z", "key")).code == "expired"
+    fleet.do(RevokeToken(1, "t"))
+    assert fleet.join("z").code == "no-token"
+    assert worker_key(fleet.db, "x") == "key"
+    for role, name in (("server", ""), ("worker", "x")):
+        token = CreateToken(1, "u", "hash", role, name, 2**50)
+        assert isinstance(fleet.do(CreateReusableToken(1, token, "")), Refusal)
+
+
+def test_a_thousand_workers_leave_nothing_behind():
+    fleet, sessions = Fleet(), []
+
+    def come_and_go(wave):
+        for number in range(10):
+            fleet.join(f"never-{wave}-{number}")
+            leaves, vanishes = (fleet.come(f"{kind}-{wave}-{number}") for kind in "lv")
+            if fleet.attempts:
+                fleet.end("a")
+            fleet.do(SetLeaving(fleet.now, leaves, True))
+            fleet.do(EndWorkerSession(fleet.now, leaves, "stopped"))
+            fleet.pending += [WorkerGone(leaves), WorkerGone(vanishes)]
+            sessions.extend((leaves, vanishes))
+        fleet.wait(3)
+        assert fleet.listed() == ["w1"]
+
+    def after_retention():
+        fleet.do(Retain(fleet.now, fleet.now, 100))
+        fleet.wait(1)
+        return fleet.footprint()
+
+    come_and_go(0)
+    before = after_retention()
+    for wave in range(1, 51):
+        fleet.submit(f"r{wave}")
+        come_and_go(wave)
+    assert fleet.queries().tasks("r1")[0].attempts[0].worker == "l-1-0"
+    assert fleet.db.value("SELECT count(*) FROM worker_key") == 0
+    assert after_retention() == before
+    assert len(set(sessions)) == 1020
+
+
+def test_a_run_names_what_a_vanished_worker_took_along():
+    fleet = Fleet()
+    session = fleet.come("x")
+    fleet.pending.append(WorkerGone(session))
+    fleet.wait()
+    assert (fleet.listed(), worker_key(fleet.db, "x")) == (["w1"], None)
+    (warning,) = fleet.warnings()
+    assert "x vanished during attempt 1" in warning
+    assert fleet.states() == {"a": "READY"}
+
+
+def test_a_run_names_logs_that_were_not_uploaded():
+    fleet = Fleet()
+    session = fleet.come("x")
+    fleet.end("a")
+    asyncio.run(fleet.departures.warn_of_unsent_logs(session, [1]))
+    assert "x left before it could upload" in fleet.warnings()[0]
+
+
+def test_a_worker_stays_if_it_keeps_an_attempt_has_returned_or_is_permanent():
+    fleet = Fleet(lease=-1)
+    fleet.do(UseToken(1, "t", "hash", "worker", "permanent", "key"))
+    sessions = fleet.come("keeps"), fleet.come("back"), fleet.register("permanent")
+    fleet.pending += map(WorkerGone, sessions)
+    fleet.wait(1)
+    (vanished,) = list_vanished(fleet.db)
+    fleet.register("back")
+    assert isinstance(fleet.do(ForgetWorker(fleet.now, *vanished)), Refusal)
+    fleet.wait()
+    assert fleet.listed() == ["back", "keeps", "permanent", "w1"]
+
+
+@pytest.mark.parametrize("order", ["worker", "admin worker", "worker admin"])
+@pytest.mark.parametrize("new_session", [False, True])
+def test_only_an_admins_drain_outlasts_a_restart(order, new_session):
+    fleet = Fleet()
+    drains = {"worker": SetLeaving(1, fleet.session, True), "admin": DrainWorker(1, "w1", True, "")}
+    for who in order.split():
+        fleet.do(drains[who])
+    assert fleet.queries().workers()[0].draining
+    if new_session:
+        fleet.do(EndWorkerSession(fleet.now, fleet.session, "stopped"))
+        fleet.worker(1)
+    fleet.do(SetLeaving(fleet.now, fleet.session, False))
+    assert fleet.queries().workers()[0].draining == ("admin" in order)
+
+
+def sized_fleet():
+    fleet = Fleet()
+    size = WorkerSize(4, 8, 8 * GB, 9 * GB, 4000, (("A100", 40 * GB),) * 2, {"zone": "a"}, False)
+    fleet.do(SetWorkerSize(1, "g", msgspec.json.encode(size)))
+    return fleet
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({}, Demand(2, 6)),
+        ({"slots": 3}, Demand(6, 18)),
+        ({"slots": 5}, Demand(unfit=6)),
+        ({"nodes": 3, "resources": Resources(gpu=2000)}, Demand(18, 18)),
+        ({"resources": Resources(memory=3 * GB)}, Demand(3, 6)),
+        ({"resources": Resources(memory=500 * GB)}, Demand(unfit=6)),
+        ({"resources": Resources(gpu=600)}, Demand(3, 6)),
+        ({"resources": Resources(gpu=1000, gpu_type=("H100",))}, Demand(unfit=6)),
+        ({"labels": {"zone": ("b",)}}, Demand(unfit=6)),
+        ({"pool": PoolClaim("db", 1)}, Demand(1, 2)),
+    ],
+)
+def test_demand_counts_what_such_a_worker_could_run(options, expected):
+    fleet = sized_fleet()
+    fleet.do(SetPool(1, "db", 2, "ann"))
+    tasks = tuple(task(f"t{n}", group="g", **options) for n in range(6))
+    fleet.do(ApplyWorkflow2(1, "w", 8, pack_definition(Workflow("w", tasks).content())))
+    fleet.submit("six", 2)
+    assert read_demand(fleet.queries(), fleet.now)["g"] == expected
+
+
+def test_demand_counts_replicas_and_running_tasks():
+    fleet = sized_fleet()
+    main = task(
+        "main", group="g", slots=0, lease=-1, endpoint=Endpoint(), resources=Resources(4 * GB)
+    )
+    packed = pack_definition(Workflow("web", (main,), service=Service()).content())
+    fleet.do(ApplyService(fleet.now, "web", 3, packed, 3, "ann"))
+    for step in (fleet.turn, lambda: fleet.come("x")):
+        step()
+        demand = read_demand(fleet.queries(), fleet.now)
+        assert (demand["g"], demand["spot"]) == (Demand(2), Demand(1, 1))
+    fleet.end("a")
+    assert read_demand(fleet.queries(), fleet.now)["spot"] == Demand()
