@@ -17,6 +17,7 @@ from grampus.tasks.user_traceback import user_traceback
 
 #: Limits on the pickle, and on each text. Together they fit into a partial output.
 _MAX_BYTES, _MAX_TEXT = 512 * 1024, 8_000
+_MAX_CAUSES = 4
 #: Attributes that built-in exceptions keep outside their `__dict__`.
 _BUILT_IN = ("errno", "strerror", "filename", "filename2", "name")
 
@@ -24,14 +25,24 @@ _BUILT_IN = ("errno", "strerror", "filename", "filename2", "name")
 def describe_exception(error: Exception, secrets: Mapping[str, str]) -> dict[str, str]:
     """Returns a JSON object for `restore_exception`, without the values of `secrets`."""
     masks = Masks(secrets)
-    pickled = pickle.dumps(_Packer(masks).pack(error), protocol=5)
+    packer, chain = _Packer(masks), [error]
+    while isinstance(cause := chain[-1].__cause__, Exception) and len(chain) <= _MAX_CAUSES:
+        chain.append(cause)
+    pickled, *causes = (
+        base64.b64encode(pickle.dumps(packer.pack(each), protocol=5)).decode() for each in chain
+    )
     traceback = masks.mask_text(as_utf8(user_traceback(error)))[-_MAX_TEXT:]
-    return {"exception": base64.b64encode(pickled).decode(), "traceback": traceback}
+    return {"exception": pickled, "causes": " ".join(causes), "traceback": traceback}
 
 
 def restore_exception(description: Mapping[str, str], call: str) -> Exception:
     """Unpickles, so only the process of a task may call it."""
     error: Exception = pickle.loads(base64.b64decode(description["exception"]))
+    last = error
+    with suppress(Exception):  # A cause may come from a package that only the task has.
+        for pickled in description.get("causes", "").split():
+            last.__cause__ = cause = pickle.loads(base64.b64decode(pickled))
+            last = cause
     with suppress(AttributeError):  # It may be a frozen dataclass.
         error.add_note(f"\nRaised by {call}:\n{description.get('traceback', '').rstrip()}")
     return error
