@@ -13,6 +13,7 @@ from tests.differential.running import imported, is_show, plain_results, shown, 
 
 pytestmark = pytest.mark.faults
 
+INNER_TASK = "@task\ndef inner(x: date, k=Mode.B): return x, k\nshow(inner(day))"
 SCRIPT = """
 from dataclasses import dataclass
 from pathlib import Path
@@ -46,7 +47,7 @@ if __name__ == "__main__":
 def test_idioms_and_generated_programs(tmp_path: Path) -> None:
     ground, project = Ground(tmp_path), tmp_path / "project"
     project.mkdir()
-    path = write(project, "\n".join([*IDIOMS, *map(generated, range(3))]))
+    path = write(project, "\n".join([*IDIOMS, INNER_TASK, *map(generated, range(3))]))
     with ground.up(), ground.client() as client:
         deployed = ground.cli("deploy", str(project))
         assert deployed.returncode == 0, deployed.stderr

@@ -36,6 +36,20 @@ class Box:
     def empty(self):
         return self.__value is None
 
+class Switch:
+    value = None
+    @property
+    def action(self):
+        return "dry" if self.value is True else "delete"
+    @action.setter
+    def action(self, value):
+        self.value = value is True
+    def __add__(self, other):
+        return other is True
+    __gt__ = __add__
+
+SWITCH = Switch()
+
 def or_100(n):
     return 100 if n is None else n
 
@@ -45,6 +59,10 @@ def show(value, extra=None):
 
 @task
 def make(value):
+    return value
+
+@task
+def make_date(value) -> date:
     return value
 
 OTHER = dict(
@@ -118,6 +136,7 @@ REFUSALS = [
         "show.options(when=make(opt) is not None)(1)",
         True,
     ),
+    ("show(make.map(rows).result())", "remove .result()", "show(make.map(rows))", False),
     ("rows.append(1)", "to a task", None, False),
     ("root.replace('b')", "never run", None, False),
     ("show(s.__repr__())", "repr()", None, False),

@@ -8,6 +8,7 @@ from grampus.domain.graph import references_of
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.worker_task import needed_definitions
 from grampus.errors import InvalidInput
+from grampus.sdk.loading.declaring import may_declare_workflow
 from grampus.sdk.loading.load import to_yaml
 from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.local import run_local
@@ -124,3 +125,98 @@ def test_clocks_are_found_in_constants_and_defaults(tmp_path: Path) -> None:
     with imported(path) as module:
         assert {note.line - FIRST_LINE for note in module.late.trace().notes} == {1, 3}
         assert not module.flow.trace().notes
+
+
+@pytest.mark.parametrize(
+    ("first", "symbol", "second"),
+    [
+        ("make([1])", "+", "make([2])"),
+        ("make([1])", "*", "2"),
+        ("make({'a': 1})", "|", "{'b': 2}"),
+        ("make({1})", "|", "make({2})"),
+        ("make({1})", "-", "{1}"),
+        ("rows[:1]", "+", "rows"),
+        ("[0]", "+", "rows"),
+        ("{1}", "^", "make({2})"),
+    ],
+)
+@pytest.mark.parametrize("target", ["a", "held[0]"])
+def test_a_value_with_two_names_isnt_updated(tmp_path: Path, target, first, symbol, second) -> None:
+    head, update = f"held = [0]; {target} = {first}", f"{target} {symbol}= {second}"
+    assert_same(write(tmp_path, f"{head}; {update}; show({target})"))
+    with imported(write(tmp_path, f"{head}; b = {target}; {update}; show(b)")) as module:
+        with pytest.raises((InvalidInput, TaskFailure), match=f":{FIRST_LINE}: .*Write `a = a "):
+            module.flow.local()
+    fixed = f"{target} = {target} {symbol} {second}"
+    assert_same(write(tmp_path, f"{head}; b = {target}; {fixed}; show(b, {target})"))
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "a = make(1); b = a; a += make(2); n *= 2; s += 'x'; show([a, b, n, s])",
+        "rows *= 2; show(rows)",
+        "SWITCH.value = dry; show(SWITCH.action)",
+        "setattr(SWITCH, 'value', dry); show([SWITCH][0].action)",
+        "SWITCH.action = dry; show(SWITCH.value)",
+        "show(SWITCH + dry)",
+        "show(SWITCH > dry)",
+        "a = SWITCH; a += dry; show(a)",
+        "show.options(when=make((1,)) == (1,))(1); show.options(when=make([1]) == (1,))(2)",
+        "show.options(when=make(Decimal('1.0')) == Decimal('1.00'))(1)",
+        "show.options(when=make(10) > Decimal(9))(1)",
+        "show.options(when=make('a') == Mode.A)(1); show.options(when=mode == 'a')(2)",
+        "show.options(when=day == make(str(day)))(1); show.options(when=root != '/data')(2)",
+        "show.options(when=(make_date(day) == '2026-01-02') | (n > 5))(1)",
+        "@task\ndef inner(x: date, k=Mode.B): return [(x, k) for _ in 'ab']\nshow(inner(day))",
+        "@task\ndef make(x): return or_100(x) + 1\nshow(make.map(rows))",
+    ],
+)
+def test_idioms_of_format_2(tmp_path: Path, body: str) -> None:
+    assert_same(write(tmp_path, body))
+
+
+@pytest.mark.parametrize(
+    "test", ["make(1) > n", "mode == Mode.A", "make_date(day) > day", "make(s) == 'a'"]
+)
+def test_ordinary_conditions_add_no_task(tmp_path: Path, test: str) -> None:
+    traced = trace(tmp_path, f"show.options(when={test})(1)", format_2=True)
+    assert not traced.problems
+    assert "show_when" not in traced.functions
+
+
+@pytest.mark.parametrize(
+    ("body", "advice"),
+    [
+        ("@task\ndef inner(): return [n for _ in 'a']", "Pass `n` as an argument"),
+        ("k = 1\n@task\ndef inner(x=k): return x", "Pass `k` as an argument"),
+        ("@task\ndef inner(): return 1\n@task\ndef inner(): return 2", "top level"),
+        ("@task\n@(lambda f: f)\ndef inner(): return 1", "top level"),
+        ("for _ in 'a':\n  @task\n  def inner(): return 1", "top level"),
+    ],
+)
+def test_inner_tasks_that_workers_cant_rebuild(tmp_path: Path, body: str, advice: str) -> None:
+    (problem,) = trace(tmp_path, f"{body}\ninner()", format_2=True).problems
+    assert mentions([problem], advice)
+
+
+@pytest.mark.parametrize(
+    "value", ["__file__", "[Path(__file__)]", "Path(__file__).parent / s", "f'{__file__}.{n}'"]
+)
+def test_a_path_into_the_checkout_gets_a_warning(tmp_path: Path, value: str) -> None:
+    assert mentions(trace(tmp_path, f"show({value})", format_2=True).notes, "your checkout")
+    assert not trace(tmp_path, f"show('{tmp_path}2/a', 'program.py')", format_2=True).notes
+
+
+def test_a_default_in_the_checkout_gets_a_warning(tmp_path: Path) -> None:
+    path = write(tmp_path, "pass")
+    path.write_text(path.read_text() + "@workflow\ndef read(file=__file__): show(file)\n")
+    with imported(path) as module:
+        assert mentions(module.read.trace().notes, 'Write "program.py"')
+
+
+def test_an_async_workflow_is_found_in_a_folder(tmp_path: Path) -> None:
+    (tmp_path / "a.py").write_text("@workflow(dynamic=True)\nasync def crawl(): pass\n")
+    assert may_declare_workflow(tmp_path / "a.py")
+    (tmp_path / "a.py").write_text("@DBOS.workflow()\nasync def crawl(): pass\n")
+    assert not may_declare_workflow(tmp_path / "a.py")

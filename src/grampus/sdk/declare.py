@@ -320,7 +320,8 @@ def task(
         def count(text: str) -> int:
             return len(text.split())
 
-    The function must be at the top level of its module, and can be `async`. It runs in its own
+    Define the function at the top level of its module. In a project with `format: 2`, you can also
+    define it directly inside a graph's workflow function. It can be `async`. It runs in its own
     process on a worker, and its arguments are converted to their annotated types. Give durations in
     seconds, or as strings such as "90s" or "1h30m".
 
@@ -416,11 +417,23 @@ def _add(
     values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))
-    if "<" in function.__qualname__:
-        text = "a task has to be at the top level of its module, where a worker can find it"
-        trace.add_problem(f"tasks.{node}", text, function.__qualname__)
-    call = f"{function.__module__}:{function.__qualname__}"
+    call = f"{function.__module__}:{_path_in_module(trace, node, function)}"
     return trace.add_task(node, Python(call, values, computed), given, function)
+
+
+def _path_in_module(trace: Trace, node: str, function: Callable[..., Any]) -> str:
+    from grampus.sdk.inner_tasks import NOT_AT_TOP, path_of_inner
+
+    if "<" not in function.__qualname__:
+        return function.__qualname__
+    text = NOT_AT_TOP
+    if trace.strictness == "exact":  # Outside format 2, an older worker may get the task.
+        try:
+            return path_of_inner(function)
+        except ValueError as error:
+            text = str(error)
+    trace.add_problem(f"tasks.{node}", text, function.__qualname__)
+    return "unknown"
 
 
 def _takes_kwargs(function: Callable[..., Any]) -> bool:

@@ -157,8 +157,8 @@ class WorkflowFunction(HasTarget):
             return caller.call(self._target, (args, kwargs))
         name = self.__wrapped__.__name__
         raise UsageError(
-            f"a workflow cannot be called: run it here with {name}.local(), or apply its file with "
-            f"`grampus workflow apply`"
+            f"a workflow cannot be called: remove this call, since `grampus deploy` and `grampus"
+            f" workflow apply` find it without one. To run it here, use {name}.local()"
         )
 
     def submit(self, *args: object, **kwargs: object) -> Future[Any]:
@@ -168,6 +168,13 @@ class WorkflowFunction(HasTarget):
     @property
     def _target(self) -> Target:
         return Target(self.__wrapped__, self._start_options, self.name, self._to_params)
+
+    @property
+    def _inner(self) -> object:
+        """The tasks that are defined in the function. Stored definitions contain this name."""
+        from grampus.sdk.inner_tasks import InnerTasks
+
+        return InnerTasks(self.__wrapped__)
 
     def _to_params(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
         from grampus.sdk.dynamic.params import to_params
@@ -273,6 +280,7 @@ class WorkflowFunction(HasTarget):
             suggest_dynamic,
             with_suggestion,
         )
+        from grampus.sdk.tracing.checkout_paths import checkout_path_notes
         from grampus.sdk.tracing.clock_reads import with_clock_notes
         from grampus.sdk.tracing.observing import hooks
 
@@ -346,6 +354,7 @@ class WorkflowFunction(HasTarget):
         if not is_dynamic:
             notes = list(with_clock_notes(notes, code, place[0]))
             suggest_dynamic(self, trace.graph_limits, problems or notes)
+        notes += checkout_path_notes(workflow, self.source.parent, trace.reader.places)
         include = tuple(self._options.get("include") or ())
         return Traced(
             workflow, self._functions(trace), tuple(problems), include, trace.reader.places,

@@ -106,6 +106,24 @@ def _typed(value: Any, hint: Any) -> Any:
     return value if convert is None else convert(value)
 
 
+#: The operators that have a form such as `+=`, each with the method that works in place.
+_IN_PLACE = {
+    "+": "__iadd__", "-": "__isub__", "*": "__imul__", "/": "__itruediv__", "//": "__ifloordiv__",
+    "%": "__imod__", "**": "__ipow__", "@": "__imatmul__", "&": "__iand__", "|": "__ior__",
+    "^": "__ixor__",
+}  # fmt: skip
+
+
+def check_update(value: object, symbol: str) -> object:
+    """Returns `value`. Raises TypeError if an operator such as `+=` would change it in place."""
+    if hasattr(type(value), _IN_PLACE[symbol]):
+        raise TypeError(
+            f"`{symbol}=` can't change a {type(value).__name__} that is also used elsewhere. Write"
+            f" `a = a {symbol} b` to make a new one"
+        )
+    return value
+
+
 _OPERATIONS: dict[str, Callable[..., Any]] = {
     **FUNCTIONS,
     **_members(operator, "", "add sub mul truediv floordiv mod pow matmul neg pos getitem"),
@@ -116,6 +134,7 @@ _OPERATIONS: dict[str, Callable[..., Any]] = {
     "attribute": _attribute,
     "bytes": bytes.fromhex,
     "call": lambda name, args, kwargs: FUNCTIONS[name](*args, **kwargs),
+    "check_update": check_update,
     "dataclass": _dataclass,
     # `~` negates a condition.
     "invert": lambda value: not value if isinstance(value, bool) else ~value,

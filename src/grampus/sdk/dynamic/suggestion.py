@@ -15,7 +15,7 @@ from grampus.sdk.dynamic.targets import find_reachable, names_in_reach
 #: refused trace hasn't run all branches. A false match only costs the suggestion.
 _OBSTACLES = frozenset((
     "options", "shell", "sql", "http", "notebook", "score", "wait", "approve", "start", "either",
-    "failed", "ended", "state", "default", "files",
+    "failed", "ended", "state", "default", "files", "task",
     "tempfile", "TemporaryDirectory", "NamedTemporaryFile", "mkdtemp",
     "Thread", "ThreadPoolExecutor", "ProcessPoolExecutor", "Pool", "to_thread",
     "now", "utcnow", "today", "time", "random", "randint", "choice", "uuid4",

@@ -43,8 +43,10 @@ def may_declare_workflow(path: Path) -> bool:
     decorators = [
         decorator.func if isinstance(decorator, ast.Call) else decorator
         for node in ast.walk(tree)
-        if isinstance(node, ast.FunctionDef)
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
         for decorator in node.decorator_list
+        # Other libraries have async workflows too, while ours must be dynamic.
+        if isinstance(node, ast.FunctionDef) or "dynamic=" in ast.unparse(decorator)
     ]
     names = {
         decorator.id if isinstance(decorator, ast.Name) else decorator.attr

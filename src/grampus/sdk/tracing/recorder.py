@@ -88,6 +88,8 @@ def needs_expression(
         return False
     is_exact = trace.strictness == "exact"
     for each in placeholders_in(value):
+        if each._root in trace.updated_roots and (is_exact or isinstance(each, ParamRef)):
+            return True
         if is_exact and not is_list and (each._path or isinstance(each, Derived)):
             return True
         if isinstance(each, ParamRef) and parts(hint)[0] not in DICTS:

@@ -51,12 +51,18 @@ class TraceError(UsageError):
         super().__init__(str(problem))
 
 
+def _noted(left: object, result: Reference) -> Any:
+    """Returns the result of an operator, which may be part of a statement such as `a += b`."""
+    trace_of(result).last_operation = [left, result]
+    return result
+
+
 def _operator(name: str) -> Callable[..., Any]:
-    return lambda self, *others: apply(self, name, self, *others)
+    return lambda self, *others: _noted(self, apply(self, name, self, *others))
 
 
 def _reflected(name: str) -> Callable[..., Any]:
-    return lambda self, other: apply(self, name, other, self)
+    return lambda self, other: _noted(other, apply(self, name, other, self))
 
 
 class Reference:
@@ -160,6 +166,10 @@ class Reference:
         match self._tree:
             case ["attribute", tree, ["value", name]] if name in METHOD_NAMES:
                 owner = Computed(self._owner, self._root, tree, (None, None))
+            case ["attribute", _, ["value", "result"]] if isinstance(self, Output):
+                text = "remove .result(): a call or map() of a task gives its result, not a future"
+                trace_of(self).add_problem(None, text)
+                return Output(self._owner, self._root, self._path[:-1])
             case ["attribute", _, ["value", name]]:
                 return self._report(
                     f"a workflow function can't call .{name}() on a value of the run. Pass the"
@@ -181,7 +191,8 @@ class Reference:
                 return apply(self, _COMPARISONS[operator], self, other)
             return _report_misuse(self, f"a condition cannot be compared: {_JOIN}")
         operand = operand_of(other)
-        if operand is None or operand_of(self) is None:
+        has_template = operand is not None and operand_of(self) is not None
+        if not has_template or not trace_of(self).compares_as_json(self, other):
             return apply(self, _COMPARISONS[operator], self, other)
         # A reference of another workflow is found where the condition is used.
         owner = other._owner if isinstance(other, Reference) else self._owner
@@ -223,16 +234,16 @@ class Reference:
         return _with_tree(joined, f"{word}_", first, second)
 
     def __and__(self, other: object) -> Any:
-        return self._join("and", self, other)
+        return _noted(self, self._join("and", self, other))
 
     def __rand__(self, other: object) -> Any:
-        return self._join("and", other, self)
+        return _noted(other, self._join("and", other, self))
 
     def __or__(self, other: object) -> Any:
-        return self._join("or", self, other)
+        return _noted(self, self._join("or", self, other))
 
     def __ror__(self, other: object) -> Any:
-        return self._join("or", other, self)
+        return _noted(other, self._join("or", other, self))
 
     def __invert__(self) -> Any:
         name = "not_" if _is_test(self) else "invert"

@@ -119,6 +119,10 @@ class Trace:
         self.typed_params: set[str] = set()
         #: True if a param's type has answered `is` or `isinstance`, so that `when` may get a bool.
         self.has_settled_test = False
+        #: The left operand and the result of the latest operator, to check a `+=`.
+        self.last_operation: list[Any] = []
+        #: The params and outputs that a `+=` may have changed. Their expressions check for that.
+        self.updated_roots: set[str] = set()
         #: Where the user has called the library that is running with a placeholder.
         self.library_call: Place | None = None
         #: The latest call of a library that raised an exception when it got a placeholder.
@@ -209,6 +213,12 @@ class Trace:
         from grampus.sdk.tracing.constants import operation
 
         return operation(name, *operands)
+
+    def compares_as_json(self, left: Reference, right: object) -> bool:
+        """Returns True if a comparison of these values can be a template."""
+        from grampus.sdk.tracing.comparisons import compares_as_json
+
+        return self.strictness != "exact" or compares_as_json(left, right)
 
     def _check_call(self, task: Task) -> None:
         for keyword in sorted(self.observer.open_blocks()):

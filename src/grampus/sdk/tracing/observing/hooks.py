@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from grampus.sdk.tracing.constants import placeholders_in
+from grampus.sdk.tracing.observing.in_place import check_last_update
 from grampus.sdk.tracing.observing.library_calls import call_library, is_own
 from grampus.sdk.tracing.observing.type_tests import is_same
 from grampus.sdk.tracing.refs import (
@@ -42,6 +43,25 @@ def callee(function: Any) -> Any:
     if type(function) is functools.partial:
         return functools.partial(callee(function.func), *function.args, **function.keywords)
     return functools.partial(call_library, trace, function)
+
+
+def operand(value: object) -> object:
+    """Sees an object whose properties or operators may be about to run."""
+    if (trace := current_trace()) is not None:
+        trace.observer.observe_instance(value)
+    return value
+
+
+def updating(value: object) -> object:
+    """Gets the right side of a statement such as `a += b`, just before the operator runs."""
+    if (trace := current_trace()) is not None:
+        trace.last_operation = []
+    return operand(value)
+
+
+def updated(symbol: str) -> None:
+    if (trace := current_trace()) is not None:
+        check_last_update(trace, symbol)
 
 
 def is_(left: object, right: object) -> Any:

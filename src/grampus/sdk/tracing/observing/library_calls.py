@@ -50,6 +50,7 @@ def call_library(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -> A
     if text := changing_call(function):
         trace.warn(text)
     for each in (*args, *kwargs.values()):
+        trace.observer.observe_instance(each)
         if isinstance(each, types.FunctionType | types.MethodType):
             trace.observer.observe(each)
     if function in (map, filter) and args and args[0] is not None:

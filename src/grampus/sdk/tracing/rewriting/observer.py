@@ -29,6 +29,7 @@ class Observer:
         self._files: dict[str, Rewritten] = {}
         self._originals: dict[FunctionType, CodeType] = {}
         self._classes: set[type] = set()
+        self._instance_types: dict[int, type] = {}
         #: File and line of the `with` statements whose effect would be over before a run.
         self.managed: set[tuple[str, int]] = set()
 
@@ -56,6 +57,21 @@ class Observer:
         self._observe_class(kind)
         entry = kind.__init__ if kind is target else kind.__call__
         return isinstance(entry, FunctionType) and self._swap(entry)
+
+    def observe_instance(self, value: object) -> None:
+        """Rewrites the class of an object that may have been created before the trace."""
+        kind = type(value)
+        if id(kind) not in self._instance_types:
+            self._instance_types[id(kind)] = kind
+            file = getattr(sys.modules.get(getattr(kind, "__module__", "")), "__file__", None)
+            if isinstance(file, str) and file.endswith(".py") and self._is_the_users(file):
+                self._observe_class(kind)
+
+    def _is_the_users(self, file: str) -> bool:
+        if Path(file).parent == self._folder:
+            return True
+        is_installed = "/site-packages/" in file or "/dist-packages/" in file
+        return not is_installed and not file.startswith(_NOT_THE_USERS)
 
     def _observe_class(self, kind: type) -> None:
         """Properties and operators run without a visible call, so all methods are rewritten."""
@@ -88,10 +104,7 @@ class Observer:
 
     def _rewritten(self, file: str) -> Rewritten:
         if file not in self._files:
-            is_installed = "/site-packages/" in file or "/dist-packages/" in file
-            if Path(file).parent != self._folder and (
-                is_installed or file.startswith(_NOT_THE_USERS)
-            ):
+            if not self._is_the_users(file):
                 self._files[file] = Rewritten({}, [])
             else:
                 linecache.checkcache(file)

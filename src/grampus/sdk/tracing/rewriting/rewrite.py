@@ -20,6 +20,10 @@ from grampus.tasks.expressions import FUNCTIONS, METHOD_NAMES
 _HOOKS = "\0grampus hooks"
 _PURE_NAMES = METHOD_NAMES | {name.rpartition(".")[2] for name in FUNCTIONS} | {"isinstance"}
 _COMPARISONS = {ast.Is: "is_", ast.IsNot: "is_not", ast.In: "in_", ast.NotIn: "not_in"}
+_SYMBOLS = {
+    ast.Add: "+", ast.Sub: "-", ast.Mult: "*", ast.Div: "/", ast.FloorDiv: "//", ast.Mod: "%",
+    ast.Pow: "**", ast.MatMult: "@", ast.BitAnd: "&", ast.BitOr: "|", ast.BitXor: "^",
+}  # fmt: skip
 
 
 class Block(NamedTuple):
@@ -100,6 +104,30 @@ def _shape(target: ast.expr) -> Any:
     return "*" if isinstance(target, ast.Starred) else ""
 
 
+def _operand(node: ast.expr) -> ast.expr:
+    return node if isinstance(node, ast.Constant) else _hook("operand", node, node)
+
+
+def _observe_operands(node: ast.expr) -> None:
+    match node:
+        case ast.Attribute() | ast.Subscript():
+            node.value = _operand(node.value)
+        case ast.BinOp():
+            node.left, node.right = _operand(node.left), _operand(node.right)
+        case ast.Compare():
+            node.left, *node.comparators = map(_operand, (node.left, *node.comparators))
+
+
+def _update(node: ast.AugAssign) -> list[ast.stmt]:
+    """Returns the statements that replace one such as `a += b`."""
+    target = node.target
+    node.value = _hook("updating", node.value, node.value)
+    statements = [node, ast.Expr(_hook("updated", target, _SYMBOLS[type(node.op)]))]
+    if isinstance(target, ast.Name):
+        statements.insert(0, ast.Expr(_hook("operand", target, ast.Name(target.id, ast.Load()))))
+    return [ast.copy_location(each, node) for each in statements]
+
+
 class _Rewriter(ast.NodeTransformer):
     def __init__(self) -> None:
         self.blocks: list[Block] = []
@@ -114,6 +142,9 @@ class _Rewriter(ast.NodeTransformer):
             case ast.AnnAssign():  # Annotations may be kept as text.
                 node.value = node.value and self.visit(node.value)
                 return node
+            case ast.AugAssign() if type(node.op) in _SYMBOLS:
+                self.generic_visit(node)
+                return _update(node)
             case ast.If() | ast.While() | ast.Assert():
                 self._tests.add(node.test)
             case ast.BoolOp() | ast.UnaryOp() if node in self._tests:
@@ -142,6 +173,7 @@ class _Rewriter(ast.NodeTransformer):
         return _hook("choose", test, site, word, _hook("ask", test, site, test), *guarded)
 
     def _expression(self, node: ast.expr) -> ast.expr:
+        _observe_operands(node)
         match node:
             case ast.Call():
                 node.func = _hook("callee", node.func, node.func)
