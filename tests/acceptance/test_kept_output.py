@@ -117,8 +117,8 @@ def test_one_task_cannot_crowd_out_the_warnings_of_another(run_tasks):
     assert (run.warnings[10].count, run.warnings[11].task) == (5, "b")
 
 
-def test_a_job_leaves_its_new_files_on_the_worker(ground):
-    done = ground.cli("submit", "--no-folder", "--", "touch", "ckpt.pt")
+def test_a_job_that_keeps_nothing_leaves_its_new_files_on_the_worker(ground):
+    done = ground.cli("submit", "--max-kept", "0", "--no-folder", "--", "touch", "ckpt.pt")
     assert done.returncode == 0
     assert (held_folder(done.stderr) / "ckpt.pt").exists()
 
