@@ -212,3 +212,17 @@ def by_hash():
 """
     run = client.start(ground.write("by_hash.py", text), wait=True)
     assert "can't refer to stored results" in run.reason
+
+
+@pytest.mark.parametrize("format", [1, 2])
+def test_your_working_copy_has_the_shared_code_of_its_project(ground, client, tmp_path, format):
+    for folder in ("flows", "src"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "grampus.yaml").write_text(f"project: shop\nformat: {format}\n")
+    (tmp_path / "src/rates.py").write_text("RATE = 0")
+    text = "import rates" + SALES.replace("DIVISOR", "rates.RATE").replace("sales", "shop")
+    (tmp_path / "flows/shop.py").write_text(text)
+    ground.cli("run", "start", str(tmp_path / "flows/shop.py"), "--trial", "--wait")
+    (tmp_path / "src/rates.py").write_text("RATE = 10")
+    done = debug(ground, "last", "report", "--yes", "--code", tmp_path / "flows")
+    assert "returned 2.0" in done.stdout, done.stderr

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from grampus.cli.output import note, short_size
+from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
@@ -20,6 +21,7 @@ from grampus.errors import Refused
 from grampus.protocol import Invocation
 from grampus.sdk.client import Client
 from grampus.system.portable import IS_WINDOWS
+from grampus.system.project_root import find_root
 from grampus.tasks.launch import identity_variables, plan
 from grampus.tasks.spec import Input, Spec, encode_spec
 
@@ -65,6 +67,8 @@ def save_case(
     (folder / CODE).mkdir()
     if invocation.bundle is not None:
         _save_archive(client, invocation, "code", "", folder / CODE)
+    if code is not None:
+        task, code = _in_working_copy(task, code)
     root = str(code or folder / CODE)
     spec = Spec(
         run=invocation.run,
@@ -95,6 +99,18 @@ def save_case(
     text = _SCRIPT.format(variables=pprint.pformat(variables), cwd=os.path.join(root, cwd))
     (folder / "debug.py").write_text(text, encoding="utf-8")
     return folder / "debug.py"
+
+
+def _in_working_copy(task: Task, code: Path) -> tuple[Task, Path]:
+    """Returns the task and its folder, so that it finds the shared modules of its project."""
+    root = find_root(code)
+    if root is None or not isinstance(task.action, Python):
+        return task, code
+    if IMPORT_PATH in task.env:
+        return task, root
+    # Outside of format 2, a bundle has these modules beside the workflow.
+    path = ":".join(os.path.relpath(each, code) for each in (code, root, root / "src"))
+    return msgspec.structs.replace(task, env=task.env | {IMPORT_PATH: path}), code
 
 
 def _save_inputs(client: Client, invocation: Invocation, folder: Path) -> dict[str, Input]:
