@@ -54,6 +54,7 @@ def test_a_trial_reuses_results_and_leaves_production_alone(ground, client, fail
     assert "extract uses region" in refused.stderr
     done = ground.cli(*start, "--wait")
     assert done.returncode == 0, done.stderr
+    assert "reusing the results of extract." in done.stderr
     run = client.run("last")
     assert (run.trial, run.params, run.tick) == (True, {"region": "eu"}, failed.tick)
     assert client.result(run, "report") == 5

@@ -27,7 +27,7 @@ from grampus.cli.run.arguments import (
 from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
-from grampus.cli.run.parts import check_like, start_like
+from grampus.cli.run.parts import check_like, name_reused, start_like
 from grampus.cli.run.summary import (
     brief_reason,
     find_waits,
@@ -214,6 +214,8 @@ def start(
             from grampus.cli.publishing import warn_of_groups
 
             warn_of_groups(client, loaded or name, version)
+        if loaded is not None and first is not None:
+            name_reused(client, started.id)
         if not started.created:
             note(f"run {started.id} was already started by the same request")
         if tick is not None and not trial:

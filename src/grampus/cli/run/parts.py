@@ -86,6 +86,14 @@ def start_like(
     )
 
 
+def name_reused(client: Client, run: str) -> None:
+    """Says which tasks don't run, because an edit of their code would go unnoticed."""
+    names = [task.name for task in client.tasks(run) if task.reason.startswith("as in run")]
+    if names:
+        listed = ", ".join(names[:10]) + (", …" if len(names) > 10 else "")
+        note(f"reusing the results of {listed}. If you edited one of these, start --from there")
+
+
 def _chosen_params(client: Client, run: Run) -> dict[str, Any]:
     """Returns the params of a run without those that had the default of its workflow version. The
     server takes over the same ones."""
