@@ -211,3 +211,15 @@ def test_a_preview_shows_no_part_of_a_secret(store, monkeypatch):
     monkeypatch.setattr(secret_values, "_held", secret_values.SecretValues({"secrets.k": SECRET}))
     # NumPy stores text as UTF-32, so only the preview could reveal it.
     assert b"correct" not in store(np.array([SECRET, "x" * 45 + SECRET])).read_bytes()
+
+
+def test_the_newest_file_of_a_returned_folder_stays_the_newest(store):
+    names = ["e2", "e9", "e10", "e1"]
+    for second, name in enumerate(names):
+        Path("out", name).mkdir(parents=True)
+        Path("out", name, "weights").touch()
+        for path in f"out/{name}/weights", f"out/{name}":
+            os.utime(path, (second, second))
+    folder = ResultReader().read_input(None, str(store(Path("out"))))
+    assert [each.name for each in sorted(folder.iterdir(), key=os.path.getmtime)] == names
+    assert [each.parent.name for each in sorted(folder.glob("*/*"), key=os.path.getmtime)] == names

@@ -43,6 +43,7 @@ class CarriedFiles:
         #: Each path in the result, with its name in the archive; "" if it stays a plain path.
         self.names: dict[Path, str] = {}
         self._members: dict[str, tuple[str, int, int]] = {}
+        self._changed: dict[str, int] = {}
         #: Takes the place of the archive among the buffers of the pickle.
         self.placeholder = pickle.PickleBuffer(bytearray(1))
 
@@ -71,6 +72,7 @@ class CarriedFiles:
             _refuse(name, "it is a link or a special file. Copy or delete it")
         mode = stat.S_IFMT(status.st_mode) | 0o600 | status.st_mode & stat.S_IXUSR
         self._members[name] = path, 0 if is_folder else status.st_size, mode
+        self._changed[name] = status.st_mtime_ns
         if len(self._members) > MAX_KEPT_FILES + 1:
             _refuse(name, f"a result can have {MAX_KEPT_FILES:,} files. Put them into an archive")
 
@@ -91,15 +93,22 @@ class CarriedFiles:
 
     def archive(self) -> tuple[int, Iterator[bytes]]:
         """Returns the size and the bytes of the archive."""
-        members = sorted((name, size, mode) for name, (_, size, mode) in self._members.items())
+        # Only the order of the timestamps is kept, so that equal files give an equal result, which
+        # the cache recognizes.
+        ages = {}
+        for are_folders in (True, False):
+            names = [n for n, each in self._members.items() if stat.S_ISDIR(each[2]) == are_folders]
+            names.sort(key=lambda name: (self._changed[name], name), reverse=True)
+            ages.update({name: age for age, name in enumerate(names)})
+        members = sorted((name, *each[1:], ages[name]) for name, each in self._members.items())
         index = json.dumps(members).encode()
 
         def pieces() -> Iterator[bytes]:
-            for name, _, _ in members:
+            for name, *_ in members:
                 yield from self._content(name)
             yield index + len(index).to_bytes(8)
 
-        return sum(size for _, size, _ in members) + len(index) + 8, pieces()
+        return sum(size for _, size, *_ in members) + len(index) + 8, pieces()
 
     def _content(self, name: str) -> Iterator[bytes]:
         path, left, mode = self._members[name]
@@ -172,8 +181,9 @@ class Archive:
     def __init__(self, data: bytearray | memoryview) -> None:
         self._data = view = memoryview(data)
         self._members = json.loads(bytes(view[-8 - int.from_bytes(view[-8:]) : -8]))
-        self._starts = [0, *accumulate(size for _, size, _ in self._members)]
+        self._starts = [0, *accumulate(size for _, size, *_ in self._members)]
         self.folder = DESTINATION.get(TEMPORARY).new_folder()
+        self._now_ns = self.folder.stat().st_mtime_ns
 
     def unpack(self, name: str) -> None:
         """Writes a file, or a folder with its content."""
@@ -181,7 +191,7 @@ class Archive:
         own, first, end = (bisect_left(self._members, [name + tail]) for tail in ("", "/", "0"))
         unpacked = UNPACKED.get(str(self.folder), set())
         for number in (own, *range(first, end)):
-            member, size, mode = self._members[number]
+            member, size, mode, _ = self._members[number]
             path, start = self.folder / member, self._starts[number]
             (path if stat.S_ISDIR(mode) else path.parent).mkdir(parents=True, exist_ok=True)
             if not path.exists():
@@ -190,6 +200,10 @@ class Archive:
                 path.write_bytes(self._data[start : start + size])
                 path.chmod(stat.S_IMODE(mode))
                 unpacked.add(member)
+        for number in (own, *range(first, end)):
+            member, *_, age = self._members[number]
+            changed = self._now_ns - age * 1_000_000
+            os.utime(self.folder / member, ns=(changed, changed))
 
 
 def restore_path(archive: Archive, name: str) -> Path:
