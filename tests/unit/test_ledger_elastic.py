@@ -25,7 +25,7 @@ from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     DrainWorker,
     EndWorkerSession,
-    OpenWorkerSession,
+    OpenWorkerSession2,
     Refusal,
     Retain,
     pack_definition,
@@ -63,7 +63,7 @@ class Fleet(FlowWorld):
 
     def register(self, name):
         session = self.do(
-            OpenWorkerSession(self.now, name, name, "m", "b", True, "spot", 1, name, True)
+            OpenWorkerSession2(self.now, name, name, "m", "b", True, "spot", 1, name, True, 8, 0, 0)
         )
         self.pending.append(WorkerConnected(session, definitions=9))
         self.turn()
@@ -164,7 +164,7 @@ def test_a_run_names_logs_that_were_not_uploaded():
     session = fleet.come("x")
     fleet.end("a")
     asyncio.run(fleet.departures.warn_of_unsent_logs(session, [1]))
-    assert "x left before it could upload" in fleet.warnings()[0]
+    assert "were lost with the ephemeral worker x" in fleet.warnings()[0]
 
 
 def test_a_worker_stays_if_it_keeps_an_attempt_has_returned_or_is_permanent():
@@ -239,3 +239,21 @@ def test_demand_counts_replicas_and_running_tasks():
         assert (demand["g"], demand["spot"]) == (Demand(2), Demand(1, 1))
     fleet.end("a")
     assert read_demand(fleet.queries(), fleet.now)["spot"] == Demand()
+
+
+@pytest.mark.parametrize("lease", [-1, None])
+def test_a_replica_does_not_keep_a_vanished_worker_listed(lease):
+    fleet = Fleet()
+    session = fleet.come("x")
+    fleet.end("a")
+    main = task("main", group="spot", slots=0, lease=lease, endpoint=Endpoint())
+    web = Workflow("web", (main,), service=Service(exclusive=lease is None))
+    fleet.do(ApplyService(fleet.now, "web", 3, pack_definition(web.content()), 1, "ann"))
+    fleet.turn()
+    assert fleet.queries().workers()[1].endpoints == 1
+    fleet.pending.append(WorkerGone(session))
+    fleet.wait()
+    assert fleet.listed() == ["w1"]
+    assert read_demand(fleet.queries(), fleet.now)["spot"] == Demand(1)
+    fleet.come("y")
+    assert fleet.queries().workers()[1].endpoints == 1

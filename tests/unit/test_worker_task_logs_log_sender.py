@@ -427,3 +427,14 @@ def test_a_file_that_cannot_be_written_stops_nothing(tmp_path: Path) -> None:
     logs = UnsentLogs(tmp_path)
     logs.add(UnsentStream(7, 1, "r/t.1", "stdout", 5, False, 9))
     assert logs.take() == []
+
+
+@pytest.mark.parametrize(("size", "incomplete"), [(10, ()), (HEAD_BYTES + TAIL_BYTES + 1, (1,))])
+@looped
+async def test_it_knows_what_only_this_machine_has(machine: Machine, size, incomplete) -> None:
+    machine.start()
+    machine.write("x" * size)
+    machine.end()
+    assert (machine.sender.unsent(), machine.sender.incomplete()) == ({1}, (1,))
+    await machine.sender._send_new()
+    assert (machine.sender.unsent(), machine.sender.incomplete()) == (set(), incomplete)

@@ -24,7 +24,6 @@ from grampus.clock import SystemClock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.errors import GrampusError, Refused
 from grampus.protocol import Message, ReadLog
-from grampus.protocol.session import MAX_RESULTS
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.system.side_work import keep_running
@@ -448,7 +447,7 @@ class Worker:
             )
         await self._log_sender.finish(LAST_LOGS_TIMEOUT_S)
         until = loop.time() + (EPHEMERAL_LOGS_TIMEOUT_S if self._is_ephemeral else 0)
-        while self._log_sender.unsent() and loop.time() < until:  # noqa: ASYNC110
+        while self._log_sender.unsent() and not self.rejected_ms() and loop.time() < until:  # noqa: ASYNC110
             await asyncio.sleep(0.1)
         await self._end_session()
         self._stopped.set()
@@ -470,9 +469,9 @@ class Worker:
         the worker as unreachable, which differs only in what is displayed."""
         session, known = self._core.session, self.registered.is_set()
         if self._link is not None and session is not None and known and self._core.idle:
-            unsent = sorted(self._log_sender.unsent())[:MAX_RESULTS] if self._is_ephemeral else []
+            unsent = self._log_sender.incomplete() if self._is_ephemeral else ()
             try:
-                await self._link.end_session(session, LEAVE_TIMEOUT_S, tuple(unsent))
+                await self._link.end_session(session, LEAVE_TIMEOUT_S, unsent)
             except GrampusError as error:
                 log.warning("the server could not be informed of the stop: %s", error)
 

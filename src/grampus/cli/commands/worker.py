@@ -268,7 +268,7 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
             return
         waiting = client.resource_queue()
     if not workers:
-        note("no worker has registered yet")
+        note("there are no workers")
         return
     now = SystemClock().now()
     rows = []

@@ -15,9 +15,12 @@ from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.measures import read_pools, read_ready
 from grampus.ledger.runs.queries.queries import RunQueries
 
+#: A replica on a silent or draining worker is left out, because its replacement counts.
 _RUNNING = f"""
 SELECT r.workflow, r.version, min(a.task), count(*)
-FROM attempt a INDEXED BY attempt_live CROSS JOIN run r ON r.id = a.run WHERE a.ended IS NULL
+FROM attempt a INDEXED BY attempt_live CROSS JOIN run r ON r.id = a.run
+CROSS JOIN session s ON s.id = a.session
+WHERE a.ended IS NULL AND (a.slots > 0 OR (s.silent IS NULL AND NOT s.draining))
 GROUP BY r.workflow, r.version, a.task / {FIRST_ELEMENT}, min(a.task, {FIRST_ELEMENT})
 """
 _LARGEST = """

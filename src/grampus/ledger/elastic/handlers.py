@@ -9,7 +9,6 @@ from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetLea
 from grampus.ledger.elastic.queries import UNUSED_SESSION, ephemeral_name, has_vanished, read_drain
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.apply.worker_sessions import end_session
 from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, LoseAttempts
 from grampus.ledger.runs.events import AttemptFinished
 from grampus.ledger.subject import Handlers, Subject, after, on_events
@@ -18,12 +17,14 @@ from grampus.ledger.subject import Handlers, Subject, after, on_events
 MAX_SIZES = 2_000
 
 
-def forget_worker(tx: RunTransaction, command: ForgetWorker) -> str | Refusal:
+def forget_worker(handlers: Handlers, tx: RunTransaction, command: ForgetWorker) -> str | Refusal:
     if not has_vanished(tx.db, command.name, command.registered):
         return Refusal("conflict", f"{command.name} is not an ephemeral worker that has vanished")
     sql = "SELECT id FROM session WHERE name = ? AND ended IS NULL"
     if (session := tx.db.value(sql, (command.name,))) is not None:
-        end_session(tx, EndWorkerSession(command.at, session, "its worker has vanished"))
+        handlers[EndWorkerSession](
+            tx, EndWorkerSession(command.at, session, "its worker has vanished")
+        )
     _forget(tx, command.name)
     return "forgotten"
 
@@ -93,7 +94,6 @@ def remember_drain(tx: RunTransaction, command: DrainWorker, answer: object) -> 
 EPHEMERAL = Subject(
     ELASTIC_VERSION,
     commands={
-        ForgetWorker: forget_worker,
         DeleteSessions: delete_sessions,
         SetWorkerSize: set_worker_size,
     },
@@ -103,4 +103,4 @@ EPHEMERAL = Subject(
         after(remember_drain, DrainWorker),
     ],
 )
-LEAVING = Subject(ELASTIC_VERSION, contains={SetLeaving: set_leaving})
+LEAVING = Subject(ELASTIC_VERSION, contains={SetLeaving: set_leaving, ForgetWorker: forget_worker})

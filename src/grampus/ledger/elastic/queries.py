@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from grampus.domain.cluster.lease import KEEP
 from grampus.ledger.apply_versions import ELASTIC_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
@@ -13,11 +14,13 @@ UNUSED_SESSION = """
 forgotten = 1 AND id < (SELECT max(id) FROM session)
 AND NOT EXISTS (SELECT 1 FROM attempt WHERE attempt.session = session.id)
 """
-_VANISHED = """
+#: Kernels and most replicas have no lease, so they would keep their worker listed forever.
+_VANISHED = f"""
 SELECT e.name, coalesce(s.registered, 0)
 FROM ephemeral_worker e LEFT JOIN session s ON s.name = e.name AND s.ended IS NULL
-WHERE (s.id IS NULL OR s.silent IS NOT NULL) AND NOT EXISTS (
-    SELECT 1 FROM attempt a INDEXED BY attempt_live WHERE a.session = s.id AND a.ended IS NULL)
+WHERE (s.id IS NULL OR s.silent IS NOT NULL AND (
+    SELECT count(*) = s.running_endpoints AND total(a.lease != {KEEP}) = 0
+    FROM attempt a INDEXED BY attempt_live WHERE a.session = s.id AND a.ended IS NULL))
 """
 _NEWEST = """
 SELECT s.grp, max(s.id), (SELECT size FROM worker_size z WHERE z.grp = s.grp)
@@ -57,7 +60,7 @@ def ephemeral_name(db: Database, session: int) -> str:
 
 def list_vanished(db: Database) -> list[tuple[str, int]]:
     """Returns the arguments of `ForgetWorker` for the ephemeral workers that are silent or have
-    never registered, and have no live attempts."""
+    never registered, and have no live attempts but endpoints without a lease."""
     return [(name, registered) for name, registered in db.query(f"{_VANISHED} ORDER BY e.name")]
 
 

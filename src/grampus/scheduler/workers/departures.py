@@ -37,7 +37,10 @@ class Departures:
         if not numbers or not self._queries.has_version(ELASTIC_VERSION):
             return
         if name := ephemeral_name(self._queries.database, session):
-            text = f"the ephemeral worker {name} left before it could upload all logs and metrics"
+            text = (
+                f"some logs or metrics were lost with the ephemeral worker {name}: they were too"
+                " long for the servers, or could not be uploaded in time"
+            )
             now = self._clock.now()
             await self._proposer.propose(
                 *(AnnotateAttempt(now, session, n, warnings=(text,), image="") for n in numbers)

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -26,6 +27,7 @@ from grampus.clock import Clock
 from grampus.errors import GrampusError
 from grampus.protocol import LogChunk, LogPart, LogsStored, Message, PutLogs, ReadLog
 from grampus.protocol.logs import HEAD_BYTES, MAX_MESSAGE_BYTES, MAX_PART_BYTES, TAIL_BYTES, Stream
+from grampus.protocol.session import MAX_RESULTS
 from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.process.warden_messages import Ended
@@ -126,6 +128,8 @@ class LogSender:
         #: Streams of ended attempts, the oldest first. They leave when everything was sent.
         self._ended: dict[tuple[int, str], _Stream] = {}
         self._unsent = unsent
+        #: Session and number of the last attempts whose output the servers will never get in full.
+        self._partial: deque[tuple[int | None, int]] = deque(maxlen=MAX_RESULTS)
         self._has_failed = asyncio.Event()
         self._busy = asyncio.Lock()
 
@@ -152,6 +156,8 @@ class LogSender:
                 # short attempt.
                 stream.is_done = True
                 self._ended[key] = stream
+                if stream.written > HEAD_BYTES + TAIL_BYTES:
+                    self._partial.append((session, notice.n))
                 if session is not None:
                     self._unsent.add(_to_remember(stream, session))
                 if has_failed:
@@ -160,6 +166,7 @@ class LogSender:
             log.warning("the servers get output too slowly: that of old attempts stays here only")
             for oldest in list(self._ended)[:MAX_ENDED]:
                 del self._ended[oldest]
+                self._partial.append((session, oldest[0]))
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -180,6 +187,11 @@ class LogSender:
     def unsent(self) -> set[int]:
         """Returns the numbers of the ended attempts whose output is still to be sent."""
         return {n for n, _ in self._ended}
+
+    def incomplete(self) -> tuple[int, ...]:
+        """Returns the numbers of the last attempts with output that only this machine has."""
+        partial = {n for session, n in self._partial if session == self._current_session()}
+        return tuple(sorted(partial | self.unsent())[-MAX_RESULTS:])
 
     async def finish(self, within: float) -> None:
         """Sends the remaining output of ended attempts, because this worker stops. Takes at most
@@ -356,6 +368,7 @@ class LogSender:
                 "%s of %s stays on this machine only: the servers have asked %d times for what "
                 "follows byte %d", stream.name, stream.stem, stream.returns, position,
             )  # fmt: skip
+            self._partial.append((stream.session, stream.n))
             self._ended.pop((stream.n, stream.name), None)
 
 
