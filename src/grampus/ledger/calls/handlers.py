@@ -173,7 +173,8 @@ def move_drivers(tx: RunTransaction, events: list[object]) -> None:
         if not (isinstance(event, WorkerDraining) and event.draining):
             continue
         for (run,) in tx.db.query(
-            "SELECT run FROM attempt WHERE session = ? AND ended IS NULL AND slots = 0 ORDER BY n",
+            "SELECT run FROM attempt INDEXED BY attempt_live"
+            " WHERE session = ? AND ended IS NULL AND slots = 0 ORDER BY n",
             (event.session,),
         ):
             if found := _find_dynamic(tx, run):

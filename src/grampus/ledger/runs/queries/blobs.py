@@ -29,13 +29,15 @@ def read_referenced_blobs(db: Database, tables: Sequence[str], hashes: list[str]
 
 def read_named_blobs(db: Database, tables: Sequence[str], after: str, limit: int) -> list[str]:
     """Returns all blobs that are still needed, in order, beginning after the hash `after`."""
-    more = "".join(f" UNION SELECT hash FROM {t} WHERE hash > ?1" for t in tables)
+    more = "".join(
+        f" UNION SELECT hash FROM {t} WHERE hash > ?1 AND hash != '{EXPIRED_FILES}'" for t in tables
+    )
     rows = db.query(
         "SELECT blob FROM output WHERE blob > ?1"
         " UNION SELECT v.bundle FROM workflow_version v JOIN workflow w ON w.name = v.name"
         " WHERE v.bundle > ?1 AND (w.deleted = 0 OR EXISTS"
         " (SELECT 1 FROM run r WHERE r.workflow = v.name AND r.version = v.version))"
         f"{more} ORDER BY 1 LIMIT ?2",
-        (max(after, EXPIRED_FILES), limit),
+        (after, limit),
     )
     return [row[0] for row in rows]
