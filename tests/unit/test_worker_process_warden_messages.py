@@ -90,7 +90,7 @@ LAUNCH = Launch(
         (StillAlive(1), ["struggling", 1]),
         (ModuleReady(), ["prepared"]),
         (Declined("why"), ["declined", "why"]),
-        (ForkShim("/a", 3, 4096, "i/3"), ["rise", "/a", 3, 4096, "i/3"]),
+        (ForkShim("/a", 3, 4096, "i/3"), ["rise", "/a", 3, 4096, "i/3", "pid-namespace", ""]),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, msgspec.Struct) else "",
 )
@@ -98,6 +98,11 @@ def test_encodes_messages_as_earlier_releases(message: msgspec.Struct, encoded: 
     data = msgspec.msgpack.encode(message)
     assert msgspec.msgpack.decode(data) == encoded
     assert msgspec.msgpack.decode(data, type=type(message)) == message
+
+
+def test_an_earlier_warden_gets_shims_with_pid_namespaces():
+    request = msgspec.convert(["rise", "/a", 3, 4096, "i/3"], type=ForkShim)
+    assert request.containment == "pid-namespace"
 
 
 def test_a_warden_without_endpoints_is_understood() -> None:
