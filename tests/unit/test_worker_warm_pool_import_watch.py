@@ -40,6 +40,7 @@ def asked(folder: Path, source: str, monkeypatch: pytest.MonkeyPatch) -> str:
         ("import os; HERE = 'GRAMPUS_TASK' in os.environ", "GRAMPUS_TASK"),
         ("import tempfile; FOLDER = tempfile.gettempdir() and tempfile.mktemp()", "getpid"),
         ("import random; SALT = random.randint(1, 9)", "getrandbits"),
+        ("import random; random.seed(42)", "random.seed"),
         ("import random; CHANCE = random.Random()", "random.seed"),
     ],
 )
@@ -55,6 +56,7 @@ def test_finds_volatile_calls(
         ("import pandas as pd; TODAY = pd.Timestamp.today().normalize()", "today"),
         ("import pandas as pd\ndef now(): return pd.Timestamp('now')\nNOW = now()", "now"),
         ("import numpy as np; DAY = np.datetime64('today')", "today"),
+        ("import numpy as np; np.random.seed(42)", "numpy.random"),
         ("import numpy as np; NOISE = np.random.random()", "numpy.random"),
         ("import numpy as np; DAYS = np.random.default_rng(5).random(3)", ""),
         ("import pandas as pd\ndef today(): return pd.Timestamp.today()", ""),

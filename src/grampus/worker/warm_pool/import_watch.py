@@ -37,8 +37,8 @@ _GET_VARIABLE = type(os.environ).__getitem__.__code__
 #: `pandas.Timestamp.now()`, and `numpy.datetime64("now")`.
 _CLOCK_WORDS = frozenset(("now", "today", "utcnow"))
 _CLOCK_OWNERS = frozenset(("Timestamp", "Period", "to_datetime", "datetime64"))
-#: Positions of numpy's global generator before its first use; the second one is that after seeding.
-_UNUSED_POSITIONS = (623, 624)
+#: The position of numpy's global generator until it is used or given a seed.
+_UNUSED_POSITION = 623
 _LOADER: Any = SourceFileLoader
 _READ_EVENTS = ("open", "os.listdir", "os.scandir")
 #: Time of the last change in ns, size in bytes, and inode; None if the file does not exist.
@@ -66,7 +66,7 @@ class ImportWatch:
         #: A clock that the user's code names. It counts if no volatile call was seen.
         self._named = ""
         self._over = False
-        self._position = _UNUSED_POSITIONS[0]
+        self._position = _UNUSED_POSITION
 
     def __enter__(self) -> ImportWatch:
         run = SourceFileLoader.exec_module
@@ -89,7 +89,7 @@ class ImportWatch:
     def __exit__(self, *_: object) -> None:
         self._over = True
         del _LOADER.exec_module  # Restores the inherited method.
-        if _numpy_position() not in (self._position, *_UNUSED_POSITIONS):
+        if _numpy_position() not in (self._position, _UNUSED_POSITION):
             self._named = self._named or "numpy.random"
         self.volatile_call = self.volatile_call or self._named
 
@@ -99,9 +99,10 @@ class ImportWatch:
 
     def _on_profile_event(self, frame: FrameType, event: str, called: Any) -> None:
         if event == "call":
-            # Without a seed the generator chooses a random one.
+            # Without a seed the generator chooses a random one. A fork loses the global one's seed.
             if frame.f_code.co_name == "seed" and frame.f_globals.get("__name__") == "random":
-                if frame.f_locals.get("a") is None:
+                is_global = frame.f_locals.get("self") is frame.f_globals.get("_inst")
+                if is_global or frame.f_locals.get("a") is None:
                     self._record_call(frame, "random.seed")
             elif frame.f_code is _GET_VARIABLE:
                 if str(name := frame.f_locals.get("key")).startswith("GRAMPUS_"):
@@ -162,7 +163,7 @@ def _named_clock(code: CodeType) -> str:
 def _numpy_position() -> int:
     """Returns the position of numpy's global random number generator."""
     module = sys.modules.get("numpy.random")
-    return _UNUSED_POSITIONS[0] if module is None else int(module.get_state()[2])
+    return _UNUSED_POSITION if module is None else int(module.get_state()[2])
 
 
 def _is_random_draw(called: Any) -> bool:
