@@ -156,6 +156,8 @@ class WarmShim(Shim):
                 self._run_attempt(lambda: (spec, arguments, streams))
             return pid
         finally:
+            for name in start.env:
+                del os.environ[name]
             _signal.pthread_sigmask(_signal.SIG_SETMASK, ())
 
     def _run_preforked(self, sock: socket.socket) -> NoReturn:
