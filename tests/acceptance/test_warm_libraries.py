@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.node import Ground, until
-from tests.acceptance.test_warm import insist
 
 pytestmark = pytest.mark.faults
 
@@ -23,8 +22,20 @@ DRAW = np.random.random()
 OPEN = []
 print("imported")
 
+class Batch:
+    def __del__(self):
+        if "out" in vars(self):
+            save(self.out)
+
+BATCH = Batch()
+SUFFIX = ".batch"
+
+def save(out):
+    Path(out, RUN + SUFFIX).touch()
+
 @task
 def probe(out: str):
+    BATCH.out = out
     OPEN.append(gzip.open(f"{out}/{RUN}.gz", "wt"))
     OPEN[-1].write("never closed")
     np.log_file = open(f"{out}/{RUN}.txt", "w")
@@ -43,7 +54,6 @@ def flow(out: str):
 def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_path):
     ground, results = Ground(tmp_path), []
     with ground.up(slots=1), ground.client() as client:
-        insist(ground)
         client.apply(ground.write("flow.py", FLOW))
 
         def has_forked_twice():
@@ -53,6 +63,7 @@ def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_pa
             assert "".join(piece.text for piece in client.logs(run)) == "imported\nfrom C"
             assert gzip.decompress(Path(tmp_path, f"{run.id}.gz").read_bytes()) == b"never closed"
             assert Path(tmp_path, f"{run.id}.txt").read_text() == "held by a library"
+            assert Path(tmp_path, f"{run.id}.batch").exists()
             return sum(each["fork"] for each in results) == 2
 
         until(has_forked_twice)

@@ -11,6 +11,8 @@ import sys
 import sysconfig
 from collections.abc import Iterable
 from contextlib import suppress
+from pathlib import PurePath
+from types import FunctionType, ModuleType
 
 from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
@@ -19,6 +21,8 @@ from grampus.worker.warm_pool.import_watch import FileState, file_state
 #: The modules that the fork server has imported.
 _preloaded = set[str]()
 _fflush = ctypes.CDLL(None).fflush
+#: Values that hold nothing to close. Destructors and daemon threads may still read them.
+_KEPT = (str, bytes, int, float, PurePath, ModuleType)
 
 
 def import_libraries(imports: Iterable[str], bundle: str) -> str:
@@ -53,15 +57,21 @@ def finalize_modules(folder: str | None) -> None:
     the files and connections in them. The real exit would also take the libraries apart."""
     if not _preloaded:
         return  # This fork server has imported the user's module itself.
+    namespaces = []
     for name, module in reversed(list(sys.modules.items())):
         if name in _preloaded:
             continue
         with suppress(AttributeError):
             variables = object.__getattribute__(module, "__dict__")
             if str(variables.get("__file__")).startswith(f"{folder}/"):
-                for variable in reversed(list(variables)):
+                namespaces.append(variables)
+    # Functions and classes go last, because destructors call them.
+    for kept in ((*_KEPT, FunctionType, type), _KEPT):
+        for variables in namespaces:
+            for variable in reversed(list(variables)):
+                if not issubclass(type(variables.get(variable)), kept):
                     variables[variable] = None
-    gc.collect()
+        gc.collect()
     for each in gc.get_objects():  # Only those of this attempt: the others are frozen.
         if type(each) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
             with suppress(OSError, ValueError):
