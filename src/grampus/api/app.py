@@ -203,8 +203,8 @@ def create_app(
     for module in MODULES:
         app.router.routes.extend(module.router.routes)
     # Routes are matched one by one, and each cell of a notebook waits for the first of these.
-    # Anybody can send many requests to the second.
-    first = ("getFolderChanges", "login")
+    # Anybody can send many requests to the second. Each dynamic call waits for the third.
+    first = ("getFolderChanges", "login", "addCalls")
     app.router.routes.sort(key=lambda each: getattr(each, "operation_id", "") not in first)
     problems.install(app)
     ledger_tag.install(app)

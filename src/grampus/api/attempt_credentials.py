@@ -55,7 +55,8 @@ class AttemptCredentials:
         NoQuorum, and Unauthorized if it may use the path only with other methods."""
         headers, key = Headers(scope=scope), self._token.endpoint_key
         writes = scope["method"] not in ("GET", "HEAD")
-        attempt = await find_attempt(self._backend, key, headers.get("authorization", ""), writes)
+        authorization, is_call = headers.get("authorization", ""), scope["path"] == "/api/v1/calls"
+        attempt = await find_attempt(self._backend, key, authorization, writes, on_loop=is_call)
         if attempt is None:
             return None
         kind, name = CallerKind.TASK, f"run {attempt.run}"
@@ -106,7 +107,7 @@ def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
 
 
 async def find_attempt(
-    backend: Backend, key: bytes, authorization: str, writes: bool = False
+    backend: Backend, key: bytes, authorization: str, writes: bool = False, *, on_loop: bool = False
 ) -> LiveAttemptView | None:
     """Returns the live attempt whose credential is in the header `Authorization`, or None. `key` is
     the `auth.endpoints.endpoint_key`. Raises NoQuorum."""
@@ -114,11 +115,12 @@ async def find_attempt(
     found = read_attempt_credential(key, text.strip())
     if found is None or scheme.lower() != "bearer":
         return None
-    attempt = None if writes else await backend.reads.query(RunQueries.live_attempt, *found)
+    query = backend.reads.query_on_loop if on_loop else backend.reads.query
+    attempt = None if writes else await query(RunQueries.live_attempt, *found)
     if attempt is None:
         # This server can be behind the one that has started the attempt, or has ended it.
         await backend.barrier()
-        attempt = await backend.reads.query(RunQueries.live_attempt, *found)
+        attempt = await query(RunQueries.live_attempt, *found)
     return attempt
 
 

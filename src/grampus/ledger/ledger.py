@@ -26,6 +26,7 @@ from grampus.errors import Diverged, FolderError, Outdated, VersionMismatch
 from grampus.ledger import versions
 from grampus.ledger.actor import without_actor
 from grampus.ledger.batch import Batch
+from grampus.ledger.calls.commands import is_few_calls
 from grampus.ledger.checksum import checksum
 from grampus.ledger.commands import COMMAND_TYPES, RaiseVersion, ReportChecksum, TakeChecksum
 from grampus.ledger.keys.commands import is_small_key_command
@@ -345,7 +346,7 @@ class Ledger:
                 graph = self._graphs.peek(command.workflow, command.version)
                 tasks = MAX_LIGHT_COMMANDS if graph is None else len(graph.tasks)
                 budget -= SMALL_CHANGES_PER_COMMAND * (1 + tasks)
-            elif is_attempt_command(data):
+            elif is_attempt_command(data) or is_few_calls(data):
                 budget -= SMALL_CHANGES_PER_COMMAND
             elif is_small_key_command(data):
                 budget -= 1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.calls import Changes
@@ -15,3 +16,14 @@ class AddCalls(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     #: The fencing token of the driver's attempt.
     token: int
     changes: Changes
+
+
+#: What follows the length of the array in an encoded `AddCalls`.
+_TAG = msgspec.msgpack.encode(AddCalls.__struct_config__.tag)
+#: Enough for a few calls with small arguments.
+_FEW_CALLS_BYTES = 512
+
+
+def is_few_calls(data: bytes) -> bool:
+    """Returns True if an encoded command is an `AddCalls` that is quick to apply."""
+    return len(data) <= _FEW_CALLS_BYTES and data.startswith(_TAG, 1)

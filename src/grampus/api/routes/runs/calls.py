@@ -129,9 +129,10 @@ def _refuse_references(start: bytes) -> None:
 async def _exchange(state: AppState, run: str, token: int, asked: Exchange) -> HistoryPage:
     backend = state.backend
 
-    async def read() -> HistoryPage:
+    async def read(is_short: bool = False) -> HistoryPage:
         known = asked.known_calls, asked.known_outcomes
-        page = await backend.reads.query(read_page, run, token, *known)
+        query = backend.reads.query_on_loop if is_short else backend.reads.query
+        page = await query(read_page, run, token, *known)
         if page is None:
             raise Refused(_NO_DRIVER)
         return page
@@ -153,7 +154,7 @@ async def _exchange(state: AppState, run: str, token: int, asked: Exchange) -> H
         left = WAIT_S if due is None else (due - backend.clock.now() + 1) / 1000
         if not await waiter.wait(min(left, WAIT_S)) and left < WAIT_S:
             await _add(backend, run, token, Changes())  # This ends the timer.
-        return await read()
+        return await read(is_short=len(asked.changes.calls) == 1)
 
 
 async def _add(backend: Backend, run: str, token: int, changes: Changes) -> tuple[int, int | None]:

@@ -60,6 +60,12 @@ class RunReaders:
             self._pool, lambda: query(self._queries(), *args, **kwargs)
         )
 
+    async def query_on_loop(
+        self, query: Callable[Concatenate[RunQueries, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
+        """Like `query`, for a few rows by their keys, which take less time than waking a thread."""
+        return query(self._queries(), *args, **kwargs)
+
     async def query_with_retries(
         self, query: Callable[Concatenate[RunQueries, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
