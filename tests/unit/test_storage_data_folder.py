@@ -101,7 +101,9 @@ def test_a_copy_is_refused_until_a_person_says_that_the_original_is_gone(tmp_pat
     file.write_text("".join(x for x in lines if not x.startswith(("machine", "place"))))
     with take(copy) as adopted, take(path) as original:
         assert adopted.identity.node == original.identity.node
-    take(copy).close()
+        assert adopted.identity.bucket_folder("h") != original.identity.bucket_folder("h") == "h"
+    with take(copy) as restarted:
+        assert restarted.identity == adopted.identity
     with pytest.raises(FolderError, match="copy from another machine"):
         take(copy, machine="m2")
 

@@ -143,7 +143,8 @@ class StandaloneNode:
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
         transfers = Transfers(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(),
-            ledger.history or folder.identity.history, config.bucket_file,
+            folder.identity.bucket_folder(ledger.history or folder.identity.history),
+            config.bucket_file,
         )  # fmt: skip
         self._bucket: BucketService = BucketService(
             transfers, SingleDisk(self._blobs), config.data / "snapshots", ledger.snapshot,

@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.errors import FolderCopied, FolderError
 from grampus.storage.generation import Generation
@@ -59,6 +60,12 @@ class Identity(Struct, frozen=True):
     #: start.
     machine: str
     place: str
+    #: A new id each time that a user makes a copy of the folder start. Empty in the original.
+    copy: str = ""
+
+    def bucket_folder(self, history: str) -> str:
+        """Returns where a single node keeps its objects. A copy must not delete the original's."""
+        return f"{history}-{self.copy}" if self.copy else history
 
     def toml(self) -> str:
         return (
@@ -66,7 +73,7 @@ class Identity(Struct, frozen=True):
             f"format = {FORMAT_VERSION}\n"
             f'cluster = "{self.cluster}"\nhistory = "{self.history}"\nnode = "{self.node}"\n'
             f'machine = "{self.machine}"\nplace = "{self.place}"\n'
-        )
+        ) + (f'copy = "{self.copy}"\n' if self.copy else "")
 
 
 class DataFolder:
@@ -105,6 +112,8 @@ class DataFolder:
                 else:
                     restore_privacy(path)
                     found = _read(path / _IDENTITY)
+                    if not (found.machine or found.place):
+                        found = replace(found, copy=_ids(entropy)[0])
                 identity = _settle(path, found, machine)
                 if _LOG in parts:
                     _check_log(path)
@@ -151,7 +160,7 @@ class DataFolder:
         """Changes the cluster to which the folder belongs, durably."""
         old = self.identity
         temporary = self.path / (_IDENTITY + ".new")
-        self.identity = _bind(temporary, Identity(cluster, history, old.node, old.machine, ""))
+        self.identity = _bind(temporary, replace(old, cluster=cluster, history=history))
         os.rename(temporary, self.path / _IDENTITY)
         _sync(self.path)
 
@@ -303,7 +312,7 @@ def _settle(path: Path, identity: Identity, machine: str) -> Identity:
             f" `place` from {file} and start again"
         )
     temporary = path / (_IDENTITY + ".new")
-    unbound = Identity(identity.cluster, identity.history, identity.node, machine, "")
+    unbound = replace(identity, machine=machine)
     bound = _bind(temporary, unbound)
     os.rename(temporary, file)
     return bound
@@ -315,7 +324,7 @@ def _bind(temporary: Path, identity: Identity) -> Identity:
     fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     try:
         place = _place(temporary.parent, temporary)
-        bound = Identity(identity.cluster, identity.history, identity.node, identity.machine, place)
+        bound = replace(identity, place=place)
         os.write(fd, bound.toml().encode())
         os.fsync(fd)
     finally:
