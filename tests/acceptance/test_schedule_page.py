@@ -1,4 +1,4 @@
-"""The sections of docs/schedules.md with commands, word by word, on a real node."""
+"""The sections of the scheduling guides with commands, word by word, on a real node."""
 
 from __future__ import annotations
 
@@ -15,12 +15,15 @@ import pytest
 from tests.acceptance.node import COMMAND, PATIENCE, Ground
 from tests.pages import comes_out, commands_of
 
-PAGE = (Path(__file__).parents[2] / "docs" / "schedules.md").read_text()
+PAGE = "".join(
+    (Path(__file__).parents[2] / "docs" / name).read_text()
+    for name in ("schedules.md", "guides/backfill.md", "guides/events.md")
+)
 
 
 @pytest.mark.faults
 @pytest.mark.skipif(shutil.which("curl") is None, reason="the page uses curl")
-@pytest.mark.parametrize(("title", "count"), [("Backfills", 4), ("Events and webhooks", 5)])
+@pytest.mark.parametrize(("title", "count"), [("Start a backfill", 4), ("Events and webhooks", 5)])
 def test_the_section_is_true(title: str, count: int, tmp_path: Path) -> None:
     section = PAGE.partition(f"\n## {title}\n")[2].partition("\n## ")[0]
     ground = Ground(tmp_path)

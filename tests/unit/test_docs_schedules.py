@@ -15,7 +15,10 @@ from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.sdk.local import run_local
 from tests.unit.deadline_world import HOUR, DeadlineWorld
 
-PAGE = (Path(__file__).parents[2] / "docs/schedules.md").read_text()
+PAGE = "".join(
+    (Path(__file__).parents[2] / "docs" / name).read_text()
+    for name in ("schedules.md", "guides/backfill.md", "guides/events.md")
+)
 
 
 def test_the_examples_load() -> None:
