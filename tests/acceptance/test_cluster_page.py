@@ -78,7 +78,7 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
 
 
 def test_the_page_about_clusters_is_true(shell: Shell) -> None:
-    page = PAGE.read_text()
+    page = PAGE.read_text() + PAGE.with_name("backup.md").read_text()
     for port, free in zip((8470, 8480, 8490), free_ports(3), strict=True):
         page = page.replace(f"127.0.0.1:{port}", f"127.0.0.1:{free}")
     commands = commands_of(page)
