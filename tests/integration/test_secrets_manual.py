@@ -46,6 +46,6 @@ def test_what_the_page_shows_comes_out(
 
 
 def test_the_program_of_the_page_runs(node: Node, capsys: pytest.CaptureFixture[str]) -> None:
-    (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+    (program,) = re.findall(r"```python\n(from grampus import Client.*?)```", PAGE, re.DOTALL)
     exec(compile(program, "secrets.md", "exec"), {})
     assert capsys.readouterr().out == "orders postgresql://etl:***@db.example.org/orders\n"

@@ -17,7 +17,7 @@ from grampus.sdk.loading.missing_code import files_of
 DOCS = Path(__file__).parents[2] / "docs"
 PAGES = {
     str(path.relative_to(DOCS)): path.read_text()
-    for pattern in ("start/*.md", "guides/*.md", "troubleshooting.md")
+    for pattern in ("start/*.md", "guides/*.md", "secrets.md", "troubleshooting.md")
     for path in sorted(DOCS.glob(pattern))
 }
 #: Page, file name and text of each block that names its file in its first line.
