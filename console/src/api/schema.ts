@@ -448,6 +448,12 @@ export interface components {
             /** @default null */
             prefix: string | null;
         };
+        DemandAnswer: {
+            group: string;
+            slots: number;
+            unfit: number;
+            workers: number;
+        };
         DeploymentAnswer: {
             dry_run: boolean;
             items: components["schemas"]["DeploymentChange"][];
@@ -2518,6 +2524,7 @@ export interface components {
             group: string;
             id: string;
             name: string;
+            reusable: boolean;
             /** @enum {string} */
             role: "server" | "worker";
             used: string | null;
@@ -2533,6 +2540,8 @@ export interface components {
             life: number;
             /** @default  */
             name: string;
+            /** @default false */
+            reusable: boolean;
             /**
              * @default server
              * @enum {string}
