@@ -55,7 +55,7 @@ def ground(tmp_path_factory):
         invitation = re.search(r"#invitation=(\S+)", added.stdout)
         assert invitation, added
         body = {"invitation": invitation[1], "password": PASSWORD}
-        httpx.post(f"{node.url}/api/v1/login", json=body).raise_for_status()
+        httpx.post(f"{node.url}/api/v1/login", json=body, timeout=60).raise_for_status()
         yield ground
 
 

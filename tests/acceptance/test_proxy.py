@@ -59,6 +59,7 @@ def laptop(tmp_path_factory):
                 f"{laptop.url}/api/v1/login",
                 json={"invitation": invitation, "password": PASSWORD},
                 verify=ssl.create_default_context(cafile=trusted),
+                timeout=60,
             ).raise_for_status()
             login = [*laptop.base_command, "login", laptop.url, "--user", "anna"]
             subprocess.run(login, env=laptop.env, input=PASSWORD, text=True, check=True)
