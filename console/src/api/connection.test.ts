@@ -17,3 +17,13 @@ test("the pause grows with each attempt, and stays the same between two of them"
   connection.answered()
   expect(connection.pause(100)).toBe(100)
 })
+
+test("the longest pause stays the same, so that no request restarts the timer of another", () => {
+  const pauses = []
+  for (let attempt = 0; attempt < 8; attempt++) {
+    connection.failed()
+    pauses.push(connection.pause(100))
+    vi.advanceTimersByTime(1_000)
+  }
+  expect(new Set(pauses.slice(3)).size).toBe(1)
+})

@@ -14,6 +14,8 @@ export interface Connection {
 const RETRY_AFTER_MS = [1_000, 2_000, 5_000, 10_000]
 /** A page sends several requests at once. Those that fail within this time are one attempt. */
 const SAME_ATTEMPT_MS = 500
+/** One per page: a pause that changed with each failure would keep restarting other timers. */
+const JITTER = 0.8 + 0.4 * Math.random()
 
 let state: Connection = { lostSince: null, outdatedBy: null }
 let lastAnswer = serverNow()
@@ -39,7 +41,7 @@ export const connection = {
     const now = Date.now()
     if (failures === 0 || now - lastFailure > SAME_ATTEMPT_MS) {
       const pause = RETRY_AFTER_MS[failures] ?? 10_000
-      retryAfter = pause * (0.8 + 0.4 * Math.random())
+      retryAfter = pause * JITTER
       failures += 1
       lastFailure = now
     }
