@@ -1,6 +1,7 @@
 """Dynamic runs in the ledger: replay, cancellation, retries, fencing and limits."""
 
 import asyncio
+import itertools
 
 import pytest
 
@@ -230,3 +231,13 @@ def test_drivers_wait_for_a_new_worker_and_leave_a_draining_one():
     world.do(DrainWorker(0, "w1", True, "ann"))
     assert world.task()[0] == "READY"
     assert [each.index for each in world.attempts.values()] == [element_index(1, 0)]
+
+
+def test_a_timer_is_as_long_as_written_on_a_slow_machine(monkeypatch):
+    expected = DynamicWorld(ranks)
+    expected.drive()
+    seconds = itertools.count()
+    monkeypatch.setattr(asyncio.BaseEventLoop, "time", lambda _: next(seconds))
+    slow = DynamicWorld(ranks)
+    slow.drive()
+    assert slow.ledger.checksum() == expected.ledger.checksum()

@@ -82,8 +82,13 @@ class _Loop(asyncio.SelectorEventLoop):
     def call_at(  # type: ignore[override]
         self, when: float, callback: Any, *args: Any, context: Any = None
     ) -> asyncio.TimerHandle:
-        handle = asyncio.TimerHandle(when, callback, args, self, context)
-        if when == math.inf:
+        return self.call_later(when - self.time(), callback, *args, context=context)
+
+    def call_later(  # type: ignore[override]
+        self, delay: float, callback: Any, *args: Any, context: Any = None
+    ) -> asyncio.TimerHandle:
+        handle = asyncio.TimerHandle(self.time() + delay, callback, args, self, context)
+        if delay == math.inf:
             return handle
 
         def fire() -> None:
@@ -94,7 +99,7 @@ class _Loop(asyncio.SelectorEventLoop):
             if not timer.has_failed and not self.is_closed():
                 self.call_soon(fire, context=context)
 
-        timer = self._timers[id(handle)] = self._start_timer(math.ceil((when - self.time()) * 1000))
+        timer = self._timers[id(handle)] = self._start_timer(math.ceil(delay * 1000))
         timer.callbacks.append(on_end)
         return handle
 
