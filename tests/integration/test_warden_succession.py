@@ -49,6 +49,11 @@ def test_attempts_outlive_their_worker_and_are_reported_to_the_next_one(
         go.touch()
         await ground.written(ground.file(1, "out"), "done")
         await ground.attach()
+        # The shim moves the log before it tells the warden, so the end may still be on its way.
+        await ground.ended(1)
+        ground.client.detach()
+        ground.said.clear()
+        await ground.attach()
         assert (ground.client.instance, ground.client.pid) == (instance, pid)
         known = {running.n: running for running in ground.client.running}
         assert sorted(known) == [1, 3, 4]
