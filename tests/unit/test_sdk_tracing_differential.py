@@ -165,6 +165,14 @@ def test_a_value_with_two_names_isnt_updated(tmp_path: Path, target, first, symb
         "show.options(when=make((1,)) == (1,))(1); show.options(when=make([1]) == (1,))(2)",
         "show.options(when=make(Decimal('1.0')) == Decimal('1.00'))(1)",
         "show.options(when=make(10) > Decimal(9))(1)",
+        "show.options(when=make(day) == '2026-01-02')(1); show.options(when=make(mode) != 'a')(2)",
+        "show.options(when=make({'p': root})['p'] == '/data')(1)",
+        "show.options(when=make((1,)) == [1])(1)",
+        "show.options(when=make(day) == make(str(day)))(2)",
+        "show.options(when=(n > 0) & ~(make(mode) == 'a'))(1)",
+        "x = make(None); show.options(when=x != None and x > 1)(1)",
+        "show.options(when=~make(1))(1); show.options(when=~n)(2)",
+        "show.options(when=make(1) & make(2))(1)",
         "show.options(when=make('a') == Mode.A)(1); show.options(when=mode == 'a')(2)",
         "show.options(when=day == make(str(day)))(1); show.options(when=root != '/data')(2)",
         "show.options(when=(make_date(day) == '2026-01-02') | (n > 5))(1)",
@@ -177,7 +185,7 @@ def test_idioms_of_format_2(tmp_path: Path, body: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "test", ["make(1) > n", "mode == Mode.A", "make_date(day) > day", "make(s) == 'a'"]
+    "test", ["make(1) > n", "mode == Mode.A", "make_date(day) > day", "~dry & (s == 'a')"]
 )
 def test_ordinary_conditions_add_no_task(tmp_path: Path, test: str) -> None:
     traced = trace(tmp_path, f"show.options(when={test})(1)", format_2=True)
@@ -220,3 +228,9 @@ def test_an_async_workflow_is_found_in_a_folder(tmp_path: Path) -> None:
     assert may_declare_workflow(tmp_path / "a.py")
     (tmp_path / "a.py").write_text("@DBOS.workflow()\nasync def crawl(): pass\n")
     assert not may_declare_workflow(tmp_path / "a.py")
+
+
+def test_branches_exclude_each_other_when_python_evaluates_them(tmp_path: Path) -> None:
+    branches = "[make.options(when=kind == each)(1) for each in 'ab']"
+    (problem,) = trace(tmp_path, f"kind = make(s); show({branches})", format_2=True).problems
+    assert mentions([problem], "either")

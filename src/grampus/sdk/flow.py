@@ -17,6 +17,8 @@ from datetime import date, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from msgspec.structs import replace
+
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.templates.references import ITEM
@@ -346,6 +348,8 @@ class WorkflowFunction(HasTarget):
             workflow = Workflow(self.name, ())
         elif not problems or trace.tasks:
             workflow, found = finish(workflow, trace.reader.places)
+            if trace.conditions and not found:
+                found = _check_branches(workflow, trace.conditions, trace.reader.places)
             is_consequence = trace.reader.consequence_filter()
             problems += [p for p in found if not (_is_known(p, problems) or is_consequence(p))]
         source = _source(self.__wrapped__)
@@ -392,6 +396,14 @@ def finish(workflow: Workflow, places: Mapping[str, Place]) -> tuple[Workflow, l
     from grampus.domain.validation import workflow as validation
 
     return validation.finish(workflow, places, with_strict_rules)
+
+
+def _check_branches(
+    workflow: Workflow, conditions: Mapping[str, str], places: Mapping[str, Place]
+) -> list[Problem]:
+    """Validates with `conditions` as templates, to find branches that exclude each other."""
+    tasks = [replace(task, when=conditions.get(task.name, task.when)) for task in workflow.tasks]
+    return finish(replace(workflow, tasks=tuple(tasks)), places)[1]
 
 
 def _source(function: Callable[..., Any]) -> str:

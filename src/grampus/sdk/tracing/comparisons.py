@@ -7,10 +7,19 @@ import enum
 import types
 from typing import Any
 
+from grampus.domain.templates.template import references
 from grampus.domain.templates.value_text import without_numpy
-from grampus.sdk.tracing.constants import values_in
+from grampus.sdk.tracing.constants import placeholders_in, values_in
 from grampus.sdk.tracing.recorder import hint_of
-from grampus.sdk.tracing.refs import Output, Reference, task_of, trace_of
+from grampus.sdk.tracing.refs import (
+    Condition,
+    Output,
+    ParamRef,
+    Reference,
+    expression_of,
+    task_of,
+    trace_of,
+)
 from grampus.tasks.annotations import UNIONS, parts
 from grampus.tasks.arguments import converter
 
@@ -18,8 +27,7 @@ _JSON_TYPES = (bool, int, float, str, list, dict)
 
 
 def compares_as_json(left: Reference, right: object) -> bool:
-    """A result without an annotation counts as JSON, because validation needs the templates to
-    find branches that exclude each other."""
+    """Returns False if JSON changes one of the types that are known."""
     if right is None:
         return True
     kinds = _types(left) | _types(right)
@@ -28,6 +36,32 @@ def compares_as_json(left: Reference, right: object) -> bool:
         if kind is datetime.date or isinstance(kind, enum.EnumMeta):
             return True
     return all(kind in _JSON_TYPES or converter(kind) is None for kind in kinds)
+
+
+def needs_python(operator: str, *operands: object) -> bool:
+    """Returns True if a template could give another answer for values that only the run knows."""
+    used = placeholders_in(operands)
+    if any(isinstance(each, Condition) and each.needs_python for each in used):
+        return True
+    values = [each for each in used if not isinstance(each, Condition)]
+    if operator in ("and", "or", "not"):
+        # On anything but booleans, `&`, `|` and `~` are bitwise.
+        values = [each for each in values if isinstance(each, ParamRef) or _is_result(each)]
+        return any(_hint(each) is not bool for each in values)
+    if operator not in ("==", "!=") and any(_types(each) <= {int, float} for each in operands):
+        return False
+    return any(_is_result(each) and not all(map(_is_scalar, _types(each))) for each in values)
+
+
+def _is_result(value: Reference) -> bool:
+    """Returns True for a value that comes from a Python task."""
+    tasks = references(f"{{{{ {expression_of(value)} }}}}")
+    names = {*tasks.outputs, *(name for group in tasks.either for name in group)}
+    return any(name in trace_of(value).functions for name in names)
+
+
+def _is_scalar(kind: Any) -> bool:
+    return kind in (bool, int, float, str, datetime.date) or isinstance(kind, enum.EnumMeta)
 
 
 def _types(value: object) -> set[Any]:

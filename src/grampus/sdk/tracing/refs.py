@@ -197,6 +197,7 @@ class Reference:
         # A reference of another workflow is found where the condition is used.
         owner = other._owner if isinstance(other, Reference) else self._owner
         condition = Condition(owner, f"{expression_of(self)} {operator} {operand}")
+        condition.needs_python = trace_of(self).needs_python(operator, self, other)
         return _with_tree(condition, _COMPARISONS[operator], self, other)
 
     def __lt__(self, other: object) -> Any:
@@ -231,6 +232,7 @@ class Reference:
             return apply(self, word if are_tests else f"{word}_", first, second)
         texts = (_within(part, word) for part in (first, second))  # type: ignore[arg-type]
         joined = Condition(self._owner, f" {word} ".join(texts), word)
+        joined.needs_python = trace_of(self).needs_python(word, first, second)
         return _with_tree(joined, f"{word}_", first, second)
 
     def __and__(self, other: object) -> Any:
@@ -249,7 +251,9 @@ class Reference:
         name = "not_" if _is_test(self) else "invert"
         if isinstance(self, Computed):
             return apply(self, name, self)
-        return _with_tree(Condition(self._owner, f"not {_within(self, 'not')}", "not"), name, self)
+        opposite = Condition(self._owner, f"not {_within(self, 'not')}", "not")
+        opposite.needs_python = trace_of(self).needs_python("not", self)
+        return _with_tree(opposite, name, self)
 
     __hash__ = None  # type: ignore[assignment]
     __add__, __radd__ = _operator("add"), _reflected("add")
@@ -395,12 +399,18 @@ class Condition(Reference):
     """Value of a comparison such as `score > 0.5`: an expression for the option `when` of a
     task."""
 
-    __slots__ = ("join",)
+    __slots__ = ("join", "needs_python")
 
     def __init__(self, owner: object, root: str, join: str = "") -> None:
         """`join`: the word that joins its parts; "" for a single comparison."""
         super().__init__(owner, root)
         self.join = join
+        #: A task evaluates it, because the template could give another answer.
+        self.needs_python = False
+
+    def short_circuit(self, word: str, other: Condition) -> Reference:
+        """Returns the condition for the keyword `and` or `or`."""
+        return _with_tree(self & other if word == "and" else self | other, word, self, other)
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):

@@ -119,6 +119,8 @@ class Trace:
         self.typed_params: set[str] = set()
         #: True if a param's type has answered `is` or `isinstance`, so that `when` may get a bool.
         self.has_settled_test = False
+        #: The templates of conditions that an added task evaluates, by task. Only for validation.
+        self.conditions: dict[str, str] = {}
         #: The left operand and the result of the latest operator, to check a `+=`.
         self.last_operation: list[Any] = []
         #: The params and outputs that a `+=` may have changed. Their expressions check for that.
@@ -219,6 +221,12 @@ class Trace:
         from grampus.sdk.tracing.comparisons import compares_as_json
 
         return self.strictness != "exact" or compares_as_json(left, right)
+
+    def needs_python(self, operator: str, *operands: object) -> bool:
+        """Returns True if a task has to evaluate a condition, although it has a template."""
+        from grampus.sdk.tracing.comparisons import needs_python
+
+        return self.strictness == "exact" and needs_python(operator, *operands)
 
     def _check_call(self, task: Task) -> None:
         for keyword in sorted(self.observer.open_blocks()):
@@ -326,8 +334,10 @@ class Trace:
             if isinstance(items, Computed):
                 items = self.record("list", items)
             raw["map"] = self.encode(items, f"{field}.map", function is None)
-        if isinstance(raw.get("when"), Computed):
-            raw["when"] = self.record("bool", raw["when"])
+        if isinstance(raw.get("when"), Condition) and raw["when"].needs_python:
+            self.conditions[name] = self.template_of(raw["when"], f"{field}.when")
+        if name in self.conditions or isinstance(raw.get("when"), Computed):
+            raw["when"] = self.record("bool", raw.get("when"))
         elif isinstance(raw.get("when"), bool) and self.has_settled_test:
             raw["when"] = "{{ true }}" if raw["when"] else "{{ false }}"
         if isinstance(raw.get("when"), Reference):

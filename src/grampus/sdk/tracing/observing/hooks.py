@@ -175,7 +175,7 @@ def choose(site: int, word: str, test: Any, *branches: object) -> Any:
     if len(trace_of(test).tasks) != task_count:
         return test._decide()
     if word != "if" and isinstance(test, Condition) and isinstance(branches[0], Condition):
-        return test & branches[0] if word == "and" else test | branches[0]
+        return test.short_circuit(word, branches[0])
     return apply(test, word, test, *branches)
 
 
