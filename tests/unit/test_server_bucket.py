@@ -12,7 +12,7 @@ from grampus.clock import SystemClock
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum, NotFound, Refused, ServerUnreachable, UsageError
-from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
+from grampus.ledger.bucket.commands import RecordObject, SetBucket, UnsetBucket
 from grampus.ledger.bucket.queries import read_setting, reported_problem
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.protocol import GetBlob, HasBlob
@@ -280,3 +280,21 @@ async def test_only_waiting_for_the_bucket_extends_the_time_to_fetch_an_input(ki
         limit.reschedule(due := limit.when() - 300)
         await needed.fetch_for(1, NeededBlob("a" * 64, "an input", ""))
         assert (limit.when() > due) == is_extended
+
+
+@looped
+async def test_clones_with_one_history_keep_each_others_objects(tmp_path):
+    async with serving(tmp_path) as original, serving(tmp_path) as clone:
+        shared = await original.transfers.find(await original.store())
+        clone.book.do(RecordObject(0, 1, shared.hash, shared.name, shared.size))
+        await original.store(LARGE + b"original")
+        await clone.store(LARGE + b"clone")
+        needed = original.objects()
+        await clone.store(LARGE + b"unused", referenced=False)
+        for server in [original, clone] * 10:
+            await server.clean_after(4)
+        assert original.objects() == needed
+        for _ in range(10):  # The clone is gone.
+            await original.clean_after(4)
+        assert len(original.objects()) == 2
+        assert len(list(original.bucket.glob("first/claims/*"))) == 1

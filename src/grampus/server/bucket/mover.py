@@ -27,6 +27,7 @@ from grampus.ledger.bucket.queries import (
 )
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.server.bucket.blobs import ServerDisks, TieredBlobs
+from grampus.server.bucket.claims import Claims, claim_key
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
 from grampus.storage.blob_threads import on_blob_thread
 
@@ -46,6 +47,7 @@ class Mover:
         self._query, self._now = transfers.query, transfers.clock.now
         #: When the bucket was last listed.
         self._listed = 0
+        self._claims = Claims(transfers.history)
 
     async def unmoved(self) -> AsyncIterator[str]:
         """Yields the large, referenced blobs on this disk that have no object."""
@@ -103,11 +105,17 @@ class Mover:
             if old := {each.hash: each.name for each in page if each.used <= now - UNUSED_MS}:
                 needed = set(await self._query(RunQueries.referenced_blobs, list(old)))
                 await self._retire(setting, [old[hash] for hash in old if hash not in needed])
+        if setting.has_objects and self._claims.is_due(now):
+            await self._claims.renew(await transfers.connect(setting.url), self._pages(), now)
+        claimed: set[bytes] | None = None
         while names := await self._query(retired_before, now - TRASH_MS):
             bucket = await transfers.connect(setting.url)
             await bucket.require_marker()
+            if claimed is None:
+                claimed = await self._claims.of_others(bucket, now)
             for name in names:
-                if name.startswith(transfers.prefix):
+                # A claimed object becomes an unrecorded one, so it is retired again later.
+                if name.startswith(transfers.prefix) and claim_key(name) not in claimed:
                     await bucket.delete(name)
             await transfers.commit(ForgetObjects(now, tuple(names)))
         if setting.active and self._listed <= now - UNUSED_MS:
