@@ -24,6 +24,7 @@ from msgspec import Struct
 from grampus.domain.run import BLOB_LIMIT, IN_MEMORY_LIMIT, OUTPUT_NOT_KEPT, Encoding
 from grampus.domain.values.layout import MAPPED
 from grampus.domain.values.references import REFERRING
+from grampus.domain.values.trailer import read_trailer
 from grampus.system.portable import BINARY
 from grampus.tasks.failure import TaskFailure, as_utf8
 
@@ -36,6 +37,8 @@ _MAGIC = b"\0grampus "
 NOTEBOOK_HEADER = _MAGIC + b"notebook\n"
 _KEY = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,127}\Z")
 _HEADER_LIMIT = 32
+#: The key by which an outline names a blob, in all spellings that JSON allows.
+_BLOB_KEY = re.compile(rb'"(?:i|\\u0069)(?:n|\\u006[eE])"\s*:')
 #: Maximum size of the reason of a failure, in bytes.
 _ERROR_BYTES = 64 * 1024
 
@@ -140,7 +143,7 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
     file.seek(0)
     head = file.read(_HEADER_LIMIT)
     if head.startswith(MAPPED) and not shell and size <= BLOB_LIMIT:
-        return TaskOutput("pickle", size)
+        return _without_references(file, TaskOutput("pickle", size))
     if not head.startswith(_MAGIC):
         if not shell:
             raise MalformedOutput(
@@ -160,17 +163,27 @@ def read_output(file: BinaryIO, shell: bool) -> TaskOutput | ReportedError | Non
         file.seek(offset)
         reason = file.readline(_ERROR_BYTES)
         offset += len(reason)
-        notebook = TaskOutput("notebook", size - offset, offset)
+        notebook = _without_references(file, TaskOutput("notebook", size - offset, offset))
         return msgspec.structs.replace(_error(reason), notebook=notebook)
     encoding = next((each for each in get_args(Encoding) if each.encode() == kind), None)
-    file.seek(offset)
-    # References would give access to any blob whose hash the task knows.
-    refers = encoding == "pickle" and file.read(len(REFERRING)) == REFERRING
-    if shell or encoding is None or not newline or refers:
+    if shell or encoding is None or not newline:
         raise MalformedOutput("$GRAMPUS_OUTPUT starts with a header that only grampus may write")
     if size - offset > (limit := _limit_of(encoding)):
         raise MalformedOutput(f"the result has {size - offset:,} bytes, more than {limit:,}")
-    return TaskOutput(encoding, size - offset, offset)
+    return _without_references(file, TaskOutput(encoding, size - offset, offset))
+
+
+def _without_references(file: BinaryIO, output: TaskOutput) -> TaskOutput:
+    """Raises MalformedOutput if an output names other blobs. That would give the task access to any
+    blob whose hash it knows."""
+    file.seek(output.offset)
+    refers = file.read(len(REFERRING)) == REFERRING
+    if output.encoding == "pickle" and not refers:
+        found, outline, _ = read_trailer(file, with_outline=True)
+        refers = bool(found.references or found.needs or _BLOB_KEY.search(outline or b""))
+    if refers:
+        raise MalformedOutput("$GRAMPUS_OUTPUT has references that only grampus may write")
+    return output
 
 
 def _stopped_notebook(file: BinaryIO, may_keep: Callable[[bytes], bool]) -> TaskOutput | None:

@@ -119,6 +119,10 @@ def trailer_of_json(data: bytes | None) -> Trailer:
     if data is None:
         return Trailer(Description(Preview("JSON")), b'{"opaque":"large value"}', MAX_LIST_BYTES)
     preview = Preview("JSON", text=data[: 5 * _SHOWN_CHARACTERS].decode(errors="ignore"))
+    try:
+        msgspec.json.decode(data, type=msgspec.Raw)
+    except (ValueError, RecursionError):  # It could add nodes to the outline that name other blobs.
+        return Trailer(Description(preview), b'{"opaque":"invalid JSON"}', len(data))
     return Trailer(Description(preview), b'{"json":%s}' % data, len(data))
 
 
