@@ -73,7 +73,7 @@ def subfolders(folder: str) -> list[str]:
     return found
 
 
-def written_files(folder: str, source: str = "") -> Iterator[str]:
+def written_files(folder: str, source: str = "", *, with_links: bool = False) -> Iterator[str]:
     """Yields the paths of the files that were created or changed in a tree, except in caches. With
     the tree's `source`, it also finds files that were moved, or copied with their time."""
     has_source = os.path.isdir(source)
@@ -82,6 +82,8 @@ def written_files(folder: str, source: str = "") -> Iterator[str]:
             names.clear()
             continue
         names.sort()
+        if with_links:  # A bundle has none, so they are all new.
+            yield from filter(os.path.islink, (f"{parent}/{name}" for name in (*names, *files)))
         for name in sorted(files):
             with suppress(OSError):
                 status = os.lstat(f"{parent}/{name}")

@@ -56,11 +56,15 @@ def _is_reserved(name: str) -> bool:
 
 
 def _written(folder: str, bundle: str) -> list[Extra]:
-    return _describe(folder, written_files(folder, bundle))
+    return _describe(folder, written_files(folder, bundle, with_links=True))
 
 
 def _all_files(folder: str) -> list[Extra]:
-    paths = (f"{parent}/{name}" for parent, _, names in os.walk(folder) for name in names)
+    paths = (
+        f"{parent}/{name}"
+        for parent, folders, files in os.walk(folder)
+        for name in (*files, *(each for each in folders if os.path.islink(f"{parent}/{each}")))
+    )
     return _describe(folder, paths)
 
 
