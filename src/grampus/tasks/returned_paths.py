@@ -11,8 +11,9 @@ import dataclasses
 import json
 import os
 import re
-from collections.abc import Iterable, Iterator
-from pathlib import PurePath
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path, PurePath
 
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
 from grampus.tasks.run_warnings import warn
@@ -20,6 +21,7 @@ from grampus.tasks.secret_values import held
 from grampus.tasks.values.carried_files import UNPACKED
 
 _MAX_PATHS = 100
+_LIST_SUFFIX = ".names"
 #: What comes before the name that a received file had in the task that wrote it.
 _INPUT_FOLDER = re.compile(r".*/input\.\d+/own/")
 
@@ -56,16 +58,37 @@ def check_input_folders(result: object, scratch: str, carried: set[str]) -> None
     UNPACKED.clear()
     new = (path for top, names in received.items() for path in _new_files(top, names))
     if lost := [path for path in new if path not in carried]:
-        warn(
-            f"its copy of an input was deleted with {_name(lost)}. To keep such files, return their"
-            " Path, or write them to the task's own folder and list them in `files`"
-        )
+        warn(f"{_describe_lost(_name(lost))}, or return their Path")
     below = (text for text in _texts_in(result) if text.startswith(f"{scratch}/"))
     if dangling := [text for text in below if _INPUT_FOLDER.match(text)]:
         warn(
             f"it returned the path of {_name(dangling)} as a string, but other tasks can't see its"
             " copy of that input. Return a Path, which brings its content"
         )
+
+
+def record_received_files() -> None:
+    """Lists the files of each input beside its folder. A shell command replaces the runner, so the
+    worker has to look for new ones."""
+    for top, names in UNPACKED.items():
+        Path(top + _LIST_SUFFIX).write_bytes(os.fsencode("\0".join(names)))
+
+
+def check_recorded_folders(scratch: str, mask: Callable[[str], str]) -> list[str]:
+    """Returns a warning if there are files that `record_received_files` didn't list."""
+    lost: list[str] = []
+    with suppress(OSError):
+        for listed in filter(Path.is_file, Path(scratch).glob(f"input.*{_LIST_SUFFIX}")):
+            if not (top := listed.with_suffix("")).is_symlink():
+                lost += _new_files(str(top), set(os.fsdecode(listed.read_bytes()).split("\0")))
+    return [_describe_lost(_name(lost, mask))] if lost else []
+
+
+def _describe_lost(names: str) -> str:
+    return (
+        f"its copy of an input was deleted with {names}. To keep such files, write them to the"
+        " task's own folder and list them in `files`"
+    )
 
 
 def _new_files(top: str, known: set[str]) -> Iterator[str]:
@@ -76,12 +99,12 @@ def _new_files(top: str, known: set[str]) -> Iterator[str]:
             yield from (path for path in paths if path[len(top) + 1 :] not in known)
 
 
-def _name(paths: list[str]) -> str:
+def _name(paths: list[str], mask: Callable[[str], str] | None = None) -> str:
     from grampus.tasks.masking.masks import Masks
     from grampus.tasks.tracking.file_archive import name_files
 
     names = sorted({_INPUT_FOLDER.sub("", path) for path in paths})
-    return name_files(names, Masks(held().values).mask_text if held().values else str)
+    return name_files(names, mask or (Masks(held().values).mask_text if held().values else str))
 
 
 def _texts_in(result: object) -> Iterator[str]:

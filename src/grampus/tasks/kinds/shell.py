@@ -23,6 +23,7 @@ from grampus.domain.workflow import Shell
 from grampus.system.portable import BINARY, copy_descriptor
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
+from grampus.tasks.values.carried_files import UNPACKED
 
 #: Size limit of one argument or variable, in bytes (MAX_ARG_STRLEN without the final NUL).
 ARGUMENT_LIMIT = 128 * 1024 - 1
@@ -138,6 +139,10 @@ def run(action: Shell, scope: Mapping[str, Any], own: str | None) -> NoReturn:
     `own`: a folder that is deleted with the attempt, if there is one. Raises TemplateError,
     TaskFailure and OSError."""
     command = render_command(action.command, scope)
+    if UNPACKED:
+        from grampus.tasks.returned_paths import record_received_files
+
+        record_received_files()
     os.environ.pop("GRAMPUS_SPEC", None)
     wrapper = json.loads(os.environ.pop(WRAPPER, "[]"))
     check_variables(os.environ)

@@ -26,6 +26,7 @@ from grampus.domain.values.trailer import read_trailer
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.kinds.shell import SCRIPT_FILE
+from grampus.tasks.returned_paths import check_recorded_folders
 from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
@@ -132,6 +133,9 @@ class FileKeeper:
             # Usually only the first member of a gang saves anything.
             left_out = [each for each in left_out if each.kind != "unmatched"]
         loss, warnings = judge(folder, left_out, dangling, has_succeeded, self._mask)
+        if has_succeeded:
+            scratch = self._tracking.scratch_folder(staged.stem)
+            warnings += check_recorded_folders(scratch, self._mask)
         leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
         if self._carried:
             leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]

@@ -587,8 +587,8 @@ class Preparation:
             return
         path = staged.folder_record.path
         staged.source = "" if staged.bundle is None else self._bundles.folder(staged.bundle)
-        if staged.process is None:
-            staged.has_written = True  # Its bundle may be large, so a thread has to look.
+        if staged.process is None or (staged.shell and self._has_received_files(staged)):
+            staged.has_written = True  # Its folders may be large, so a thread has to look.
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
         else:
