@@ -25,6 +25,7 @@ from grampus.domain.templates.value_text import (
     is_missing,
     to_plain,
 )
+from grampus.tasks.values.ordered_sets import write_sets
 
 #: Parts that are nested deeper are opaque. Each level takes up to four levels of JSON.
 _MAX_DEPTH = 24
@@ -182,6 +183,8 @@ class _Writer:
         pickler = _PartPickler(file, protocol=5)
         pickler.parts = self._parts
         try:
+            if isinstance(value, Set):
+                write_sets(value, pickler, file)
             pickler.dump(value)
         except _TooLarge:
             return None

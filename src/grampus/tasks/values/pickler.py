@@ -13,6 +13,7 @@ from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
+from grampus.tasks.values.ordered_sets import write_sets
 
 #: Smaller buffers stay inside the pickle.
 MIN_BUFFER_BYTES = 64 * 1024
@@ -62,6 +63,13 @@ class ResultPickler(pickle.Pickler):
         self._libraries: dict[type, str] = {}
         #: The pickler's memo keeps these objects alive, so their ids stay unique.
         self._seen = set[int]()
+        self._file, self._is_new = file, True
+
+    def dump(self, value: Any, /) -> None:
+        if self._is_new:
+            write_sets(value, self, self._file)
+            self._is_new = False
+        super().dump(value)
 
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)

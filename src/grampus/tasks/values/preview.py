@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import datetime
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sized
+from collections.abc import Callable, Container, Iterable, Mapping, Sized
 from enum import Enum
 from itertools import islice
 from numbers import Number
@@ -16,6 +16,7 @@ from pathlib import PurePath
 from typing import Any
 
 from grampus.domain.values.trailer import Preview
+from grampus.tasks.values.ordered_sets import sorted_items
 from grampus.tasks.values.pickler import library_of
 
 MAX_ROWS, MAX_COLUMNS = 20, 50
@@ -28,9 +29,12 @@ _PRINTABLE = frozenset({"UUID", "NAType", "Period", "Interval"})
 _Column = tuple[object, object, list[Any]]
 
 
-def preview_of(value: Any, mask: Callable[[str], str] = str) -> Preview:
-    """`mask` hides secrets. It sees each text before that is shortened."""
-    texts, kind = _Texts(mask), _type_name(value)
+def preview_of(
+    value: Any, mask: Callable[[str], str] = str, outside: Container[PurePath] = ()
+) -> Preview:
+    """`mask` hides secrets. It sees each text before that is shortened. The `outside` paths
+    carry no content, so they are shown in full."""
+    texts, kind = _Texts(mask, outside), _type_name(value)
     try:
         shape, columns = _shape(value), _columns(value)
         if not columns:
@@ -114,8 +118,8 @@ def _cells(column: Sized, convert: Callable[[], list[Any]]) -> list[Any]:
 class _Texts:
     """Writes values as short, masked texts."""
 
-    def __init__(self, mask: Callable[[str], str]) -> None:
-        self._mask = mask
+    def __init__(self, mask: Callable[[str], str], outside: Container[PurePath]) -> None:
+        self._mask, self._outside = mask, outside
 
     def cell(self, value: object) -> str:
         return self._shorten(value, _CELL) if isinstance(value, str) else self.of(value, _CELL)
@@ -128,7 +132,8 @@ class _Texts:
         if isinstance(value, bytes | bytearray) or _is(value, "numpy", "void"):
             return _label(value)
         if isinstance(value, PurePath):
-            return f"<path {self._shorten(value.name, room)}>"
+            shown = str(value) if value in self._outside else value.name
+            return f"<path {self._shorten(shown, room)}>"
         is_scalar = isinstance(value, _SCALARS) or _is(value, "numpy", "generic")
         if is_scalar or type(value).__name__ in _PRINTABLE:
             return self._shorten(str(value), room)
@@ -139,10 +144,11 @@ class _Texts:
             fields = ((f"{name}=", getattr(value, name)) for name in names)
             return f"{type(value).__name__}({self._list(fields, room)})"
         is_row = _is(value, "numpy", "ndarray") and value.ndim == 1 and len(value) <= MAX_ROWS
-        if is_row or isinstance(value, list | tuple | set | frozenset):
+        if isinstance(value, set | frozenset):
+            text = self._list((("", item) for item in sorted_items(value) or value), room)
+            return f"{{{text}}}"
+        if is_row or isinstance(value, list | tuple):
             text = self._list((("", item) for item in value), room)
-            if isinstance(value, set | frozenset):
-                return f"{{{text}}}"
             return f"({text})" if isinstance(value, tuple) else f"[{text}]"
         return _label(value)
 
