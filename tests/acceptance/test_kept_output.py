@@ -279,3 +279,57 @@ def test_a_restarted_worker_still_notices_what_is_left(tmp_path):
             assert "deleted with rows" in client.wait(run).warnings[0].text
     finally:
         ground.kill_all()
+
+
+def test_a_job_names_the_links_that_it_leaves(ground, client):
+    script = "mkdir e3 $0/s9; echo w > e3/w; ln -s e3/w best; ln -s e3 last; ln -s s9 $0/newest"
+    done = ground.cli("submit", "--no-folder", "--", "sh", "-c", script, "{checkpoints}")
+    assert done.returncode == 0, done.stderr
+    (warning,) = client.run("last").warnings
+    assert all(word in warning.text for word in ("best", "last", "newest", "link"))
+
+
+RETURNING = """
+from pathlib import Path
+from grampus import shell, task, workflow
+
+@task
+def make(text):
+    Path("out/empty").mkdir(parents=True)
+    Path("out/reads").write_text(text)
+    return Path("out")
+
+@task
+def both(folders):
+    return {"folders": folders}
+
+@workflow
+def returning():
+    make("x")
+    both(make.options(name="each").map(["a", "b"]))
+    shell("cat {{ tasks.make.output }}/reads", name="read")
+    shell("cd {{ tasks.make.output }}; touch reads.index ../beside", name="index")
+"""
+
+
+@pytest.fixture(scope="module")
+def returning(ground):
+    with ground.client(timeout=30) as client:
+        return client.start(ground.write("returning.py", RETURNING), wait=True)
+
+
+def test_a_shell_task_names_what_it_adds_to_a_received_path(returning):
+    (warning,) = returning.warnings
+    assert warning.task == "index"
+    assert "deleted with beside, out/reads.index." in warning.text
+
+
+def test_returned_paths_are_downloaded(ground, returning, tmp_path):
+    def download(task):
+        return ground.cli("run", "result", returning.id, task, "--to", str(tmp_path / task))
+
+    assert download("each").returncode == download("both").returncode == 0
+    assert [(tmp_path / f"each/{n}/out/reads").read_text() for n in "01"] == ["a", "b"]
+    assert (tmp_path / "each/0/out/empty").is_dir()
+    assert sorted(file.read_text() for file in (tmp_path / "both").rglob("reads")) == ["a", "b"]
+    assert "exists" in download("both").stderr

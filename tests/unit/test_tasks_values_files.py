@@ -18,9 +18,11 @@ import pytest
 
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
+from grampus.domain.values.layout import MAPPED
 from grampus.domain.values.references import REFERRING
-from grampus.domain.values.trailer import read_trailer
+from grampus.domain.values.trailer import Description, encode_trailer, read_trailer
 from grampus.domain.workflow import Python, Task
+from grampus.scheduler.work.result_list import trailer_of_json
 from grampus.sdk.local_run.results import passed_on
 from grampus.system import disk_space
 from grampus.tasks import secret_values
@@ -223,3 +225,59 @@ def test_the_newest_file_of_a_returned_folder_stays_the_newest(store):
     folder = ResultReader().read_input(None, str(store(Path("out"))))
     assert [each.name for each in sorted(folder.iterdir(), key=os.path.getmtime)] == names
     assert [each.parent.name for each in sorted(folder.glob("*/*"), key=os.path.getmtime)] == names
+
+
+@pytest.mark.parametrize("start", [MAPPED, b"\0grampus pickle\nN."])
+@pytest.mark.parametrize(
+    "trailer",
+    [
+        encode_trailer(Description(needs=("a" * 64,))),
+        encode_trailer(Description(references=(("a" * 64, 1),))),
+        encode_trailer(Description(), b'[{"in":{"hash":"a","complete_size":1},"of":1}]'),
+        encode_trailer(Description(), rb'{"of":1, "\u0069\u006E" : {}}'),
+    ],
+    ids=["needs", "references", "outline", "escaped"],
+)
+def test_a_trailer_cannot_name_other_blobs(start, trailer):
+    with pytest.raises(MalformedOutput):
+        read_output(io.BytesIO(start + trailer), shell=False)
+    harmless = encode_trailer(Description(), rb'{"dict":[["in","{\"in\": 1}"]]}')
+    assert read_output(io.BytesIO(start + harmless), shell=False).encoding == "pickle"
+
+
+def test_other_encodings_cannot_name_other_blobs():
+    for header in (b"json\n", b"notebook\n", b'failed\n{"error": ""}\n'):
+        with pytest.raises(MalformedOutput):
+            read_output(io.BytesIO(b"\0grampus " + header + REFERRING), shell=False)
+    assert b'"in"' not in trailer_of_json(b'1,"in":{},"of":1').outline
+
+
+@dataclass
+class Vocabulary:
+    words: object
+
+
+@pytest.mark.parametrize("item", [str, lambda n: (str(n), n, None)])
+@pytest.mark.parametrize("wrap", [set, lambda s: {"a": [frozenset(s)]}, Vocabulary])
+def test_equal_sets_are_stored_as_equal_bytes(store, item, wrap):
+    items = [item(n) for n in range(1000)]
+    first, second = wrap(set(items)), wrap(set(reversed(items)))
+    assert store(first).read_bytes() == store(second).read_bytes()
+    assert load(store(first)) == first
+
+
+def test_stored_sets_keep_their_identity(store):
+    words, text = {"a", "b"}, "long" * 500_000
+    value = [words, SimpleNamespace(words=words), frozenset(words), text, text]
+    value.append(value)
+    for copy in (load(store(value)), pickle.loads(store(value).read_bytes())):
+        assert copy[:5] == value[:5]
+        assert (copy[0] is copy[1].words, copy[5] is copy) == (True, True)
+        assert type(copy[2]) is frozenset
+
+
+def test_the_preview_says_where_an_outside_path_leads(store):
+    Path("made").touch()
+    with open(store([Path("/data/day=1/part"), Path("made").absolute()]), "rb") as file:
+        text = read_trailer(file).description.preview.text
+    assert text == "[<path /data/day=1/part>, <path made>]"

@@ -154,8 +154,12 @@ def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: b
             pickler.dump(pickler.parts)  # This only points to objects in the first pickle.
     if masks is not None:
         files.check_secrets(masks)
-    preview = preview_of(result, str if masks is None else masks.mask_text)
-    description = Description(preview, pickler.library_versions(), files.own_paths())
+    outside = {path for path, name in files.names.items() if not name}
+    preview = preview_of(result, str if masks is None else masks.mask_text, outside)
+    archive = next((n for n, each in enumerate(pickler.buffers) if each is files.placeholder), None)
+    description = Description(
+        preview, pickler.library_versions(), files.own_paths(), archive=archive
+    )
     trailer = encode_trailer(description, outline)
     if output.file is None and not pickler.buffers and not pickler.parts:
         write_value(output.path, "pickle", bytes(output.small) + trailer)

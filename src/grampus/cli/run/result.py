@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -10,7 +11,7 @@ from msgspec.structs import asdict
 
 from grampus.cli.options import Connect, Format, Output, RunArgument, find_run
 from grampus.cli.output import escape, note, print_json, print_result, print_table, short_size
-from grampus.errors import NotFound, Refused
+from grampus.errors import NotFound, Refused, UsageError
 
 if TYPE_CHECKING:
     from grampus.domain.values.trailer import Preview
@@ -32,17 +33,28 @@ def result(
             help="Write the executed notebook to this file, even if a cell failed.",
         ),
     ] = None,
+    to: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Download the files and folders that the task returned."),
+    ] = None,
     output: Output = Format.text,
 ) -> None:
     """Print the result of a task.
 
     The result is printed as JSON; a string is printed without quotes unless `-o json` is given.
     For a Python object, such as a data frame, you get its type, size and first rows."""
+    if to is not None and (notebook is not None or str(to) == "-"):
+        raise UsageError("--to needs a folder, and can't be combined with --notebook")
     with connect() as client:
         view = find_run(client, run)
         found = client.result_info(view.id, task)
         if found.encoding == "none":
             raise NotFound(f"task {task} of run {view.id} is {found.state} and has no result")
+        if to is not None:
+            from grampus.cli.run.returned_files import save_returned_files
+
+            save_returned_files(client, view.id, task, to)
+            return
         if notebook is not None:
             _write_notebook(notebook, client, view.id, task, found.encoding)
             return
@@ -65,6 +77,8 @@ def result(
             if found.preview is not None:
                 _print_preview(found.preview, found.size, output)
                 note(f"this is a preview; to read it in Python: {read}")
+                if re.search("<path [^/]", f"{found.preview.text} {found.preview.rows}"):
+                    note(f"to download its files: grampus run result {view.id} {task} --to DIR")
                 return
             raise Refused(
                 f"the result of {task} is a pickled Python object of {found.size} bytes: reading "

@@ -51,6 +51,8 @@ class Description(Struct, frozen=True, omit_defaults=True):
     needs: tuple[str, ...] = ()
     #: If `keep` has released the result: the error that says so.
     expired: str = ""
+    #: Which of its buffers has the content of its paths (`tasks.values.carried_files`).
+    archive: int | None = None
 
 
 class Trailer(NamedTuple):

@@ -55,9 +55,8 @@ class OutputOperations(RunOperations):
 
         if size < MIN_MAPPED_BYTES:
             return ResultReader().read(memoryview(bytearray(self.result_bytes(run, task))))
-        path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/result"
         with tempfile.TemporaryDirectory(prefix="grampus-") as folder:
-            self._transport.download(path, target := Path(folder, "result"), _AS_BYTES)
+            self.download_result(run, task, target := Path(folder, "result"))
             with open(target, "rb") as file:
                 return ResultReader().read(map_file(file))
 
@@ -71,6 +70,11 @@ class OutputOperations(RunOperations):
         query = urlencode({"part": part, "name": name})
         path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/inputs?{query}"
         self._transport.download(path, file)
+
+    def download_result(self, run: AnyRun, task: str, file: Path) -> None:
+        """Saves what `result_bytes` returns to a file, without holding it in memory."""
+        path = f"{API}/runs/{run_segment(run)}/tasks/{segment(task)}/result"
+        self._transport.download(path, file, _AS_BYTES)
 
     def result_bytes(self, run: AnyRun, task: str) -> bytes:
         """Returns the encoded output of a task: JSON, a pickle, or the executed

@@ -175,13 +175,18 @@ TEMPORARY = Destination()
 DESTINATION: ContextVar[Destination] = ContextVar("destination")
 
 
+def read_index(archive: memoryview) -> tuple[list[list[Any]], list[int]]:
+    """Returns the name, size, mode and age of each member, and where each one starts."""
+    members = json.loads(bytes(archive[-8 - int.from_bytes(archive[-8:]) : -8]))
+    return members, [0, *accumulate(size for _, size, *_ in members)]
+
+
 class Archive:
     """The files of a result that is being read."""
 
     def __init__(self, data: bytearray | memoryview) -> None:
-        self._data = view = memoryview(data)
-        self._members = json.loads(bytes(view[-8 - int.from_bytes(view[-8:]) : -8]))
-        self._starts = [0, *accumulate(size for _, size, *_ in self._members)]
+        self._data = memoryview(data)
+        self._members, self._starts = read_index(self._data)
         self.folder = DESTINATION.get(TEMPORARY).new_folder()
         self._now_ns = self.folder.stat().st_mtime_ns
 

@@ -119,7 +119,7 @@ def _download(
         if to == "-":
             write(sys.stdout.buffer)
         else:
-            _save(targets[name], write)
+            save_file(targets[name], write)
     return targets
 
 
@@ -154,7 +154,7 @@ def _targets(names: list[str], folder: Path, force: bool) -> dict[str, Path]:
     return {name: folder / name for name in names}
 
 
-def _save(path: Path, write: Callable[[BinaryIO], None]) -> None:
+def save_file(path: Path, write: Callable[[BinaryIO], object]) -> None:
     """The file appears when it is complete."""
     unfinished = path.with_name(f".grampus-{os.getpid()}.part")
     try:
@@ -167,4 +167,4 @@ def _save(path: Path, write: Callable[[BinaryIO], None]) -> None:
     finally:
         with suppress(OSError):
             unfinished.unlink()
-    note(f"saved {path} ({short_size(path.stat().st_size)})")
+    note(f"saved {escape(str(path))} ({short_size(path.stat().st_size)})")
