@@ -169,7 +169,7 @@ def test_a_value_with_two_names_isnt_updated(tmp_path: Path, target, first, symb
         "show.options(when=make({'p': root})['p'] == '/data')(1)",
         "show.options(when=make((1,)) == [1])(1)",
         "show.options(when=make(day) == make(str(day)))(2)",
-        "show.options(when=(n > 0) & ~(make(mode) == 'a'))(1)",
+        "show.options(when=(n > 0) & (not make(mode) == 'a'))(1)",
         "x = make(None); show.options(when=x != None and x > 1)(1)",
         "show.options(when=~make(1))(1); show.options(when=~n)(2)",
         "show.options(when=make(1) & make(2))(1)",
