@@ -28,10 +28,10 @@ class Batch:
             save(self.out)
 
 BATCH = Batch()
-SUFFIX = ".batch"
+SUFFIXES = [".batch"]
 
 def save(out):
-    Path(out, RUN + SUFFIX).touch()
+    Path(out, RUN + SUFFIXES[0]).touch()
 
 @task
 def probe(out: str):

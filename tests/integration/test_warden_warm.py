@@ -120,8 +120,13 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
         ("import os; path = f'/tmp/part-{os.getpid()}.csv'", "getpid in mod.py:2"),
         ("import os\nif 'GRAMPUS_TASK' not in os.environ: raise RuntimeError('no')", "no"),
         ("import os\nif 'GRAMPUS_TASK' not in os.environ: os._exit(3)", "its fork server died"),
+        ("import ctypes as c; libc = c.CDLL(None)\n"
+         "libc.pthread_create(c.byref(c.c_ulong()), None, libc.pause, None)", "native threads"),
+        ("GRAMPUS_WARM = True; import tempfile; left = tempfile.TemporaryDirectory(dir='..')",
+         "temporary folder"),
     ],
-    ids=["asked", "threads", "socket", "device", "memory", "value", "number", "raises", "exits"],
+    ids=["asked", "threads", "socket", "device", "memory", "value", "number", "raises", "exits",
+         "native", "temporary"],
 )  # fmt: skip
 def test_starts_modules_cold_that_cannot_be_shared(
     tmp_path: Path, source: str, reason: str

@@ -7,7 +7,7 @@ Each shim then forks one process per attempt:
 The fork server runs as an attempt of the warden, and all that it forks is within its containment.
 It never calls the user's function and never sees the inputs of an attempt. It declines modules
 whose state cannot be shared correctly; their attempts start cold. Those are modules that set
-`GRAMPUS_WARM = False`, fail to import, start Python threads, open files, sockets or devices, share
+`GRAMPUS_WARM = False`, fail to import, start threads, open files, sockets or devices, share
 memory, ask for the time or their PID, or are too large.
 
 It exchanges datagrams with the warden (`pool_messages`) on an inherited socket.
@@ -23,7 +23,9 @@ import signal
 import socket
 import stat
 import sys
+import time
 import traceback
+from contextlib import suppress
 from typing import NoReturn
 
 import msgspec
@@ -37,6 +39,7 @@ from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
 from grampus.worker.process.interruption import STOP_SIGNALS
 from grampus.worker.process.output.files import SlotFiles
+from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.import_watch import FileState, ImportWatch
 from grampus.worker.warm_pool.libraries import import_libraries, package_folders
 from grampus.worker.warm_pool.pool_messages import LIBRARIES, Declined, ForkShim, ModuleReady
@@ -63,21 +66,28 @@ def main() -> None:
     sys.argv = [module]
     DEFAULT_LOGGING.install()
     before = _descriptors()
+    FORK_EXIT.before_import()
     if module.startswith(LIBRARIES):
         read = package_folders()
         reason = import_libraries(module.removeprefix(LIBRARIES).split(), bundle)
     else:
         sys.path[:0] = import_path(bundle, os.environ)
         watch = ImportWatch(module, bundle)
-        reason = _import(module, watch) or _own_reason(module, watch.volatile_call)
+        reason = _import(module, watch) or _own_reason(module, watch)
         read = watch.files_read
     reason = reason or _process_reason(before)
+    has_threads = not reason and _has_native_threads()
+    if has_threads and getattr(sys.modules.get(module), "GRAMPUS_WARM", None) is not True:
+        reason = "its import starts native threads, which a fork would lose"
     sys.stdout.flush()
     sys.stderr.flush()
     control.send(msgspec.msgpack.encode(Declined(as_utf8(reason)) if reason else ModuleReady()))
     if not reason:
         if module in sys.modules:
             cache_converters(sys.modules[module])
+            gc.collect()  # Garbage must not count as objects with destructors.
+        own = None if module.startswith(LIBRARIES) else bundle
+        FORK_EXIT.after_import(own, len(_descriptors() - {control.fileno()}), has_threads)
         _serve(control, read)
     # No exit handler of the user runs here. Each attempt runs them for itself.
     os._exit(0)
@@ -95,12 +105,14 @@ def _import(name: str, watch: ImportWatch) -> str:
     return ""
 
 
-def _own_reason(name: str, volatile_call: str) -> str:
+def _own_reason(name: str, watch: ImportWatch) -> str:
     """Returns why attempts cannot share this module, or ""."""
     setting = getattr(sys.modules[name], "GRAMPUS_WARM", None)
     if setting is False:
         return "it sets GRAMPUS_WARM = False"
-    if volatile_call and setting is not True:
+    if any(map(os.path.exists, watch.temporary_folders)):
+        return "its import makes a temporary folder, which attempts would share"
+    if (volatile_call := watch.volatile_call) and setting is not True:
         return (
             f"its import depends on time, chance or the process ({volatile_call}); see GRAMPUS_WARM"
         )
@@ -126,6 +138,29 @@ def _process_reason(before: set[int]) -> str:
     if size > MEMORY_LIMIT:
         return f"its process needs {size >> 20} MiB of memory"
     return ""
+
+
+def _has_native_threads() -> bool:
+    """Returns True if a library has threads that it doesn't stop before a fork. OpenBLAS does."""
+    if _count_threads() <= 1:
+        return False
+    if (pid := fork()) == 0:
+        os._exit(0)
+    os.waitpid(pid, 0)
+    for _ in range(50):  # The kernel still lists a joined thread for a moment.
+        if _count_threads() <= 1:
+            return False
+        time.sleep(0.01)
+    return True
+
+
+def _count_threads() -> int:
+    """Leaves out the threads of jemalloc, which works without them."""
+    count = 0
+    for thread in os.listdir("/proc/self/task"):
+        with suppress(OSError), open(f"/proc/self/task/{thread}/comm", "rb") as file:
+            count += not file.read().startswith(b"jemalloc")
+    return count
 
 
 def _serve(control: socket.socket, read: dict[str, FileState]) -> None:

@@ -63,6 +63,8 @@ class ImportWatch:
         self.volatile_call = ""
         #: Files and folders that were read, with their state at that time.
         self.files_read: dict[str, FileState] = {}
+        #: The temporary folders that were made, also by libraries.
+        self.temporary_folders: list[str] = []
         #: A clock that the user's code names. It counts if no volatile call was seen.
         self._named = ""
         self._over = False
@@ -114,7 +116,9 @@ class ImportWatch:
             self._record_call(frame, called.__name__)
 
     def _on_audit_event(self, event: str, args: tuple[Any, ...]) -> None:
-        """Records files that the user's code reads."""
+        """Records files that the user's code reads, and temporary folders."""
+        if not self._over and event == "tempfile.mkdtemp":
+            self.temporary_folders.append(args[0])
         if self._over or event not in _READ_EVENTS or not args or not isinstance(args[0], str):
             return
         flags = args[2] if event == "open" and len(args) > 2 else os.O_RDONLY

@@ -32,8 +32,8 @@ from grampus.worker.process.containment import Containment
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.process.shim import Shim
 from grampus.worker.process.warden_messages import Launch
+from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.import_watch import FileState, file_state
-from grampus.worker.warm_pool.libraries import finalize_modules
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
 
 #: Signal numbers with the handlers that the module's import has installed.
@@ -196,10 +196,7 @@ class WarmShim(Shim):
             _signal.pthread_sigmask(_signal.SIG_SETMASK, ())
             code = runner.main(spec, arguments)
             _run_exit_steps(before)
-            finalize_modules(spec.bundle)
-            sys.stdout.flush()
-            sys.stderr.flush()
-            os._exit(code & 0xFF)
+            FORK_EXIT.exit(code & 0xFF, spec.bundle)
         except BaseException:
             traceback.print_exc()
         finally:

@@ -1,0 +1,141 @@
+"""Ends a forked attempt with the same effects as the exit of a fresh Python process.
+
+Python's own exit takes every module apart, which costs more than a short task. So an attempt does
+only as much of it as can make a difference.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import io
+import os
+import sys
+from contextlib import suppress
+from pathlib import PurePath
+from types import FunctionType, ModuleType
+from typing import Any, NoReturn
+
+_LIBC = ctypes.CDLL(None)
+#: Values that hold nothing to close. Daemon threads may still read them.
+_KEPT = (str, bytes, int, float, PurePath, ModuleType)
+#: Parts of the paths of shared libraries that save nothing at exit: Python's own, and those that
+#: come with `import grampus`.
+_PASSIVE = b"/lib-dynload/ /libcrypto. /libssl. /libz. /libbz2. /liblzma. /libuuid. /_yaml.".split()
+
+
+class _LinkMap(ctypes.Structure):
+    """An entry in the dynamic loader's list of shared libraries, as in <link.h>."""
+
+    _fields_ = (
+        ("address", ctypes.c_void_p),
+        ("name", ctypes.c_char_p),
+        ("dynamic", ctypes.c_void_p),
+        ("next", ctypes.c_void_p),
+    )
+
+
+class ForkExit:
+    """The fork server calls `before_import` and `after_import`, and each attempt calls `exit`."""
+
+    def __init__(self) -> None:
+        self._last_library = _LinkMap()
+        self._has_native_code = self._has_destructors = self._has_lost_threads = False
+        self._bundle: str | None = None
+        self._descriptors = 0
+
+    def before_import(self) -> None:
+        self._last_library = _LinkMap.from_address(_LIBC._handle)
+        while self._last_library.next:
+            self._last_library = _LinkMap.from_address(self._last_library.next)
+
+    def after_import(self, bundle: str | None, shared: int, has_threads: bool) -> None:
+        """`bundle` is None if only libraries were imported. Attempts inherit `shared` descriptors.
+        Call it before `gc.freeze`."""
+        _LIBC.fflush(None)  # Otherwise each fork would write what is in the buffers.
+        self._bundle, self._has_lost_threads = bundle, has_threads
+        self._descriptors = shared + 4  # With the standard streams, and the one that lists them.
+        self._has_destructors = bundle is not None and bool(_types_with_destructors())
+        self._uses_native_code()
+
+    def exit(self, code: int, folder: str | None) -> NoReturn:
+        """Ends the process after its `atexit` functions. `folder` is its copy of the bundle."""
+        needs_cleanup = self._needs_cleanup()
+        if needs_cleanup:
+            if self._has_destructors:
+                gc.unfreeze()
+            _finalize_modules((f"{folder}/", f"{self._bundle}/"))
+        for stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__):
+            if stream is not None:
+                with suppress(AttributeError, OSError, ValueError):
+                    stream.flush()
+        # Exit handlers would wait forever for threads that exist only in the fork server.
+        if not self._has_lost_threads:
+            if needs_cleanup:
+                gc.unfreeze()
+                ctypes.pythonapi.Py_Exit(code)
+            if self._uses_native_code():
+                _LIBC.exit(code)
+        _LIBC.fflush(None)
+        os._exit(code)
+
+    def _needs_cleanup(self) -> bool:
+        """Returns True if the attempt leaves a destructor, a daemon thread or an open file."""
+        if self._has_destructors or len(sys._current_frames()) > 1 or _types_with_destructors():
+            return True
+        try:
+            return len(os.listdir("/proc/self/fd")) != self._descriptors
+        except OSError:
+            return True
+
+    def _uses_native_code(self) -> bool:
+        """Returns True if a shared library was loaded that may have exit handlers."""
+        while not self._has_native_code and self._last_library.next:
+            self._last_library = _LinkMap.from_address(self._last_library.next)
+            self._has_native_code = not any(part in self._last_library.name for part in _PASSIVE)
+        return self._has_native_code
+
+
+def _types_with_destructors() -> dict[int, type]:
+    """Returns the types of unfrozen objects with a `__del__` in Python, by their ID."""
+    kinds = {id(kind): kind for kind in map(type, gc.get_objects())}
+    return {
+        key: kind
+        for key, kind in kinds.items()
+        if type(getattr(kind, "__del__", None)) is FunctionType
+    }
+
+
+def _finalize_modules(folders: tuple[str, ...]) -> None:
+    """Finalizes the user's modules while the libraries are intact. Python's exit would get to them
+    too late, because the shim's stack keeps them alive."""
+    namespaces: dict[str, dict[str, Any]] = {}
+    for name, module in reversed(list(sys.modules.items())):
+        with suppress(AttributeError):
+            variables = object.__getattribute__(module, "__dict__")
+            if str(variables.get("__file__")).startswith(folders):
+                namespaces[name] = variables
+    gc.collect()  # As at Python's exit, this moves owners ahead of what they own.
+    _run_destructors(set(namespaces))
+    # Functions and classes go last, because libraries may call them when they close.
+    for kept in ((*_KEPT, FunctionType, type), _KEPT):
+        for variables in namespaces.values():
+            for variable in reversed(list(variables)):
+                if not issubclass(type(variables.get(variable)), kept):
+                    variables[variable] = None
+        gc.collect()
+    for each in gc.get_objects():
+        if type(each) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+            with suppress(OSError, ValueError):
+                each.flush()
+
+
+def _run_destructors(modules: set[str]) -> None:
+    """Calls `__del__` for instances of these modules' classes. Python won't call it again."""
+    own = {key for key, kind in _types_with_destructors().items() if kind.__module__ in modules}
+    for each in gc.get_objects() if own else ():
+        if id(type(each)) in own:
+            ctypes.pythonapi.PyObject_CallFinalizer(ctypes.py_object(each))
+
+
+FORK_EXIT = ForkExit()

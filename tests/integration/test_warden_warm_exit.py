@@ -1,0 +1,96 @@
+"""A fork saves at its end whatever a fresh Python process would save."""
+
+import shutil
+import subprocess
+import zipfile
+from pathlib import Path
+
+import pytest
+from warm_house import House, tell
+
+pytestmark = pytest.mark.faults
+
+NATIVE = """
+#include <stdio.h>
+#include <stdlib.h>
+static char path[4096];
+static void append(char *text) { FILE *f = fopen(path, "a"); if (f) { fputs(text, f); fclose(f); } }
+static void handler(void) { append("handler "); }
+__attribute__((constructor)) static void load(void) { atexit(handler); }
+__attribute__((destructor)) static void unload(void) { append("destructor"); }
+void remember(char *given) { snprintf(path, sizeof path, "%s", given); }
+"""
+LEFT_OPEN = """
+import ctypes, json, sys, zipfile
+def text(path):
+    global file
+    file = open(path, "w")
+    file.write("saved")
+    sys.exit(3)
+def stream(path):
+    libc = ctypes.CDLL(None)
+    libc.fopen.restype = ctypes.c_void_p
+    libc.fputs(b"saved", ctypes.c_void_p(libc.fopen(path.encode(), b"w")))
+def archive(path):
+    import colorsys
+    colorsys.held = zipfile.ZipFile(path, "w")
+    colorsys.held.writestr("a", "saved")
+"""
+BATCH = """
+import json, pathlib
+class Batch:
+    path = None
+    def __del__(self):
+        if self.path:
+            with open(self.path, "a") as file: json.dump(ROWS, file)
+BATCH = Batch()
+ROWS = []
+def add(path):
+    BATCH.path = path
+    ROWS.append(1)
+"""
+
+
+async def run_warm(house: House, call: str, code: int = 0) -> Path:
+    await house.warm_up()
+    path = house.ground.folder / f"{call}.saved"
+    ended, _ = await house.run(call, path=str(path))
+    assert await house.is_warm(ended.n)
+    assert (ended.exit, ended.stderr) == (code, 0)
+    return path
+
+
+def test_closes_what_an_attempt_leaves_open(tmp_path):
+    async def story(house):
+        assert (await run_warm(house, "text", 3)).read_text() == "saved"
+        assert (await run_warm(house, "stream")).read_text() == "saved"
+        with zipfile.ZipFile(await run_warm(house, "archive")) as archive:
+            assert archive.read("a") == b"saved"
+
+    tell(tmp_path, LEFT_OPEN, story)
+
+
+def test_runs_a_destructor_once_with_its_globals(tmp_path):
+    async def story(house):
+        assert (await run_warm(house, "add")).read_text() == "[1]"
+
+    tell(tmp_path, BATCH, story)
+
+
+@pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
+@pytest.mark.parametrize("on_import", ["load()", ""], ids=["import", "call"])
+def test_runs_native_exit_handlers(tmp_path, on_import):
+    library = tmp_path / "native.so"
+    command = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", library]
+    subprocess.run(command, input=NATIVE, text=True, check=True)
+    source = f"""
+import ctypes
+def load(): return ctypes.CDLL("{library}")
+def save(path): load().remember(path.encode())
+{on_import}
+"""
+
+    async def story(house):
+        assert (await run_warm(house, "save")).read_text() == "handler destructor"
+
+    tell(tmp_path, source, story)
