@@ -74,6 +74,10 @@ class Config(Struct, frozen=True, kw_only=True):
     #: Folder that the commands of this user share: addresses and tokens of nodes, crash reports.
     state: Path
     listen: Listen
+    #: The host at which others reach this server; None means that of `listen`.
+    advertise: str | None
+    #: Further host names and addresses in the server's certificate.
+    tls_names: tuple[str, ...]
     #: Port of services and notebooks, at the host of `listen`; 0 is any free port. None means the
     #: second port after that of `listen`.
     gateway: int | None
@@ -162,6 +166,15 @@ class Config(Struct, frozen=True, kw_only=True):
         return self.data / "logs" if self.log_dir is None else self.log_dir / node
 
     @property
+    def advertised(self) -> Listen:
+        return Listen(self.advertise or self.listen.host, self.listen.port)
+
+    @property
+    def certificate_names(self) -> tuple[str, ...]:
+        """The names that the server's certificate has beside those of `listen`."""
+        return (self.advertise, *self.tls_names) if self.advertise else self.tls_names
+
+    @property
     def bucket_file(self) -> Path:
         return self.bucket_credentials or self.data / BUCKET_FILE
 
@@ -232,6 +245,16 @@ def _host(value: object) -> str:
     if len(text) <= 189 and _DOMAIN.match(text.lower()):
         return text
     raise ValueError("an IP address or a name of this machine without a port, such as 10.0.0.7")
+
+
+def _hosts(value: object) -> tuple[str, ...]:
+    parts = [value] if isinstance(value, str) else value
+    if isinstance(parts, list | tuple) and all(isinstance(part, str) for part in parts):
+        with suppress(ValueError):
+            hosts = tuple(map(_host, " ".join(parts).replace(",", " ").split()))
+            if len(hosts) <= 16:
+                return hosts
+    raise ValueError("up to 16 host names or IP addresses without a port")
 
 
 def _slots(value: object) -> int:
@@ -338,6 +361,8 @@ _READ: dict[str, Callable[[object], Any]] = {
     "data": _path,
     "state": _path,
     "listen": read_listen,
+    "advertise": _host,
+    "tls_names": _hosts,
     "gateway": _port,
     "relay": _port,
     "workbench": _port,
@@ -384,7 +409,8 @@ def read_setting(name: str, value: object) -> Any:
 
 def option_of(name: str) -> str:
     """Returns the option of the command line that sets a setting."""
-    return "--label" if name == "labels" else f"--{name.replace('_', '-')}"
+    singular = name.removesuffix("s") if name in ("labels", "tls_names") else name
+    return f"--{singular.replace('_', '-')}"
 
 
 def load_config(
@@ -493,6 +519,8 @@ def _defaults(data: Path) -> dict[str, Any]:
         # Set once the data folder is known.
         "state": Path(),
         "listen": Listen("127.0.0.1", 8470),
+        "advertise": None,
+        "tls_names": (),
         "gateway": None,
         "relay": None,
         "workbench": None,

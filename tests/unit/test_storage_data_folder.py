@@ -105,7 +105,19 @@ def test_a_copy_is_refused_until_a_person_says_that_the_original_is_gone(tmp_pat
     with take(copy) as restarted:
         assert restarted.identity == adopted.identity
     with pytest.raises(FolderError, match="copy from another machine"):
-        take(copy, machine="m2")
+        take(shutil.copytree(copy, tmp_path / "elsewhere"), machine="m2")
+
+
+@pytest.mark.parametrize(("before", "after"), [("m1", "m2"), ("m1", ""), ("", "m2")])
+def test_the_same_folder_opens_on_any_machine(tmp_path: Path, before: str, after: str) -> None:
+    with take(tmp_path, before) as folder:
+        old = folder.identity
+    with take(tmp_path, after) as folder:
+        moved = folder.identity
+    assert (moved.node, moved.cluster) == (old.node, old.cluster)
+    assert moved.bucket_folder("h") != old.bucket_folder("h")
+    with take(tmp_path, after) as folder:
+        assert folder.identity == moved
 
 
 def test_a_copy_over_the_original_is_refused_too(tmp_path: Path) -> None:

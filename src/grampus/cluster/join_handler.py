@@ -1,7 +1,9 @@
 """Answers requests of new nodes that join, and of nodes that renew their certificate.
 
 Any client may send such requests. One without a certificate may only request that of the authority,
-and join with a token. Few of these clients are connected at a time, each for a short time, and one
+exchange a shared secret for a token, and join with a token.
+
+Few of these clients are connected at a time, each for a short time, and one
 network cannot use all connections. The token is checked before anything is proposed, so that a
 client without a valid token cannot cause log entries. So is whether the members accept the server,
 so that a refused one keeps its token. A certificate names the node as the token or
@@ -32,6 +34,8 @@ from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.protocol import (
     AuthorityResponse,
     GetAuthority,
+    GetStanding,
+    GetToken,
     Hello,
     Join,
     Joined,
@@ -73,11 +77,12 @@ class JoinHandler:
         clock: Clock,
         void: Callable[[str], str] = lambda key: "",
         newcomer_refusal: Callable[[int, str], str] = lambda id, name: "",
+        answer_secret: Callable[[GetStanding | GetToken], Awaitable[Message]] | None = None,
     ) -> None:
         """`find_token` reads the ledger after a read barrier. `servers` returns the addresses for
         nodes. Without `tls`, servers use `server_secret`. `void` returns why the key of a server is
         no longer valid, or "". `newcomer_refusal` returns why a server with that Raft id and name
-        cannot become a member, or "".
+        cannot become a member, or "". `answer_secret` answers nodes that have a shared secret.
         """
         self._cluster = cluster
         self._history = history
@@ -88,6 +93,7 @@ class JoinHandler:
         self._servers = servers
         self._clock = clock
         self._void = void
+        self._answer_secret = answer_secret
         self._newcomer_refusal = newcomer_refusal
         self._joining: dict[Peer, asyncio.TimerHandle] = {}
         self._fairness: NetworkFairness[Peer] = NetworkFairness()
@@ -125,6 +131,13 @@ class JoinHandler:
                 return AuthorityResponse(
                     b"" if self._tls is None else self._tls.authority_certificate()
                 )
+            case GetStanding() | GetToken():
+                if self._answer_secret is None:
+                    raise Unauthorized(
+                        "the server was started without --secret-file: restart it with the secret,"
+                        " or join with a token"
+                    )
+                return await self._answer_secret(message)
             case Join():
                 hello = connection.greeting
                 return await self._join(message, hello.id if isinstance(hello, Hello) else 0)

@@ -198,7 +198,7 @@ class ServerGateway:
         browser = config.tls_certificate and (config.tls_certificate, config.tls_key)
         return GatewayCertificates(
             config.data, config.name, config.listen.host, self._clock, browser or None,
-            config.service_domain,
+            config.service_domain, config.certificate_names,
         )  # fmt: skip
 
 

@@ -352,7 +352,7 @@ class LeaderServices:
             backend, self.run_notifier, token=self._token, listen=listen.host,
             token_file=str(self._config.data / "token"), cluster_id=self._cluster,
         )  # fmt: skip
-        self._api = ApiServer(app, listen.host, listen.port, tls)
+        self._api = ApiServer(app, listen.host, listen.port, tls, self._config.advertise)
         self._gateway.tls = tls is not None
         return self._api
 

@@ -55,6 +55,7 @@ from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.sdk.http import discovery
 from grampus.server.api_backend.ledger_checks import LedgerChecks
 from grampus.server.api_backend.members import RaftCluster
+from grampus.server.bootstrap.assembly import PeerOptions
 from grampus.server.bootstrap.identity import ServerIdentity
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
@@ -101,7 +102,9 @@ class ClusterNode:
         connections: LedgerConnections,
         replica: RaftReplica,
         peers: Peers,
+        peer_options: PeerOptions | None,
     ) -> None:
+        self._peer_options = peer_options
         self._config = config
         self._encryption = encryption
         self._rollback_detector = rollback_detector
@@ -178,6 +181,7 @@ class ClusterNode:
         rollback_detector: RollbackDetector,
         group: asyncio.TaskGroup,
         stack: contextlib.AsyncExitStack,
+        peer_options: PeerOptions | None = None,
     ) -> ClusterNode:
         """Opens the ledger and the log of the current generation. `stack` closes the ledger, and
         `run` closes the log."""
@@ -203,7 +207,7 @@ class ClusterNode:
         )
         return cls(
             config, identity, encryption, rollback_detector, group, ledger, connections, replica,
-            peers,
+            peers, peer_options,
         )  # fmt: skip
 
     def _make_services(self) -> Sequence[LeaderService]:
@@ -222,7 +226,9 @@ class ClusterNode:
         return NodePort(
             self._config.name, identity.cluster, make_admission(identity, reader),
             services.workers,
-            make_join_handler(identity, replica, reader, services.clock),
+            make_join_handler(
+                identity, replica, reader, services.clock, self._controller, self._peer_options
+            ),
             PeerHandler(
                 replica, encode_answers,
                 msgspec.structs.replace(identity.hello("control"), age=ledger.earlier_histories),
@@ -263,7 +269,7 @@ class ClusterNode:
         await listener.start(config.listen.host, config.listen.node_port)
         # These do not wait for the API: this server may lead before its modules are loaded. The
         # votes of a peer are accepted only after the detector has stored its stamp.
-        services.api_url = f"http{'' if encryption is None else 's'}://{config.listen}"
+        services.api_url = f"http{'' if encryption is None else 's'}://{config.advertised}"
         replica, *early = self._tasks.start(
             self._replica.run(),
             self._rollback_detector.run(self._peers.send_stamp),

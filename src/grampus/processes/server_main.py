@@ -26,10 +26,13 @@ from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
 from grampus.processes.server import ClusterNode
 from grampus.rpc import file_limits
+from grampus.server.bootstrap.assembly import Assembly
+from grampus.server.bootstrap.peer_start import ensure_member
 from grampus.server.bootstrap.startup import (
     StartOptions,
     open_folder,
     open_or_join,
+    own_member,
     with_known_address,
 )
 from grampus.server.maintenance.lifecycle import with_advice
@@ -55,8 +58,11 @@ async def run_server(
         folder = open_folder(config.data)
         stack.callback(folder.close)
         config = with_known_address(config, folder)
+        if options.peers is not None:
+            me = own_member(folder, config.listen, config.name, config.advertise)
+            await ensure_member(folder, me, config.listen, options.peers, waits)
         identity = await open_or_join(
-            folder, config.listen, config.name, options, SystemClock().now()
+            folder, config.listen, config.name, options, SystemClock().now(), config.advertise
         )
         try:
             rollback_detector = RollbackDetector.open(
@@ -69,15 +75,24 @@ async def run_server(
             clock, host = SystemClock(), config.listen.host
             encryption = ServerTls(
                 config.data, identity.cluster, config.name, host, clock,
-                config.tls_certificate, config.tls_key,
+                config.tls_certificate, config.tls_key, config.certificate_names, config.advertise,
             )  # fmt: skip
         while True:
             exit_timer = ExitTimer(log.error)
             try:
                 async with asyncio.TaskGroup() as group, contextlib.AsyncExitStack() as opened:
                     server = await ClusterNode.open(
-                        config, identity, encryption, rollback_detector, group, opened
+                        config,
+                        identity,
+                        encryption,
+                        rollback_detector,
+                        group,
+                        opened,
+                        options.peers,
                     )
+                    if options.peers is not None:
+                        assembly = Assembly(identity.me, options.peers, waits)
+                        group.create_task(assembly.watch(identity.cluster, ready_once.was_called))
                     await server.run(ready_once, waits, exit_timer.start)
             except* SnapshotInstalled as snapshots:
                 exit_timer.cancel()
@@ -91,6 +106,9 @@ class _Once:
 
     def __init__(self, call: Callable[[str], None]) -> None:
         self._call: Callable[[str], None] | None = call
+
+    def was_called(self) -> bool:
+        return self._call is None
 
     def __call__(self, text: str) -> None:
         call, self._call = self._call, None

@@ -308,7 +308,7 @@ class StandaloneNode:
 
         return ServerTls(
             config.data, self._cluster_id, config.name, config.listen.host, self._services.clock,
-            config.tls_certificate, config.tls_key,
+            config.tls_certificate, config.tls_key, config.certificate_names, config.advertise,
         )  # fmt: skip
 
     def _make_api(self, encryption: ServerTls | None) -> ApiServer:

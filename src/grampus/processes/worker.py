@@ -22,6 +22,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.cluster.monitor import keep_registered, worker_key
 from grampus.cluster.server_side.key_handler import KEYS
+from grampus.cluster.shared_secret import SharedSecret
 from grampus.config import Config
 from grampus.domain.cluster.history import Histories
 from grampus.domain.workbench import WorkerKernels, kernels_key
@@ -57,7 +58,7 @@ FIRST_REGISTRATION_S = 5.0
 async def run_worker(
     config: Config,
     servers: Sequence[Address],
-    credential: str,
+    credential: str | SharedSecret,
     ready: Callable[[], None],
     *,
     detach: bool = False,
@@ -66,7 +67,7 @@ async def run_worker(
     """Runs a worker until it is cancelled, then stops it in order and raises CancelledError.
     Returns if `departure` has stopped it.
 
-    `credential` is the join token or credential with which an empty folder joins the cluster, "" if
+    `credential` is the token, secret or credential with which an empty folder joins, "" if
     it has joined. With `detach`, or after a failure, running attempts continue, and the next start
     takes them over. Raises FolderError, Refused or another GrampusError when it cannot start or
     continue. If the disk hangs during the stop, an `ExitTimer` ends the process."""

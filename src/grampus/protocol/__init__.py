@@ -26,7 +26,19 @@ from grampus.protocol.attempts import (
 )
 from grampus.protocol.endpoints import EndpointContext, EndpointHealth, Health, HealthAck
 from grampus.protocol.handshake import Goodbye, Hello, Stamp, Welcome, accept_welcome
-from grampus.protocol.joining import AuthorityResponse, GetAuthority, Join, Joined, Renew, Renewed
+from grampus.protocol.joining import (
+    AuthorityResponse,
+    GetAuthority,
+    GetStanding,
+    GetToken,
+    Join,
+    Joined,
+    Renew,
+    Renewed,
+    SignedStanding,
+    Standing,
+    TokenResponse,
+)
 from grampus.protocol.keys import KeysRequest, KeysResponse
 from grampus.protocol.leader_questions import (
     ClockStatusResponse,
@@ -137,6 +149,8 @@ __all__ = [
     "GetClockStatus",
     "GetConnectedWorkers",
     "GetExplanation",
+    "GetStanding",
+    "GetToken",
     "GetTraffic",
     "Goodbye",
     "HasBlob",
@@ -183,11 +197,14 @@ __all__ = [
     "Report",
     "Reports",
     "ServiceTraffic",
+    "SignedStanding",
     "Stamp",
     "StampUpdate",
+    "Standing",
     "Sync",
     "Synced",
     "TakeOver",
+    "TokenResponse",
     "Traffic",
     "TrafficCounted",
     "VersionTraffic",
@@ -241,6 +258,10 @@ Message = (
     | ReadIndexed
     | PutSnapshot
     | PutSnapshotResponse
+    | GetStanding
+    | SignedStanding
+    | GetToken
+    | TokenResponse
     | GetAuthority
     | AuthorityResponse
     | Join

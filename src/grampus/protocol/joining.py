@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.domain.cluster.member import Member
+
 
 class GetAuthority(Struct, frozen=True, array_like=True, tag="get-authority"):
     """Requests the certificate of the cluster's authority. It is sent before the server is
@@ -79,3 +81,57 @@ class Renewed(Struct, frozen=True, array_like=True, tag="renewed"):
     """Contains the new certificate as PEM."""
 
     certificate: bytes
+
+
+class GetStanding(Struct, frozen=True, array_like=True, tag="get-standing"):
+    """Asks a server whether it belongs to a cluster. It is sent before the server is trusted."""
+
+    #: The group of a worker, or "" from a server. It selects the shared secret.
+    group: str
+    nonce: bytes
+    proof: bytes
+
+
+class Standing(Struct, frozen=True, array_like=True):
+    """What a server says about itself to those who know a shared secret."""
+
+    #: The address that it advertises.
+    address: str
+    #: The certificate of the authority that has issued its own, as PEM.
+    authority: bytes = b""
+    #: Its cluster and the Raft ids of the members, if it belongs to one.
+    cluster: str = ""
+    members: tuple[int, ...] = ()
+    #: Otherwise its `--peers`, and a random number that stays the same only as long as it is empty
+    #: and isn't trying to join. During such a try, the number is 0.
+    peers: tuple[str, ...] = ()
+    vacancy: int = 0
+
+
+class SignedStanding(Struct, frozen=True, array_like=True, tag="standing"):
+    """Contains a `Standing` as MessagePack, and proves that its sender knows the secret."""
+
+    body: bytes
+    proof: bytes
+
+
+class GetToken(Struct, frozen=True, array_like=True, tag="get-token"):
+    """Exchanges a shared secret for a join token, at a server that has proved that it knows it."""
+
+    group: str
+    proof: bytes
+    #: From a server: itself, and the `members` of the standing that it has read.
+    member: Member | None = None
+    seen: tuple[int, ...] = ()
+
+    def __repr__(self) -> str:
+        return f"GetToken(group={self.group!r}, member={self.member!r})"
+
+
+class TokenResponse(Struct, frozen=True, array_like=True, tag="token"):
+    """Contains a join token for one node."""
+
+    text: str
+
+    def __repr__(self) -> str:
+        return "TokenResponse()"

@@ -20,7 +20,7 @@ class ClusterRequest(Struct, frozen=True, array_like=True, tag="cluster-ask"):
     #: `status`, `remove`, `replace`, `transfer` or `admit`.
     action: str
     name: str = ""
-    #: The new member, for `admit`.
+    #: The new member, for `admit`. For `replace`, the only member that may be meant.
     member: Member | None = None
 
 

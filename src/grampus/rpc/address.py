@@ -10,6 +10,7 @@ import asyncio
 import ipaddress
 import re
 import socket
+from collections.abc import Sequence
 
 import psutil
 
@@ -85,10 +86,11 @@ def is_everywhere(host: str) -> bool:
         return False
 
 
-def names_of(host: str) -> list[str]:
-    """Returns the names and addresses of a server that listens at `host`, for its certificate."""
+def names_of(host: str, more: Sequence[str] = ()) -> list[str]:
+    """Returns the names and addresses of a server that listens at `host`, for its certificate.
+    `more` are those that the user has added."""
     if not is_everywhere(host):
-        return [host]
+        return [host, *more]
     numbers = [
         info.address.partition("%")[0]
         for infos in psutil.net_if_addrs().values()
@@ -96,4 +98,4 @@ def names_of(host: str) -> list[str]:
         if info.family in (socket.AF_INET, socket.AF_INET6)
     ]
     names = [name for name in (socket.gethostname(),) if _NAME.match(name)]
-    return list(dict.fromkeys([*names, *numbers]))[:_MAX_NAMES]
+    return list(dict.fromkeys([*more, *names, *numbers]))[:_MAX_NAMES]

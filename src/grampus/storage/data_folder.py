@@ -60,7 +60,7 @@ class Identity(Struct, frozen=True):
     #: start.
     machine: str
     place: str
-    #: A new id each time that a user makes a copy of the folder start. Empty in the original.
+    #: A new id each time that a user makes a copy start, or the machine changes. Else empty.
     copy: str = ""
 
     def bucket_folder(self, history: str) -> str:
@@ -106,14 +106,15 @@ class DataFolder:
                 founded = not (path / _IDENTITY).exists()
                 if founded:
                     _make_private(path)
-                    found = Identity(*_ids(entropy), machine="", place="")
+                    found = Identity(*new_ids(entropy), machine="", place="")
                     if _LOG in parts:
                         _begin_log(path)
                 else:
                     restore_privacy(path)
                     found = _read(path / _IDENTITY)
-                    if not (found.machine or found.place):
-                        found = replace(found, copy=_ids(entropy)[0])
+                    if found.machine != machine or not found.place:
+                        # On another machine, this may be a clone of the whole disk.
+                        found = replace(found, copy=new_ids(entropy)[0])
                 identity = _settle(path, found, machine)
                 if _LOG in parts:
                     _check_log(path)
@@ -275,7 +276,8 @@ def _lock(path: Path) -> int:
     return fd
 
 
-def _ids(entropy: bytes) -> tuple[str, str, str]:
+def new_ids(entropy: bytes) -> tuple[str, str, str]:
+    """Returns ids for a cluster, its history and a node."""
     texts = [base64.b32encode(entropy[at : at + 10]).decode().lower() for at in (0, 10, 20)]
     return texts[0], texts[1], texts[2]
 
@@ -302,9 +304,11 @@ def _read(path: Path) -> Identity:
 def _settle(path: Path, identity: Identity, machine: str) -> Identity:
     """Binds a new identity to this folder. Raises FolderCopied if it is bound to another one."""
     file = path / _IDENTITY
-    if identity.machine or identity.place:
-        if identity.place == _place(path, file) and identity.machine == machine:
+    if identity.place and identity.place == _place(path, file):
+        if identity.machine == machine:
             return identity
+        log.warning("%s was last used on another machine, where it must not run any more", path)
+    elif identity.machine or identity.place:
         where = "on this machine" if identity.machine == machine else "from another machine"
         raise FolderCopied(
             f"{path} is a copy {where} of a node's folder, and two copies must not both run: use"

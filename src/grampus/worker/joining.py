@@ -17,8 +17,9 @@ from pathlib import Path
 from msgspec import Struct
 
 from grampus.cluster.credentials import Credentials, read_credentials, write_credentials
-from grampus.cluster.join_token import JoinToken, parse
+from grampus.cluster.join_token import parse
 from grampus.cluster.joining import Newcomer, join
+from grampus.cluster.shared_secret import SharedSecret, request_worker_token
 from grampus.config import Listen
 from grampus.errors import (
     FolderError,
@@ -45,6 +46,7 @@ from grampus.rpc.subject import WORKER
 from grampus.rpc.tls import NodeTls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.rpc.wire.codec import Codec
+from grampus.rpc.wire.remote_errors import RemoteError
 from grampus.storage import secret_file
 from grampus.storage.data_folder import DataFolder
 from grampus.worker.server_selection import Address
@@ -81,16 +83,16 @@ async def ensure_joined(
     folder: DataFolder,
     name: str,
     servers: Sequence[Address],
-    shown: str,
+    shown: str | SharedSecret,
     entropy: bytes,
     ephemeral: bool = False,
 ) -> ClusterAccess:
     """Joins a cluster if the folder has not joined one yet.
 
-    `shown` is a join token, or the credential that a server keeps for the workers of its machine.
+    `shown` is a join token, a group's secret, or a server's credential for local workers.
     It may be "" if the folder has joined. `entropy` is 32 random bytes. Raises UsageError,
     FolderError, Refused, ServerUnreachable."""
-    if ephemeral and not shown.startswith(_TOKEN):
+    if ephemeral and isinstance(shown, str) and not shown.startswith(_TOKEN):
         raise UsageError(
             "--ephemeral needs the join token of a cluster, in --token-file or GRAMPUS_JOIN_TOKEN."
             " Create one with: grampus cluster token --role worker --reusable"
@@ -109,9 +111,9 @@ async def ensure_joined(
             " folder)"
         )
     else:
-        if shown.startswith(_TOKEN):
+        if isinstance(shown, SharedSecret) or shown.startswith(_TOKEN):
             newcomer = Newcomer(folder.path, WORKER, name, ephemeral=ephemeral)
-            joined = await _join_patiently(servers, parse(shown), newcomer, entropy)
+            joined = await _join_patiently(servers, shown, newcomer, entropy)
             if ephemeral and not joined.ephemeral:
                 raise VersionMismatch("the servers are too old for --ephemeral: upgrade them first")
             group = joined.group
@@ -127,15 +129,18 @@ async def ensure_joined(
 
 
 async def _join_patiently(
-    servers: Sequence[Address], token: JoinToken, newcomer: Newcomer, entropy: bytes
+    servers: Sequence[Address], shown: str | SharedSecret, newcomer: Newcomer, entropy: bytes
 ) -> Joined:
     """Joins as soon as a server responds. A worker from a template may start before them."""
     loop = asyncio.get_running_loop()
     until, pause_s, logged = loop.time() + JOIN_WAIT_S, 0.5, ""
     while True:
         try:
-            return await join(servers, token, newcomer, entropy)
-        except (ServerUnreachable, NotLeader, Overloaded) as error:
+            if isinstance(shown, str):
+                return await join(servers, parse(shown), newcomer, entropy)
+            server, token = await request_worker_token(servers, shown)
+            return await join([server], token, newcomer, entropy)
+        except (ServerUnreachable, NotLeader, Overloaded, RemoteError) as error:
             if loop.time() >= until:
                 raise
             if str(error) != logged:

@@ -52,9 +52,16 @@ class ApiServer:
     """Serves `app`, made by `create_app`, at one address; with HTTPS if `tls` is given."""
 
     def __init__(
-        self, app: FastAPI, host: str, port: int, tls: ssl.SSLContext | None = None
+        self,
+        app: FastAPI,
+        host: str,
+        port: int,
+        tls: ssl.SSLContext | None = None,
+        advertise: str | None = None,
     ) -> None:
-        """With `port` 0 the system chooses a free port, which is in `port` after `start`."""
+        """With `port` 0 the system chooses a free port, which is in `port` after `start`.
+        `advertise` replaces `host` in `url`."""
+        self._url_host = advertise or host
         self.host = host
         self.port = port
         self._shared: AppState = app.state.shared
@@ -86,7 +93,7 @@ class ApiServer:
 
     @property
     def url(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
+        host = f"[{self._url_host}]" if ":" in self._url_host else self._url_host
         return f"{self._scheme}://{host}:{self.port}"
 
     @property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -11,6 +12,7 @@ from grampus.cli.options import DataFolder
 
 if TYPE_CHECKING:
     from grampus.config import Config, Listen
+    from grampus.server.bootstrap.assembly import PeerOptions
     from grampus.server.bootstrap.startup import StartOptions
 
 app = CommandGroup("server")
@@ -55,12 +57,50 @@ def start(
             " $GRAMPUS_JOIN_TOKEN). Needed only to join.",
         ),
     ] = None,
+    peers: Annotated[
+        str | None,
+        typer.Option(
+            metavar="HOST[:PORT][,…]",
+            help="All servers, including this one. They found a cluster once all of them respond"
+            " and are empty. Needs --secret-file.",
+        ),
+    ] = None,
+    secret_file: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="File with the random secret that all --peers share."),
+    ] = None,
+    worker_secrets: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="DIR",
+            help="Folder with the secrets that let workers join, in one file per group, named"
+            " after it.",
+        ),
+    ] = None,
+    advertise: Annotated[
+        str | None,
+        typer.Option(
+            metavar="HOST",
+            help="Name or address at which others reach this server (default: that of --listen).",
+        ),
+    ] = None,
+    tls_names: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--tls-name",
+            metavar="HOST",
+            help="Add a name to the certificate, such as a load balancer's. Can be repeated.",
+        ),
+    ] = None,
 ) -> None:
     """Start a cluster server.
 
     Create the cluster by starting the first server with --init. If you give it the data folder of a
     `grampus up` node, it keeps all runs and keys. The other servers join with --join. Later starts
     need only --data.
+
+    Or give all servers the same --peers and --secret-file, at every start. They found the cluster
+    together, and replace a server whose folder was emptied.
 
     It prints `ready URL` on stdout when a majority of the servers is connected, and runs until
     Ctrl-C or SIGTERM.
@@ -74,21 +114,27 @@ def start(
     import asyncio
     import logging
 
+    from grampus.cli.peer_options import read_peer_options
     from grampus.config import load_config, require_data_folder
+    from grampus.errors import UsageError
     from grampus.storage.data_folder import restore_privacy
     from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
 
-    config = load_config({"data": data, "listen": listen, "name": name})
+    if peers is not None and (init or join or token_file):
+        raise UsageError("--peers founds or joins by itself: omit --init, --join and --token-file")
+    names = {"name": name, "advertise": advertise, "tls_names": tls_names or None}
+    config = load_config({"data": data, "listen": listen, **names})
+    peer_options = read_peer_options(peers, secret_file, worker_secrets, config.listen.port)
     require_data_folder(config)
     fork_if_init()
     start_logging(logging.INFO)
     restore_privacy(config.data)
-    asyncio.run(_run(config, _start_options(config, init, join, token_file)))
+    asyncio.run(_run(config, _start_options(config, init, join, token_file, peer_options)))
 
 
 def _start_options(
-    config: Config, init: bool, join: str | None, token_file: str | None
+    config: Config, init: bool, join: str | None, token_file: str | None, peers: PeerOptions | None
 ) -> StartOptions:
     from grampus.cluster.join_token import parse
     from grampus.errors import UsageError
@@ -98,15 +144,14 @@ def _start_options(
         raise UsageError("use --init to found a cluster or --join to join one, not both")
     text = _read_token(token_file)
     servers = _addresses(join)
-    others = tuple(at for at in config.cluster_servers if at != config.listen)
+    others = tuple(at for at in config.cluster_servers if at != config.advertised)
     if join is None and not init:
         servers = others
-    return StartOptions(init, servers, parse(text) if text else None, others)
+    return StartOptions(init, servers, parse(text) if text else None, others, peers)
 
 
 def _read_token(token_file: str | None) -> str:
     import os
-    from pathlib import Path
 
     from grampus.errors import UsageError
     from grampus.system.text_files import decode_text

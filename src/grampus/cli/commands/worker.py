@@ -26,6 +26,7 @@ from grampus.cli.options import (
 )
 
 if TYPE_CHECKING:
+    from grampus.cluster.shared_secret import SharedSecret
     from grampus.config import Config
     from grampus.sdk.answers.cluster import Worker
     from grampus.sdk.client import Client
@@ -82,6 +83,14 @@ def start(
             metavar="FILE",
             help="File with a join token; for a `grampus up`, the file worker-credential in its"
             " data folder (default: the token in $GRAMPUS_JOIN_TOKEN). Needed only to join.",
+        ),
+    ] = None,
+    secret_file: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="Instead of a join token: file with the group's secret, as in the servers'"
+            " --worker-secrets.",
         ),
     ] = None,
     containment: Annotated[
@@ -151,18 +160,23 @@ def start(
     """
     import asyncio
     import logging
+    from pathlib import Path
 
     from msgspec.structs import replace
 
     from grampus.cli.worker_lifetime import data_folder, read_departure, with_suffix
+    from grampus.cluster.shared_secret import read_secret
     from grampus.config import load_config
+    from grampus.errors import UsageError
     from grampus.processes.container import fit_to_container
     from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
     from grampus.worker.last_options import read_last_options, with_last_options
 
     departure = read_departure(data, ephemeral, drain, idle_exit, detach)
-    shown = _read_join_token(token_file)
+    shown: str | SharedSecret = _read_join_token(token_file)
+    if shown and secret_file is not None:
+        raise UsageError("pass either --secret-file or a join token, not both")
     said = {"name": name, "group": group, "slots": slots, "containment": containment}
     said |= {"checkpoint_dir": checkpoint_dir, "address": address, "relay": relay}
     offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
@@ -178,12 +192,18 @@ def start(
         if config.sources["state"] == "default":
             # Commands in its tasks look for a node in the user's state folder, not in the worker's.
             config = replace(config, state=load_config().state)
+        if secret_file is not None:
+            shown = read_secret(Path(secret_file), config.group)
         servers = _servers(join, config, last.addresses)
         asyncio.run(_run(config, servers, shown, detach, departure))
 
 
 async def _run(
-    config: Config, servers: list[Address], shown: str, detach: bool, departure: Departure
+    config: Config,
+    servers: list[Address],
+    shown: str | SharedSecret,
+    detach: bool,
+    departure: Departure,
 ) -> None:
     from grampus.cli.foreground import note_variables, run_until_signal
     from grampus.cli.output import note

@@ -205,7 +205,10 @@ class MembershipController:
                     return await self._remove_self(request)
                 await self._remove(member)
             case "replace":
-                await self._replace(self._find_member(request.name))
+                member = self._find_member(request.name)
+                if request.member not in (None, member):
+                    raise Refused(f"{member.name} was replaced or has moved meanwhile")
+                await self._replace(member)
             case "transfer":
                 await self._transfer(self._find_member(request.name))
             case "admit" if request.member is not None:

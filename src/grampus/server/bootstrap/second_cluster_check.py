@@ -39,6 +39,12 @@ async def check_no_other_cluster(others: Sequence[Listen], name: str) -> None:
                 f" folder, run on that one: grampus cluster replace {name}, and join with --join"
                 f" {at} --token-file FILE"
             )
+    if others:
+        log.warning(
+            "--init founds a new, empty cluster, because no server in [cluster] servers responds."
+            " If they are only stopped, stop this one and empty its folder. In a start command"
+            " that is run again, use --peers instead of --init"
+        )
 
 
 async def _find_cluster(at: Listen, name: str) -> str:

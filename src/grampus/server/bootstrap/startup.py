@@ -1,7 +1,8 @@
 """Opens the data folder of a server: an existing one, or an empty one that founds or joins a
 cluster.
 
-- Only `--init` founds a cluster. An empty folder never does so by itself.
+- Only `--init` and `--peers` (`peer_start`) found a cluster. An empty folder never does so by
+  itself.
 - Only an empty folder can join a cluster.
 - A join that was interrupted is repeated with the same token and gets the same answer (`joining`).
 """
@@ -31,6 +32,7 @@ from grampus.errors import (
 from grampus.rpc.address import is_everywhere, names_of
 from grampus.rpc.server import check_port_is_free
 from grampus.rpc.tls_folder import TlsFolder
+from grampus.server.bootstrap.assembly import PeerOptions
 from grampus.server.bootstrap.founding import found_cluster, raft_id, read_folder_state
 from grampus.server.bootstrap.identity import ServerIdentity, read_identity, with_public_key
 from grampus.server.bootstrap.joining import join_cluster
@@ -53,6 +55,8 @@ class StartOptions(Struct, frozen=True):
     token: JoinToken | None = None
     #: Other servers from the settings. If one of them answers, no second cluster is founded.
     others: tuple[Listen, ...] = ()
+    #: Found or join from a secret. A member also uses it, to let others join.
+    peers: PeerOptions | None = None
 
 
 def open_folder(path: Path) -> DataFolder:
@@ -102,8 +106,29 @@ def _known_member(path: Path, node: str) -> Member | None:
     return _members_in(path).find(raft_id(node))
 
 
+def own_member(folder: DataFolder, listen: Listen, name: str, advertise: str | None) -> Member:
+    """Returns this server as the others should know it. Raises UsageError."""
+    host = advertise or listen.host
+    if is_everywhere(host):
+        raise UsageError(
+            f"the other servers need an address of this one, and {listen.host} stands for all of"
+            " its addresses: give the one at which they reach it, with --listen or --advertise"
+        )
+    if is_local_host(host) != is_local_host(listen.host):
+        raise UsageError(
+            f"--advertise {host} doesn't fit --listen {listen}, because only one of them is a"
+            f" loopback address: advertise this machine's name, and listen on 0.0.0.0:{listen.port}"
+        )
+    return Member(raft_id(folder.identity.node), name, host, listen.port, listen.node_port)
+
+
 async def open_or_join(
-    folder: DataFolder, listen: Listen, name: str, options: StartOptions, now: int
+    folder: DataFolder,
+    listen: Listen,
+    name: str,
+    options: StartOptions,
+    now: int,
+    advertise: str | None = None,
 ) -> ServerIdentity:
     """Returns the identity of the folder's server. An empty folder founds or joins a cluster first,
     as `options` say. `now` is the wall time in ms.
@@ -111,12 +136,7 @@ async def open_or_join(
     Raises UsageError if the folder is empty and the options say neither; FolderError, Refused,
     ServerUnreachable."""
     path = folder.path
-    if is_everywhere(listen.host):
-        raise UsageError(
-            f"the other servers need an address of this one, and {listen.host} stands for all of"
-            " its addresses: give the one at which they reach it"
-        )
-    me = Member(raft_id(folder.identity.node), name, listen.host, listen.port, listen.node_port)
+    me = own_member(folder, listen, name, advertise)
     state = read_folder_state(path)
     if state is not None:
         known = state.members.find(me.id)
@@ -133,7 +153,7 @@ async def open_or_join(
         )
     # Checked before the steps that cannot be undone: founding, using up a token, adding a member.
     for port in (me.port, me.node_port):
-        await check_port_is_free(me.host, port)
+        await check_port_is_free(listen.host, port)
     if is_restored:
         return await _found(folder, me, now)
     if options.init:

@@ -28,6 +28,7 @@ class GatewayCertificates:
         clock: Clock,
         browser: tuple[Path, Path | None] | None,
         service_domain: str | None = None,
+        more_names: tuple[str, ...] = (),
     ) -> None:
         """`name` is the name of the server, `host` the address at which the gateway listens.
         `browser` is a certificate that browsers trust, and its key, which is None if the key is in
@@ -35,6 +36,7 @@ class GatewayCertificates:
         self._folder = TlsFolder(data)
         self._name = name
         self._host = host
+        self._more_names = more_names
         self._wildcard = [f"*.{service_domain}"] if service_domain else []
         self._clock = clock
         self._browser = browser
@@ -52,7 +54,7 @@ class GatewayCertificates:
         passed. Raises FolderError."""
         now = self._clock.now()
         if self._own is None or now >= self._own_due:
-            key, hosts = new_key(), [*self._wildcard, *names_of(self._host)]
+            key, hosts = new_key(), [*self._wildcard, *names_of(self._host, self._more_names)]
             chain = self._folder.authority().issue_for_pages(
                 certificate_request(key), f"gateway {self._name}", hosts, now
             )

@@ -33,16 +33,18 @@ class ServerTls:
         clock: Clock,
         certificate: Path | None = None,
         key: Path | None = None,
+        more_names: tuple[str, ...] = (),
+        advertise: str | None = None,
     ) -> None:
         """`host` is the address at which the API listens. `certificate` is one that browsers trust,
         with its `key`. Raises FolderError and UsageError."""
         folder = TlsFolder(data)
-        folder.found(cluster, name, names_of(host), clock.now())
+        folder.found(cluster, name, names_of(host, more_names), clock.now())
         #: TLS of all connections to nodes. They share this object, so that a renewed certificate is
         #: used by all of them.
         self.nodes = NodeTls(folder)
         self._https = Https(folder)
-        issue = by_own_authority(folder, names_of(host), clock)
+        issue = by_own_authority(folder, names_of(host, more_names), clock)
         self._renewal = Renewal(folder, issue, self._reload, clock)
         #: TLS of the API.
         self.context: ssl.SSLContext = self._https.context
@@ -54,7 +56,7 @@ class ServerTls:
         self.ca: Path | None = folder.ca
         if self._browser_certificate is not None:
             self._browser_certificate.add_to(self.context)
-            self.ca = None if self._browser_certificate.covers(host) else folder.ca
+            self.ca = None if self._browser_certificate.covers(advertise or host) else folder.ca
 
     async def run(self) -> None:
         """Runs until it is cancelled."""

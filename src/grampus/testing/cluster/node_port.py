@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from grampus.cluster.join_handler import JOIN_FRAME
 from grampus.cluster.server_side.lane_router import LaneRouter
 from grampus.errors import NotLeader
 from grampus.protocol import PROTOCOL_VERSION, Goodbye, Hello, Message, Welcome
@@ -61,7 +62,7 @@ class PeerLane:
         if not isinstance(hello, Hello):
             return Goodbye("say Hello first"), False, 0
         if hello.role != "server":
-            return Welcome(PROTOCOL_VERSION, "", self._cluster), True, 0
+            return Welcome(PROTOCOL_VERSION, "", self._cluster), True, JOIN_FRAME
         return self._peer_handler.greet(hello, subject)
 
     def on_opened(self, connection: Peer) -> None:

@@ -135,8 +135,7 @@ class SimServer:
         machine, world = self.machine, self.loop.world
         machine.disk.was_full = False
         try:
-            if first and machine.read_state() is None:
-                await found_cluster(machine.folder, machine.member, HISTORY, disk=machine.disk)
+            await self._become_member(first)
             bits = world.rng.getrandbits
             self._rollback_detector = RollbackDetector.open(
                 machine.folder, machine.disk, lambda: bits(63)
@@ -166,6 +165,11 @@ class SimServer:
                 raise
             world.record(f"{self.name} stops: its ledger is damaged")
             machine.invariants.counts["diverged"] += 1
+
+    async def _become_member(self, first: bool) -> None:
+        machine = self.machine
+        if first and machine.read_state() is None:
+            await found_cluster(machine.folder, machine.member, HISTORY, disk=machine.disk)
 
     async def _listen(self) -> None:
         """Opens the node port, and constructs the replica again after each snapshot that was
@@ -264,8 +268,11 @@ class SimServer:
             duplicate_detector=duplicate_detector,
         )  # fmt: skip
         self._lane_router = LaneRouter(
-            PeerLane(peer_handler, CLUSTER), KeyHandler(keys, MemberDirectory(replica))
+            self._create_lane(peer_handler), KeyHandler(keys, MemberDirectory(replica))
         )
+
+    def _create_lane(self, peer_handler: PeerHandler) -> PeerLane:
+        return PeerLane(peer_handler, CLUSTER)
 
     def _create_audit(self, replica: RaftReplica, ledger: SimLedger) -> SimAudit:
         member = self.machine.member

@@ -237,15 +237,18 @@ class SimCluster:
         if machine is None or id in self.servers:
             return
         self.world.record(f"{machine.member.name} starts")
+        server = self.servers[id] = self._create_server(machine)
+        machine.disk.on_power_cut = lambda: self._on_power_cut(id)
+        server.task = task = server.loop.start_task(server.run(id == 1))
+        task.add_done_callback(lambda _: self._on_server_ended(server))
+
+    def _create_server(self, machine: SimMachine) -> SimServer:
         leader = self.leader()
         if leader is not None and leader.replica is not None and machine.is_new:
             # A joining server would receive these members from the servers that it was given.
             machine.write_members(Members(servers=leader.replica.members.servers))
         loop = self.world.start_process(machine.member.name)
-        server = self.servers[id] = SimServer(loop, machine)
-        machine.disk.on_power_cut = lambda: self._on_power_cut(id)
-        server.task = task = loop.start_task(server.run(id == 1))
-        task.add_done_callback(lambda _: self._on_server_ended(server))
+        return SimServer(loop, machine)
 
     def _on_server_ended(self, server: SimServer) -> None:
         """Handles a server process that has ended without being killed."""
