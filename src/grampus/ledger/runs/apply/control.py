@@ -20,6 +20,7 @@ from grampus.domain.scalars.duration import format_duration
 from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, FLOW_VERSION, PARTIAL_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.calls.rewinding import find_cut, rewind
+from grampus.ledger.runs.apply.expired_inputs import refuse_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
@@ -111,6 +112,8 @@ def retry_run(
         return cut
     reset = _tasks_of_round(tx, command, row, graph)
     if not reset and (refusal := _refuse_empty_round(tx, row, graph)):
+        return refusal
+    if refusal := refuse_expired(tx, row.id, graph, reset, element):
         return refusal
     waiting = check_queue(tx, row.workflow, planned_tick(tx, row.id))
     if trial or owned:

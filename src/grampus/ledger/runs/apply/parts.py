@@ -21,6 +21,7 @@ from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import WARNING_VERSION
 from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
+from grampus.ledger.runs.apply.expired_inputs import refuse_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.progress import check_queue
 from grampus.ledger.runs.apply.rows.booking_rows import copy_files
@@ -103,6 +104,8 @@ def _plan_part(tx: RunTransaction, command: _AnyPart, graph: Graph) -> runs.Part
     if refusal := _refuse_missing(command, graph, earlier):
         return refusal
     if refusal := _refuse_earlier_approval(command, graph, earlier, again):
+        return refusal
+    if refusal := refuse_expired(tx, command.source, graph, again):
         return refusal
     taken = [index for index in range(len(graph.tasks)) if index not in again]
     return runs.Part(

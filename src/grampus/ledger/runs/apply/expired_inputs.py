@@ -1,0 +1,63 @@
+"""Refuses to rerun tasks whose inputs `keep` has released."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from grampus.domain.flow.elements import task_index
+from grampus.domain.graph import references_of
+from grampus.domain.run import EXPIRED_FILES
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.graph import Graph
+
+#: `keep` replaces a result with a pickle that holds the text of `describe_expired`.
+_RESULTS = (
+    "SELECT task FROM output WHERE run = ? AND encoding = 'pickle'"
+    " AND instr(data, CAST(', as its `keep` says.' AS BLOB))"
+)
+#: Only the latest attempt counts. Files that were taken from another run are attempt 0.
+_FILES = (
+    "SELECT task FROM outcome o WHERE run = ?1 AND +hash = ?2 AND attempt = coalesce("
+    "(SELECT attempt FROM task_run WHERE run = ?1 AND idx = o.task),"
+    " (SELECT attempt FROM element WHERE run = ?1 AND idx = o.task), 0)"
+)
+
+
+def refuse_expired(
+    tx: RunTransaction, run: str, graph: Graph, again: Collection[int], element: int | None = None
+) -> Refusal | None:
+    """The tasks `again` of `graph` are to run with the other results of `run`. Of the task that
+    `element` belongs to, only that element runs."""
+    if tx.version < LARGE_VALUE_VERSION or graph.is_dynamic:
+        return None
+    row = read_run(tx, run)
+    assert row is not None
+    before = tx.graph(row.workflow, row.version)
+    gone = [index for (index,) in tx.db.query(_RESULTS, (run,))]
+    results = {before.label(index) for index in gone}
+    files = {before.task(index).name for (index,) in tx.db.query(_FILES, (run, EXPIRED_FILES))}
+    if not (results or files):
+        return None
+
+    def expired_inputs(index: int) -> list[int]:
+        used = references_of(graph.tasks[index])
+        names = results.intersection(used.outputs) | files.intersection(used.folders)
+        return sorted(graph.index[name] for name in names)
+
+    missing = {up for index in again for up in expired_inputs(index) if up not in again}
+    if element is not None and (task := task_index(element)) in gone:
+        missing.add(task)
+    if not missing:
+        return None
+    first = min(missing)
+    while inputs := expired_inputs(first):
+        first = inputs[0]
+    covered = {first, *graph.all_downstream([first])}
+    fix = f"use --from {graph.label(first)}"
+    if any(not covered.issuperset(expired_inputs(index)) for index in (*covered, *again)):
+        fix = f"run the whole workflow: grampus run start --like {run}"
+    text = f"the output of {graph.label(min(missing))} in run {run} has expired because of `keep`"
+    return Refusal("conflict", f"{text}. To compute it again, {fix}")
