@@ -14,7 +14,7 @@ import asyncio
 import logging
 from collections.abc import Iterable, Sequence
 
-from grampus.domain.run import AttemptState
+from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
 from grampus.errors import GrampusError, NoQuorum
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
@@ -194,6 +194,8 @@ class SchedulerDriver:
         now = self._clock.now()
         for report in reports:
             if isinstance(report, ReportAttempt) and report.state == AttemptState.SUCCEEDED:
+                if report.output is not None and report.output.size > IN_MEMORY_LIMIT:
+                    continue  # Only the ledger knows which tasks then need a newer worker.
                 ended = scheduler.live.get(report.session, {}).get(report.n)
                 if ended is not None and ended.endpoint is None:
                     ready = self._state_loader.load_next(ended.run, ended.index, now)

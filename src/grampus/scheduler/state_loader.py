@@ -17,6 +17,7 @@ from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.retries import longest_wait
 from grampus.scheduler.core.inputs import (
     LiveAttempt,
@@ -147,7 +148,9 @@ class StateLoader:
                 (run, down),
             )
             if attempt is not None:
-                found.append(_ready_task(graph, run, down, attempt[0], now, False, row[2]))
+                found.append(
+                    _ready_task(self._db, graph, run, down, attempt[0], now, False, row[2])
+                )
         return tuple(found)
 
     def load_decided(self, decisions: Iterable[Decision], now: int) -> tuple[ReadyTask, ...]:
@@ -162,7 +165,7 @@ class StateLoader:
             )
             graph = None if row is None else self._graphs.get(self._db, row[0], row[1])
             if graph is not None and starts_attempt(graph.tasks[index]):
-                found.append(_ready_task(graph, run, index, row[3], now, False, row[2]))
+                found.append(_ready_task(self._db, graph, run, index, row[3], now, False, row[2]))
         return tuple(found)
 
     def _next_element(
@@ -179,7 +182,7 @@ class StateLoader:
         if found is None:
             return ()
         element = element_index(task, found[0])
-        return (_ready_task(graph, run, element, 1, now, False, priority),)
+        return (_ready_task(self._db, graph, run, element, 1, now, False, priority),)
 
     def _sessions(self) -> tuple[WorkerSession, ...]:
         columns = "id, name, grp, slots, next_n, registered, silent IS NOT NULL, draining"
@@ -238,7 +241,9 @@ class StateLoader:
                 assert graph is not None
                 if paused and not graph.is_looking(index):
                     continue
-                task = _ready_task(graph, run, index, attempt, due, bool(retrying), priority)
+                task = _ready_task(
+                    self._db, graph, run, index, attempt, due, bool(retrying), priority
+                )
                 if task_index(index) in graph.booked:
                     task = replace(task, restart=read_restart(self._db, run, index))
                 if depth := driver_depth(self._db, graph, run, index):
@@ -248,7 +253,14 @@ class StateLoader:
 
 
 def _ready_task(
-    graph: Graph, run: str, index: int, attempt: int, due: int, retrying: bool, priority: int
+    db: Database,
+    graph: Graph,
+    run: str,
+    index: int,
+    attempt: int,
+    due: int,
+    retrying: bool,
+    priority: int,
 ) -> ReadyTask:
     """Returns the scheduler's entry for a task that can start. `priority` is that of the run."""
     task = graph.task(index)
@@ -256,6 +268,6 @@ def _ready_task(
         run, index, attempt, due, task.group, task.slots, priority + task.priority, retrying,
         longest_wait(task), graph.endpoints.get(index), task.spark or "",
         task_index(index) in graph.notebooks, graph.environment_of(index, run),
-        bool(graph.secrets_of(index).names), graph.definitions_of(index), graph.is_looking(index),
-        task.claims, needs=graph.needs_of(index), name=graph.label(index),
+        bool(graph.secrets_of(index).names), definitions_for(db, graph, run, index),
+        graph.is_looking(index), task.claims, needs=graph.needs_of(index), name=graph.label(index),
     )  # fmt: skip

@@ -50,10 +50,11 @@ class Graph:
         secret_names: Callable[[Task], SecretNames],
         needed_definitions: Callable[[Task, bool], int],
         version: int = 0,
+        used_outputs: Callable[[Task], Iterable[str]] = lambda task: (),
     ) -> None:
         """`secret_names` is the function of `domain.secrets.secret_names`, and `needed_definitions`
         that of `domain.worker_task`. They read templates. They are arguments because pure modules
-        import this class and must not import template code."""
+        import this class and must not import template code. So is `used_outputs`."""
         self.workflow = workflow
         self.tasks: tuple[Task, ...] = workflow.tasks
         self.index = {task.name: i for i, task in enumerate(workflow.tasks)}
@@ -120,6 +121,8 @@ class Graph:
         self._secrets: dict[int, SecretNames] = {}
         self._needed_definitions = needed_definitions
         self._definitions: dict[int, int] = {}
+        self._used_outputs = used_outputs
+        self._inputs: dict[int, tuple[int, ...]] = {}
         self._has_data_options = any(t.cache or t.keep is not None for t in workflow.tasks)
         #: Names of the tasks whose workers must report partial outputs (`domain.strict_rules`).
         self._partial = frozenset(t.cleanup for t in workflow.tasks if t.cleanup and t.strict)
@@ -219,6 +222,14 @@ class Graph:
                 known = max(known, _DATA_DEFINITIONS)
             self._definitions[index] = known
         return known
+
+    def inputs_of(self, index: int) -> tuple[int, ...]:
+        """Returns the tasks whose outputs a task uses."""
+        index = task_index(index)
+        if index not in self._inputs:
+            names = self._used_outputs(self.tasks[index]) if self.upstream[index] else ()
+            self._inputs[index] = tuple(self.index[name] for name in names if name in self.index)
+        return self._inputs[index]
 
     def all_downstream(self, roots: Iterable[int]) -> list[int]:
         """Returns the tasks that depend on any of `roots`, directly or not, without the roots, in

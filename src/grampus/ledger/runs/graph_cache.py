@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
+from grampus.domain.graph import references_of
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Workflow, read_workflow
@@ -31,7 +32,11 @@ class GraphCache:
             if content is None:
                 return None
             graph = self._known[key] = Graph(
-                read_workflow(content), secret_names, needed_definitions, version
+                read_workflow(content),
+                secret_names,
+                needed_definitions,
+                version,
+                lambda task: references_of(task).outputs,
             )
             if len(self._known) > _GRAPHS:
                 self._known.popitem(last=False)

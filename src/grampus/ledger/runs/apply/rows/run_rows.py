@@ -21,6 +21,7 @@ from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.retries import longest_wait
 from grampus.ledger.runs.transitions import run_step, task_step
 
@@ -182,7 +183,8 @@ def emit_ready(
         or UNSET,
         environment=graph.environment_of(index, row.id) or UNSET,
         secrets=bool(graph.secrets_of(index).names) or UNSET,
-        definitions=(tx.version >= FLOW_VERSION and graph.definitions_of(index)) or UNSET,
+        definitions=(tx.version >= FLOW_VERSION and definitions_for(tx.db, graph, row.id, index))
+        or UNSET,
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,
         pool=task.pool or UNSET, pools=task.pools or UNSET, restart=restart or UNSET,

@@ -1,0 +1,35 @@
+"""Keeps tasks with large inputs away from workers of earlier releases, which can't read them."""
+
+from __future__ import annotations
+
+from grampus.domain.run import IN_MEMORY_LIMIT
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+#: The size of one of the results that a list keeps.
+_ELEMENT_SIZE = (
+    "SELECT size FROM output WHERE blob ="
+    " (SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT 1) LIMIT 1"
+)
+
+
+def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
+    """Like `Graph.definitions_of`, but also considers the task's inputs in this run."""
+    needed = graph.definitions_of(index)
+    if needed < LARGE_VALUE_VERSION and any(
+        _is_large(db, run, up) for up in graph.inputs_of(index)
+    ):
+        return LARGE_VALUE_VERSION
+    return needed
+
+
+def _is_large(db: Database, run: str, task: int) -> bool:
+    sql = "SELECT blob, size FROM output WHERE run = ? AND task = ? AND blob NOT NULL"
+    if (row := db.one(sql, (run, task))) is None:
+        return False
+    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < LARGE_VALUE_VERSION:
+        return False
+    blob, size = row
+    # A list that is much smaller than one of its elements consists of references.
+    return bool(size > IN_MEMORY_LIMIT or 2 * size < (db.value(_ELEMENT_SIZE, (blob,)) or 0))
