@@ -4,6 +4,7 @@ import asyncio
 import io
 import os
 import pickle
+import tempfile
 import tracemalloc
 from dataclasses import dataclass
 from decimal import Decimal
@@ -281,3 +282,13 @@ def test_the_preview_says_where_an_outside_path_leads(store):
     with open(store([Path("/data/day=1/part"), Path("made").absolute()]), "rb") as file:
         text = read_trailer(file).description.preview.text
     assert text == "[<path /data/day=1/part>, <path made>]"
+
+
+def test_a_temporary_folder_of_another_machine_is_a_warning(store, capsys):
+    with tempfile.TemporaryDirectory() as folder:
+        path = store({"parts": Path(folder), "planned": Path(folder, "later")})
+        load(path)
+        assert capsys.readouterr().err == ""
+    load(path)
+    (warning,) = capsys.readouterr().err.splitlines()
+    assert f"the path {folder}, which doesn't exist here" in warning

@@ -158,7 +158,11 @@ def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: b
     preview = preview_of(result, str if masks is None else masks.mask_text, outside)
     archive = next((n for n, each in enumerate(pickler.buffers) if each is files.placeholder), None)
     description = Description(
-        preview, pickler.library_versions(), files.own_paths(), archive=archive
+        preview,
+        pickler.library_versions(),
+        files.own_paths(),
+        archive=archive,
+        temporary=_temporary_paths(outside),
     )
     trailer = encode_trailer(description, outline)
     if output.file is None and not pickler.buffers and not pickler.parts:
@@ -178,6 +182,13 @@ def _write_pickle(output: _Output, result: Any, files: CarriedFiles, outlined: b
     # The padding makes it a blob, to which the elements of a `map` can refer.
     output.append(layout.END.ljust(INLINE_LIMIT - output.size, b"\0") + trailer)
     output.finish(inner_size)
+
+
+def _temporary_paths(paths: Iterable[Path]) -> tuple[str, ...]:
+    """Returns `Description.temporary`."""
+    folders = "/tmp/", "/var/tmp/", os.path.join(os.environ.get("TMPDIR") or "/tmp", "")
+    below = sorted(text for text in map(str, paths) if text.startswith(folders))
+    return tuple(text for text in below[:20] if text.isprintable() and os.path.exists(text))
 
 
 def _masks() -> Masks | None:

@@ -53,6 +53,8 @@ class Description(Struct, frozen=True, omit_defaults=True):
     expired: str = ""
     #: Which of its buffers has the content of its paths (`tasks.values.carried_files`).
     archive: int | None = None
+    #: Some of its paths that led to something in the temporary directory of its worker.
+    temporary: tuple[str, ...] = ()
 
 
 class Trailer(NamedTuple):

@@ -6,6 +6,7 @@ Unpickling runs code. Use this only in the process of a task, or with the user's
 from __future__ import annotations
 
 import json
+import os
 import pickle
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -31,6 +32,7 @@ class ResultReader:
         self._blobs = blobs
         #: Name and version of the libraries with which the results were written.
         self._libraries = set[tuple[str, str]]()
+        self._temporary: list[str] = []
 
     def read(self, data: memoryview) -> Any:
         token = DESTINATION.set(self._destination)
@@ -47,6 +49,18 @@ class ResultReader:
             raise missing_module(error) from error
         finally:
             self._warn_of_versions()
+            self._warn_of_missing_paths()
+
+    def _warn_of_missing_paths(self) -> None:
+        """Listing a missing folder with `glob` finds nothing, and raises no error."""
+        if missing := next((path for path in self._temporary if not os.path.exists(path)), ""):
+            from grampus.tasks.run_warnings import warn
+
+            warn(
+                f"got the path {missing}, which doesn't exist here. A Path brings its content only"
+                " if it is in the folder of the task that returns it, not in a temporary directory"
+            )
+        self._temporary.clear()
 
     def _warn_of_versions(self) -> None:
         for name, written in sorted(self._libraries):
@@ -62,6 +76,7 @@ class ResultReader:
         if description.expired:
             raise TaskFailure(description.expired, (OUTPUT_NOT_KEPT,))
         self._libraries.update(description.libraries.items())
+        self._temporary += description.temporary
         inner, buffers = view, list[memoryview]()
         if view[: len(REFERRING)] == REFERRING:
             inner = memoryview(split_referring(bytes(view))[0])
