@@ -18,6 +18,7 @@ from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.elastic.commands import ElasticCommand
+from grampus.ledger.experiments.commands import ExperimentCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.models.commands import ModelCommand
@@ -48,6 +49,7 @@ AnyCommand = (
     | BucketCommand
     | DeadlineCommand
     | DeploymentCommand
+    | ExperimentCommand
     | ElasticCommand
     | FireFollower
     | LoginCommand

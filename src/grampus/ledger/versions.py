@@ -32,6 +32,7 @@ from grampus.ledger.calls import handlers as calls
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.deployments import handlers as deployments
 from grampus.ledger.elastic import handlers as elastic
+from grampus.ledger.experiments import handlers as experiments
 from grampus.ledger.following import handlers as following
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
@@ -74,6 +75,7 @@ SUBJECTS: tuple[Subject, ...] = (
     deployments.SOURCES,
     run_warnings.WARNINGS,
     outputs.OUTPUTS,
+    experiments.CURVES,
     elastic.EPHEMERAL,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
@@ -90,6 +92,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.CHAINS,
     alerts.GPUS,
     bucket.BUCKET,
+    experiments.EXPERIMENTS,
     elastic.LEAVING,
     publishing.PUBLISHING,
     deployments.DEPLOYMENTS,
@@ -151,6 +154,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.outputs", "schema_9.sql"),
         ("grampus.ledger.bucket", "schema_9.sql"),
         ("grampus.ledger.elastic", "schema_9.sql"),
+        ("grampus.ledger.experiments", "schema_9.sql"),
     ),
 }
 

@@ -1,0 +1,1 @@
+"""Experiments: the journal of MLflow's database, its artifacts, and the curves of tasks."""

@@ -1,0 +1,158 @@
+"""Orders the changes of experiments, and keeps the blobs that they need.
+
+Their owners in `blob_ref` begin with a word and a colon, which the ID of a run never does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import PurePosixPath
+
+import msgspec
+
+from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.bookings.commands import ReportAttempt2
+from grampus.ledger.commands import Refusal
+from grampus.ledger.experiments.commands import (
+    Change,
+    ChangeExperiments,
+    DeleteArtifacts,
+    DropCurves,
+    FoldExperiments,
+    KeepCurves,
+    PutArtifact,
+    Stage,
+)
+from grampus.ledger.models.commands import AddModelVersion
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.subject import Handlers, Subject, after
+from grampus.storage.sqlite import Database
+
+
+def change_experiments(
+    handlers: Handlers, tx: RunTransaction, command: ChangeExperiments
+) -> bool | Refusal:
+    db, registry = tx.db, command.registry
+    if command.change.n != (db.value("SELECT max(n) FROM experiment_change") or 0) + 1:
+        return False
+    if isinstance(registry, AddModelVersion):
+        newest = db.value("SELECT version FROM model WHERE name = ?", (registry.model,))
+        if command.version != (newest or 0) + 1:
+            return False
+    if registry is not None:
+        answer = handlers[type(registry)](tx, registry)
+        if isinstance(answer, Refusal):
+            return answer
+    _insert(db, command.change)
+    for folder in command.deleted_folders:
+        delete_artifacts(tx, DeleteArtifacts(command.at, folder))
+    db.executemany(
+        "UPDATE experiment_curve SET stage = ? WHERE session = ? AND n = ?",
+        [(Stage.LISTED.value, *key) for key in command.listed],
+    )
+    return True
+
+
+def fold_experiments(tx: RunTransaction, command: FoldExperiments) -> None:
+    db, change = tx.db, command.change
+    if db.value("SELECT id FROM experiment_change WHERE n = ?", (change.n,)) == change.id:
+        db.execute("DELETE FROM experiment_change WHERE n <= ?", (change.n,))
+        owners = _change_owner(0), _change_owner(change.n)
+        db.execute("DELETE FROM blob_ref WHERE owner BETWEEN ? AND ?", owners)
+        _insert(db, change)
+
+
+def _insert(db: Database, change: Change) -> None:
+    row = change.n, change.id, change.size, " ".join(change.parts), change.data
+    db.execute("INSERT INTO experiment_change VALUES (?, ?, ?, ?, ?)", row)
+    _set_blobs(db, _change_owner(change.n), change.parts)
+
+
+def _change_owner(n: int) -> str:
+    return f"change:{n:016}"
+
+
+def _set_blobs(db: Database, owner: str, hashes: Iterable[str]) -> None:
+    db.execute("DELETE FROM blob_ref WHERE owner = ?", (owner,))
+    rows = [(hash, owner) for hash in hashes if hash]
+    db.executemany("INSERT OR IGNORE INTO blob_ref (hash, owner) VALUES (?, ?)", rows)
+
+
+def put_artifact(tx: RunTransaction, command: PutArtifact) -> Refusal | None:
+    db, path = tx.db, command.file
+    if db.one("SELECT 1 FROM experiment_file WHERE path > ? AND path < ? LIMIT 1", below(path)):
+        return Refusal("conflict", f"{path} is a folder: choose another name for the file")
+    for folder in map(str, PurePosixPath(path).parents):
+        if db.one("SELECT 1 FROM experiment_file WHERE path = ?", (folder,)):
+            return Refusal("conflict", f"{folder} is a file: choose another name for the folder")
+    row = path, command.size, " ".join(command.parts)
+    db.execute("INSERT OR REPLACE INTO experiment_file VALUES (?, ?, ?)", row)
+    _set_blobs(db, f"artifact:{path}", command.parts)
+    return None
+
+
+def delete_artifacts(tx: RunTransaction, command: DeleteArtifacts) -> None:
+    db, path = tx.db, command.path
+    db.execute("DELETE FROM experiment_file WHERE path = ?", (path,))
+    _set_blobs(db, f"artifact:{path}", ())
+    db.execute("DELETE FROM experiment_file WHERE path > ? AND path < ?", below(path))
+    db.execute("DELETE FROM blob_ref WHERE owner > ? AND owner < ?", below(f"artifact:{path}"))
+
+
+def below(folder: str) -> tuple[str, str]:
+    """Returns the bounds of the paths in a folder. "0" is the character after the slash."""
+    return f"{folder}/", f"{folder}0"
+
+
+def note_curves(tx: RunTransaction, command: ReportAttempt2, answer: object) -> None:
+    """Copies what describes an attempt with metrics, because its run will be deleted first."""
+    summary, key = command.summary, (command.session, command.n)
+    if summary is None or not (summary.metrics or summary.params):
+        return
+    found = tx.db.one(
+        "SELECT a.run, a.task, a.attempt, r.workflow, r.version, a.state, a.started, a.ended,"
+        " r.params FROM attempt a JOIN run r ON r.id = a.run"
+        " WHERE a.session = ? AND a.n = ? AND a.ended IS NOT NULL",
+        key,
+    )
+    if found is not None:
+        run, index, attempt, workflow, version, *rest = found
+        task = tx.graph(workflow, version).label(index)
+        tx.db.execute(
+            "INSERT OR IGNORE INTO experiment_curve"
+            " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', 0)",
+            (*key, run, task, attempt, workflow, *rest, msgspec.msgpack.encode(summary)),
+        )
+
+
+def keep_curves(tx: RunTransaction, command: KeepCurves) -> None:
+    for (session, n), hash in command.streams:
+        tx.db.execute(
+            "UPDATE experiment_curve SET hash = ?, stage = ?"
+            " WHERE session = ? AND n = ? AND stage = ?",
+            (hash, Stage.KEPT.value, session, n, Stage.REPORTED.value),
+        )
+        if tx.db.changes():
+            _set_blobs(tx.db, f"curve:{session}:{n}", [hash])
+
+
+def drop_curves(tx: RunTransaction, command: DropCurves) -> None:
+    for session, n in command.attempts:
+        tx.db.execute("DELETE FROM experiment_curve WHERE session = ? AND n = ?", (session, n))
+        _set_blobs(tx.db, f"curve:{session}:{n}", ())
+
+
+CURVES = Subject(
+    EXPERIMENT_VERSION,
+    commands={KeepCurves: keep_curves, DropCurves: drop_curves},
+    wraps=[after(note_curves, ReportAttempt2)],
+)
+EXPERIMENTS = Subject(
+    EXPERIMENT_VERSION,
+    commands={
+        FoldExperiments: fold_experiments,
+        PutArtifact: put_artifact,
+        DeleteArtifacts: delete_artifacts,
+    },
+    contains={ChangeExperiments: change_experiments},
+)
