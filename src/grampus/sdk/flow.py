@@ -37,7 +37,6 @@ from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, r
 from grampus.sdk.tracing.param_types import has_model, param_of, schema_of
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
-from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
@@ -321,6 +320,9 @@ class WorkflowFunction(HasTarget):
         limits = deadline.fields() if isinstance(deadline, Deadline) else deadline
         notify = self._options.get("notify")
         rules = notify if isinstance(notify, list | tuple) else [] if notify is None else [notify]
+        # Not at the top: every task imports this module, and each import slows its fork down.
+        from grampus.sdk.tracing.requirements import default_requires, read_requires, with_default
+
         requires = self._options.get("requires")
         if requires is None:
             requires = default_requires(self.source.parent)

@@ -43,7 +43,6 @@ from grampus.sdk.tracing.refs import (
     tasks_of,
     tree_of,
 )
-from grampus.sdk.tracing.requirements import read_requires
 from grampus.sdk.tracing.strictness import strictness_for
 from grampus.system.text_files import display_path as display_path  # Others import it from here.
 from grampus.tasks.arguments import as_json
@@ -356,6 +355,8 @@ class Trace:
         if python is not None:
             done["python"] = str(python)
         if requires is not None:
+            from grampus.sdk.tracing.requirements import read_requires
+
             done["requires"] = read_requires(
                 self.reader, requires, f"{field}.requires", self._folder
             )
