@@ -69,3 +69,36 @@ def test_a_fork_imports_the_module_itself_and_flushes_what_it_leaves_open(tmp_pa
         until(has_forked_twice)
     assert not results[0]["fork"]
     assert len({each["draw"] for each in results}) == len(results)
+
+
+SLOW = """
+import time
+from grampus import task, workflow
+
+GRAMPUS_WARM = False
+time.sleep(0.3)
+
+@task
+def load():
+    time.sleep(0.3)
+
+@workflow
+def slow():
+    load()
+"""
+
+
+def test_run_show_says_how_long_a_task_took_to_start_and_why(tmp_path):
+    ground = Ground(tmp_path)
+    with ground.up(slots=1), ground.client() as client:
+        client.apply(ground.write("slow.py", SLOW))
+
+        def attempt():
+            return client.task(client.start("slow", wait=True), "load").attempts[0]
+
+        first = attempt()
+        assert 290 <= first.startup <= (first.ended - first.started).total_seconds() * 1000 - 290
+        assert "first run" in first.cold_reason
+        until(lambda: "GRAMPUS_WARM" in attempt().cold_reason)
+        shown = ground.cli("run", "show", "last").stdout
+        assert "it sets GRAMPUS_WARM = False" in shown.partition("START-UP")[2]

@@ -201,6 +201,9 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     #: The container image in which it ran, with its digest.
     image: Annotated[str, Meta(max_length=1_000)] = ""
     cache: CacheUse | None = None
+    #: The ms until its Python function was called, if that was slow, and why it started cold.
+    startup: Count = 0
+    cold_reason: Annotated[str, Meta(max_length=1_000)] = ""
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

@@ -48,7 +48,7 @@ CREATE TABLE attempt (
     attempt INTEGER NOT NULL, state TEXT NOT NULL, slots INTEGER NOT NULL,
     started INTEGER NOT NULL, running INTEGER, ended INTEGER, exit INTEGER, error TEXT NOT NULL,
     stdout INTEGER NOT NULL, stderr INTEGER NOT NULL, token INTEGER NOT NULL,
-    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '',
+    lease INTEGER NOT NULL, image TEXT NOT NULL DEFAULT '', startup INTEGER NOT NULL DEFAULT 0, cold_reason TEXT NOT NULL DEFAULT '', cache TEXT NOT NULL DEFAULT '', cached_from TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (session, n)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX attempt_by_task ON attempt (run, task, attempt);
@@ -209,6 +209,24 @@ CREATE TABLE event_start (
 CREATE INDEX event_start_by_time ON event_start (at) WHERE outcome != 'waiting';
 CREATE INDEX event_start_of_event ON event_start (event) WHERE outcome = 'waiting';
 CREATE INDEX event_start_waiting ON event_start (schedule, event) WHERE outcome = 'waiting';
+
+CREATE TABLE experiment_change (
+    n INTEGER PRIMARY KEY, id TEXT NOT NULL, size INTEGER NOT NULL, parts TEXT NOT NULL,
+    data BLOB NOT NULL
+);
+
+CREATE TABLE experiment_curve (
+    session INTEGER NOT NULL, n INTEGER NOT NULL, run TEXT NOT NULL, task TEXT NOT NULL,
+    attempt INTEGER NOT NULL, workflow TEXT NOT NULL, state TEXT NOT NULL,
+    started INTEGER NOT NULL, ended INTEGER NOT NULL, params BLOB NOT NULL, summary BLOB NOT NULL,
+    hash TEXT NOT NULL, stage INTEGER NOT NULL,
+    PRIMARY KEY (session, n)
+) WITHOUT ROWID;
+CREATE INDEX experiment_curve_by_stage ON experiment_curve (stage, ended);
+
+CREATE TABLE experiment_file (
+    path TEXT PRIMARY KEY, size INTEGER NOT NULL, parts TEXT NOT NULL
+) WITHOUT ROWID;
 
 CREATE TABLE failing (
     workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL

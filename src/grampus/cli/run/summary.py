@@ -108,6 +108,7 @@ def print_run(
             rows += [_member_row(member, now) for member in task.members]
     print_table(("TASK", "KIND", "STATE", "TRIES", "TOOK", "WORKER", "REASON"), rows)
     print_usage(tasks)
+    _print_startups(tasks)
     _print_images(tasks)
 
 
@@ -136,6 +137,18 @@ def brief_reason(run: Run) -> str:
     if len(run.warnings) == 1:
         return "1 warning"
     return f"{len(run.warnings)} warnings" if run.warnings else ""
+
+
+def _print_startups(tasks: Sequence[TaskRun]) -> None:
+    rows = [
+        (attempt.task, short_duration(attempt.startup), attempt.cold_reason)
+        for task in tasks
+        for attempt in task.members or task.attempts[-1:]
+        if attempt.startup
+    ]
+    if rows:
+        print()
+        print_table(("TASK", "START-UP", "WHY IT STARTED COLD"), rows)
 
 
 def _print_images(tasks: Sequence[TaskRun]) -> None:

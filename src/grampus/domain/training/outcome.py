@@ -87,3 +87,6 @@ class Outcome(Struct, frozen=True):
     #: Why it was a cache hit or miss, and for a hit, the run that computed the result.
     cache: str = ""
     cached_from: str = ""
+    #: The ms until its Python function was called, if that was slow, and why it started cold.
+    startup: int = 0
+    cold_reason: str = ""

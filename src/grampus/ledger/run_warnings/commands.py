@@ -22,3 +22,6 @@ class AnnotateAttempt(
     #: For a task with `cache`: the hit or miss, and a new result that later attempts can reuse.
     cache: CacheUse | None = None
     cached: CachedResult | None = None
+    #: The ms until its Python function was called, if that was slow, and why it started cold.
+    startup: int = 0
+    cold_reason: str = ""

@@ -22,6 +22,9 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
     if command.image:
         sql = "UPDATE attempt SET image = ? WHERE session = ? AND n = ?"
         tx.db.execute(sql, (command.image, *key))
+    if command.startup:
+        sql = "UPDATE attempt SET startup = ?, cold_reason = ? WHERE session = ? AND n = ?"
+        tx.db.execute(sql, (command.startup, command.cold_reason, *key))
     if command.cache is not None and ended is None:
         record_cache_use(tx, *key, command.cache, command.cached)
     for text in command.warnings:

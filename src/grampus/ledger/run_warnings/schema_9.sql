@@ -9,3 +9,7 @@ CREATE TABLE run_warning (
 
 -- The container image of the attempt with its digest, or ''.
 ALTER TABLE attempt ADD COLUMN image TEXT NOT NULL DEFAULT '';
+
+-- The ms until its Python function was called, or 0 if that was short; and why it started cold.
+ALTER TABLE attempt ADD COLUMN startup INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE attempt ADD COLUMN cold_reason TEXT NOT NULL DEFAULT '';

@@ -102,14 +102,16 @@ class ReportWriter:
             # Workers of earlier releases send no warnings, and succeed without these files.
             lines = report.files.left_out.splitlines()
             warnings = within_limits(f"did not keep {line}" for line in lines)
-        if not (warnings or report.image or report.cache) or not self._takes_warnings():
+        has_details = warnings or report.image or report.cache or report.startup
+        if not has_details or not self._takes_warnings():
             return None
         use, result = report.cache, None
         if is_success and use is not None and use.record and not use.source:
             result = CachedResult(report.output, report.summary, report.files, warnings)
         return AnnotateAttempt(
-            self._clock.now(), report.session, report.n, warnings, report.image, use, result
-        )
+            self._clock.now(), report.session, report.n, warnings, report.image, use, result,
+            report.startup, report.cold_reason,
+        )  # fmt: skip
 
     def _command(self, report: Report | ReportHealth, when: int) -> ReportAttempt | ReportHealth:
         if isinstance(report, ReportHealth):

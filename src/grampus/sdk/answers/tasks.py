@@ -63,6 +63,8 @@ class Attempt(Struct, frozen=True, kw_only=True):
     `image`: its container image with the digest, after its end; or "".
     `cache`: for a task with `cache`, why it was a hit or a miss.
     `cached_from`: for a hit, the run that computed the result.
+    `startup`: the ms until its Python function was called, if 250 or more.
+    `cold_reason`: with `startup`, why it had to import its module.
     """
 
     task: str
@@ -87,6 +89,8 @@ class Attempt(Struct, frozen=True, kw_only=True):
     image: str = ""
     cache: str = ""
     cached_from: str | None = None
+    startup: int | None = None
+    cold_reason: str = ""
 
 
 class ElementCounts(Struct, frozen=True, kw_only=True):

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
+import sys
 import types
 from collections.abc import Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, Protocol
 
 from grampus.domain.templates.template import OBJECTS, evaluate
@@ -41,7 +44,11 @@ def arguments_of(action: Python, scope: Mapping[str, Any]) -> dict[str, Any]:
 
 def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) -> Any:
     """Calls the function `name`, as `module:function`, with these arguments. See `run`."""
+    has_to_import = name.partition(":")[0] not in sys.modules
     function = find(name)
+    if has_to_import:
+        with suppress(KeyError, OSError):
+            os.utime(os.environ["GRAMPUS_SPEC"])  # The shim reads this as the end of the start-up.
     if hooks is not None:
         hooks.on_import()
     return awaited(function(**as_declared(function, arguments)), hooks)

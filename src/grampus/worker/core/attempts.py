@@ -284,7 +284,8 @@ class Attempts:
         if ended is not None:
             report = replace(
                 report, exit=ended.exit, stdout=ended.stdout, stderr=ended.stderr,
-                ticks=ended.ticks, took=ended.took,
+                ticks=ended.ticks, took=ended.took, startup=ended.startup,
+                cold_reason=ended.cold_reason and hide_passwords(ended.cold_reason),
             )  # fmt: skip
         self.seen.add(n)
         self._step.record(report)

@@ -59,6 +59,8 @@ _MIN_KILL_INTERVAL_MS, _MAX_KILL_INTERVAL_MS = 5, 500
 #: How long other processes may outlive the main one. After `exec > >(tee log)`, a script ends
 #: before `tee` has passed on its last lines.
 _LINGER_MS = 500
+#: Shorter start-ups aren't reported, because each report costs a ledger command.
+_MIN_STARTUP_MS = 250
 _RESET = {
     *(signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT),
     *(signal.SIGCHLD, signal.SIGUSR1, signal.SIGUSR2, signal.SIGTSTP, signal.SIGTTIN),
@@ -601,7 +603,20 @@ class Shim:
                 cause, error = breach
             peak, cpu = meter.finish(_monotonic_ms())
             ended = replace(ended, cause=cause, error=error or ended.error, peak=peak, cpu=cpu)
+        if attempt.launch.spec is not None and (startup := self._measure_startup(ended)):
+            ended = replace(ended, startup=startup)
         self._send(ended)
+
+    def _measure_startup(self, ended: Ended) -> int:
+        """Returns `Ended.startup`. The runner touches the spec's file after the import."""
+        if ended.took is None or ended.took < _MIN_STARTUP_MS:
+            return 0
+        try:
+            called_at = os.stat(self._files.spec).st_mtime_ns // 1_000_000
+        except OSError:
+            return 0
+        startup = ended.took - (ended.at - called_at)
+        return startup if _MIN_STARTUP_MS <= startup <= ended.took else 0
 
     def _send(self, message: Ended | StillAlive) -> None:
         if self._warden_gone:

@@ -137,6 +137,8 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     fails_on_term: bool = False
     #: For an attempt that finds no fork server with its module. Earlier wardens ignore it.
     libraries: WarmLibraries | None = None
+    #: Why a Python task has neither `warm` nor `warm_elsewhere`.
+    cold_reason: str = ""
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.
@@ -295,6 +297,10 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     #: not measured: the attempt had no `Limits`, and was over within a second.
     peak: int | None = None
     cpu: int = 0
+    #: The time in ms until its Python function was called, or 0 if that was short; and why it had
+    #: to import its module.
+    startup: int = 0
+    cold_reason: str = ""
 
     @property
     def is_all_clean(self) -> bool:

@@ -39,6 +39,7 @@ from grampus.worker.output.secret_masking.finished_files import raw_stem
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets, WarmModule
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.booked.limits import limits_of, record_of
+from grampus.worker.staging.cold_reasons import explain_cold_launch
 from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preloading import libraries_of
@@ -232,6 +233,7 @@ class StagedAttempts:
             limits_of(task, staged.invocation) if made.is_booked else None,
             fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=libraries,
+            cold_reason="" if warm else explain_cold_launch(made, process),
         )
 
     def read(self, n: int, ended: Ended) -> None:

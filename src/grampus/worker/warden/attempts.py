@@ -380,6 +380,10 @@ class WardenAttempts:
         for payload in channel.receive():
             answer = self._decode_answer(payload)
             if isinstance(answer, Ended):
+                if answer.startup and slot.launch is not None:
+                    reason = self._warm_pool.explain_cold_start(slot.launch, slot)
+                    answer = replace(answer, cold_reason=reason)
+                    payload = self._encode(answer)
                 payload = self._final_notice(answer, payload)
                 self._slot_table.release(slot)
                 if isinstance(slot, WarmSlot):

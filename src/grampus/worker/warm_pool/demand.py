@@ -7,6 +7,10 @@ in `pool`. Times are arguments, in monotonic ms.
 
 from __future__ import annotations
 
+from typing import TypeVar
+
+T = TypeVar("T")
+
 #: A fork server without attempts ends after this time. Two requests within it start one.
 IDLE_TIMEOUT_MS = 60_000
 #: For how long attempts of a declined module start cold.
@@ -20,30 +24,35 @@ class Demand:
     def __init__(self) -> None:
         #: Time of the last request.
         self._requested: dict[ModuleKey, int] = {}
-        self._declined_until: dict[ModuleKey, int] = {}
+        #: Until when each is declined, and why.
+        self._declined: dict[ModuleKey, tuple[int, str]] = {}
 
     def record_request(self, key: ModuleKey, now: int, is_shared: bool = False) -> bool:
         """Records that an attempt needs this module. Returns True if it is worth a fork server.
         `is_shared` says that more requests are expected."""
         before = self._requested.get(key)
         _remember(self._requested, key, now)
-        if key in self._declined_until:
+        if key in self._declined:
             return False
         return is_shared or (before is not None and now - before <= IDLE_TIMEOUT_MS)
 
-    def decline(self, key: ModuleKey, now: int) -> None:
+    def decline(self, key: ModuleKey, now: int, reason: str = "") -> None:
         """Keeps a module from having a fork server for DECLINE_PERIOD_MS."""
-        _remember(self._declined_until, key, now + DECLINE_PERIOD_MS)
+        _remember(self._declined, key, (now + DECLINE_PERIOD_MS, reason))
+
+    def explain_decline(self, key: ModuleKey | None) -> str:
+        """Returns why a module is declined, or ""."""
+        return self._declined[key][1] if key is not None and key in self._declined else ""
 
     def expire_declines(self, now: int) -> None:
         """Allows the modules again whose period is over. Must be called regularly."""
-        for key in [key for key, until in self._declined_until.items() if until <= now]:
-            del self._declined_until[key]
+        for key in [key for key, (until, _) in self._declined.items() if until <= now]:
+            del self._declined[key]
 
 
-def _remember(table: dict[ModuleKey, int], key: ModuleKey, at: int) -> None:
+def _remember(table: dict[ModuleKey, T], key: ModuleKey, value: T) -> None:
     """Stores the key as the newest one; removes the oldest one if the table is full."""
     table.pop(key, None)
-    table[key] = at
+    table[key] = value
     if len(table) > _MAX_REMEMBERED:
         del table[next(iter(table))]

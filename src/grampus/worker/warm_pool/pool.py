@@ -90,18 +90,25 @@ class WarmPool:
 
         Without one, it may begin to prepare a slot for later attempts of the same module.
         """
-        module, libraries = launch.warm or launch.warm_elsewhere, launch.libraries
-        if self.closed or (module is None and libraries is None):
+        if self.closed:
             return None
-        env = tuple(item for item in launch.env.items() if not item[0].startswith("GRAMPUS_"))
-        python = sys.executable if launch.warm is not None else launch.argv[0]
-        slot = None
-        if module is not None:
-            slot = self._acquire((module.module, module.bundle, python, env), home)
+        module, libraries = _keys_of(launch)
+        slot = None if module is None else self._acquire(module, home)
         if slot is None and libraries is not None:
-            key = LIBRARIES + " ".join(libraries.imports), libraries.bundle, python, env
-            slot = self._acquire(key, home, libraries.is_shared)
+            assert launch.libraries is not None
+            slot = self._acquire(libraries, home, launch.libraries.is_shared)
         return slot
+
+    def explain_cold_start(self, launch: Launch, slot: Slot) -> str:
+        """Returns why an attempt that ran in this slot had to import its module."""
+        module, libraries = _keys_of(launch)
+        declined = self._demand.explain_decline(module) or self._demand.explain_decline(libraries)
+        reason = declined[:200] or launch.cold_reason or "no warm process was ready"
+        if not isinstance(slot, WarmSlot):
+            return reason
+        if _has_libraries(slot.server.key):
+            return f"only libraries were preloaded: {reason}"
+        return "a file that its import reads has changed"
 
     def _acquire(self, key: ModuleKey, home: Slot, is_shared: bool = False) -> WarmSlot | None:
         server = self._servers.get(key)
@@ -287,7 +294,7 @@ class WarmPool:
 
     def _decline(self, key: ModuleKey, reason: str) -> None:
         log(f"module {key[0]!r} starts cold for {DECLINE_PERIOD_MS // 60_000} min: {reason}")
-        self._demand.decline(key, monotonic_ms())
+        self._demand.decline(key, monotonic_ms(), reason)
 
     def _end_server(self, server: ForkServer, reason: str, decline: bool = False) -> None:
         """Kills the fork server and everything below it. Its running attempts are reported as lost
@@ -340,6 +347,19 @@ class WarmPool:
             return True
         emptied = [self._containment.kill_remaining(slot.number) for slot in server.busy]
         return not kill_orphans(self._list_shims()) and all(emptied)
+
+
+def _keys_of(launch: Launch) -> tuple[ModuleKey | None, ModuleKey | None]:
+    """Returns the fork servers that a launch can use: with its module, and with its libraries."""
+    module, libraries = launch.warm or launch.warm_elsewhere, launch.libraries
+    if module is None and libraries is None:
+        return None, None
+    env = tuple(item for item in launch.env.items() if not item[0].startswith("GRAMPUS_"))
+    python = sys.executable if launch.warm is not None else launch.argv[0]
+    own = None if module is None else (module.module, module.bundle, python, env)
+    if libraries is None:
+        return own, None
+    return own, (LIBRARIES + " ".join(libraries.imports), libraries.bundle, python, env)
 
 
 def _has_libraries(key: ModuleKey) -> bool:

@@ -54,4 +54,6 @@ def outcome_fields(outcome: Outcome) -> dict[str, Any]:
         "image": outcome.image,
         "cache": outcome.cache,
         "cached_from": outcome.cached_from or None,
+        "startup": outcome.startup or None,
+        "cold_reason": outcome.cold_reason,
     }

@@ -69,6 +69,8 @@ class AttemptAnswer(Answer):
     image: str = Field(description="Its container image with the digest, after its end; or empty.")
     cache: str = Field(description="With `cache`: why it was a hit or a miss. Otherwise empty.")
     cached_from: str | None = Field(description="For a hit, the run that computed the result.")
+    startup: int | None = Field(description="The ms until its function was called, if 250 or more.")
+    cold_reason: str = Field(description="With `startup`: why it had to import its module.")
 
 
 class ElementCountsAnswer(Answer):

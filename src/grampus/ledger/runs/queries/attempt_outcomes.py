@@ -33,15 +33,16 @@ def read_outcomes(db: Database, run: str, first: int, end: int) -> dict[tuple[in
         for index, attempt, cause, blamed, usage, summary, files in rows
     }  # fmt: skip
     if version >= WARNING_VERSION:
-        for index, attempt, image, cache, source in db.query(
-            "SELECT task, attempt, image, cache, cached_from FROM attempt"
-            " WHERE run = ? AND task >= ? AND task < ? AND (image != '' OR cache != '')",
+        for index, attempt, image, cache, source, startup, cold_reason in db.query(
+            "SELECT task, attempt, image, cache, cached_from, startup, cold_reason FROM attempt"
+            " WHERE run = ? AND task >= ? AND task < ? AND (image != '' OR cache != '' OR startup)",
             (run, first, end),
         ):
             outcome = outcomes.get((index, attempt), Outcome())
             outcomes[index, attempt] = msgspec.structs.replace(
-                outcome, image=image, cache=cache, cached_from=source
-            )
+                outcome, image=image, cache=cache, cached_from=source, startup=startup,
+                cold_reason=cold_reason,
+            )  # fmt: skip
     return outcomes
 
 

@@ -147,4 +147,5 @@ def _size(report: Report) -> int:
         size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out)
-    return size + sum(8 + 4 * len(text) for text in (*report.warnings, report.image))
+    texts = (*report.warnings, report.image, report.cold_reason)
+    return size + sum(8 + 4 * len(text) for text in texts)

@@ -1,0 +1,29 @@
+"""Explains why a Python task can't use a fork server that has imported its module."""
+
+from __future__ import annotations
+
+from grampus.domain.workflow import Python
+from grampus.tasks.launch import Plan, Process
+
+
+def explain_cold_launch(plan: Plan, process: Process) -> str:
+    """Returns `Launch.cold_reason` for a launch without a warm module."""
+    task = plan.task
+    if not isinstance(task.action, Python) or process.is_shared:
+        return ""
+    if process.warm is not None:
+        return "first run of this version here, or it writes to its folder"
+    reasons = (
+        (task.image, "it runs in an image"),
+        (task.python, "it sets `python`"),
+        (task.mlflow, "it sets `mlflow`"),
+        (task.cache, "it sets `cache`"),
+        (task.dynamic == "driver", "it drives a dynamic workflow"),
+        (plan.is_booked, "it sets `resources`, `stall` or a similar option"),
+        (plan.templated_env, "its `env` has a template"),
+        (task.connections, "it uses `connections`"),
+        (any(name.startswith("GRAMPUS_") for name in plan.plain_env), "its `env` sets GRAMPUS_*"),
+    )
+    return next(
+        (text for applies, text in reasons if applies), "warm starts are not available for it"
+    )
