@@ -91,7 +91,7 @@ $(VENV)/workbench.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 # MLflow, LightGBM and XGBoost are not part of the extra, because a model brings its own. The tests need some version.
 $(VENV)/serving.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 	@echo "Installing onnxruntime, pyarrow and a client, for the tests of models (half a minute, once) ..."
-	@$(INSTALL) -e '.[serving]' mlflow-skinny skops lightgbm xgboost-cpu 'tritonclient[http]'
+	@$(INSTALL) -e '.[serving,mlflow]' skops lightgbm xgboost-cpu 'tritonclient[http]'
 	@touch $@
 
 # The client of KServe wants an older psutil than Grampus, and half a gigabyte for a server. So it is in a folder

@@ -135,6 +135,8 @@ class Config(Struct, frozen=True, kw_only=True):
     address: str | None
     #: Time for which finished runs and their logs are kept.
     retention: int
+    #: Time for which the runs of experiments are kept, with their curves and artifacts.
+    experiment_retention: int
     #: Maximum size of all notes with their versions, in bytes.
     notes_limit: int
     #: File with the server's credentials for the bucket; None means one in the data folder.
@@ -389,6 +391,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "checkpoint_dir": lambda value: str(_path(value)),
     "address": _host,
     "retention": read_duration,
+    "experiment_retention": read_duration,
     "notes_limit": _size,
     "bucket_credentials": _path,
     "bucket_cache": _size,
@@ -476,7 +479,7 @@ def explain(config: Config) -> list[Row]:
     rows = []
     for name in _READ:
         value = getattr(config, name)
-        if name in ("retention", "kill_grace"):
+        if name in ("retention", "experiment_retention", "kill_grace"):
             value = _spell(value)
         elif name in ("notes_limit", "bucket_cache"):
             unit = next(unit for unit in reversed(_BYTES) if value % _BYTES[unit] == 0)
@@ -547,6 +550,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "checkpoint_dir": None,
         "address": None,
         "retention": 30 * _UNITS["d"],
+        "experiment_retention": 730 * _UNITS["d"],
         "notes_limit": DEFAULT_NOTES_LIMIT,
         "bucket_credentials": None,
         "bucket_cache": 10 << 30,

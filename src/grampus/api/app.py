@@ -8,6 +8,7 @@ in `http/listener.py`.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -20,6 +21,8 @@ from grampus.api import problems
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, check_query_parameters
 from grampus.api.directory import Directory
+from grampus.api.experiments.curves import read_log_or_blob
+from grampus.api.experiments.journal import Journal
 from grampus.api.http.compression import Compression
 from grampus.api.http.head_requests import HeadRequests
 from grampus.api.http.request_guard import (
@@ -39,6 +42,7 @@ from grampus.api.routes import (
     alerts,
     cluster,
     login,
+    mlflow,
     overview,
     passwords,
     pools,
@@ -150,7 +154,7 @@ MODULES = (
     grid, elements, calls, metrics, files, inputs,
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,
-    models, model_rollback, model_files,
+    models, model_rollback, model_files, mlflow,
     secrets, passwords,
     alerts,
     pools, questions, reservations, storage,
@@ -173,6 +177,7 @@ def create_app(
     listen: str,
     token_file: str | None = None,
     cluster_id: str = "",
+    journal: Journal | None = None,
 ) -> FastAPI:
     """Returns the application.
 
@@ -196,10 +201,11 @@ def create_app(
     # An application that only describes the API has no backend.
     if isinstance(backend, Backend):
         propose = with_chains(backend.propose, backend.reads, backend.clock)
-        backend = replace(backend, propose=propose)
+        backend = replace(backend, propose=propose, read_log=partial(read_log_or_blob, backend))
     directory, cookie = Directory(backend, notifier), cookie_name(cluster_id)
     authenticator = Authenticator(backend, directory, node_token, logins, cookie, token_file)
     app.state.shared = AppState(backend, notifier, Metrics(), logins, cookie, node_token, directory)
+    app.state.journal = journal
     for module in MODULES:
         app.router.routes.extend(module.router.routes)
     # Routes are matched one by one, and each cell of a notebook waits for the first of these.

@@ -4,9 +4,9 @@ runs.
 Once there are users, a task is an operator within the scope of its version, and the table of rights
 decides. Until then, a credential opens only a few paths:
 
-Every attempt that runs code of users can add models, read them and move their aliases. None can
-delete a model, and an attempt that answers requests or computes scores with a model can only read.
-Interpreters and tasks that run a note can also use notes, and notebook servers notes and
+Every attempt that runs code of users can use experiments, add and read models, and move aliases.
+None can delete a model, and an attempt that answers requests or computes scores with a model can
+only read. Interpreters and tasks that run a note can also use notes, and notebook servers notes and
 interpreters.
 
 Other processes of the same system user may read the environment of an attempt. So its credential
@@ -29,6 +29,7 @@ from grampus.auth.tickets import TICKET_HEADER
 from grampus.domain.access.caller import NODE_USER, Caller, CallerKind
 from grampus.domain.access.roles import ADMIN, Grant, Role
 from grampus.domain.service import WORKBENCH
+from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.domain.workbench import is_interpreter
 from grampus.errors import Unauthorized
 from grampus.ledger.access.scopes import read_scope
@@ -90,6 +91,8 @@ class AttemptCredentials:
 def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
     if _is_below(path, ("/api/v1/calls",)):
         return True  # Those routes only accept the driver of a dynamic run.
+    if _is_below(path, (MLFLOW_PATH,)):
+        return method == "GET" or not attempt.only_reads_models
     if not _is_below(path, MODEL_PATHS):
         if not attempt.runs_note and not is_interpreter(attempt.workflow):
             return attempt.workflow == WORKBENCH and _is_below(path, WORKBENCH_PATHS)

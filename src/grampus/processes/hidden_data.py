@@ -56,7 +56,7 @@ def _list_paths(config: Config) -> HiddenPaths:
     # The warden's socket gives out the secrets of running attempts.
     hidden = [data, config.state, config.log_dir, config.tls_key, data / "worker" / SOCKET]
     # These may be links to other disks.
-    hidden += [data / name for name in ("token", "ledger", "log", "logs", "snapshots")]
+    hidden += [data / name for name in ("token", "ledger", "log", "logs", "mlflow", "snapshots")]
     hidden.append(config.bucket_file)
     kept = [data / "worker", data / "blobs", data / "tls" / "ca.pem"]
     needed = (sys.prefix, sys.base_prefix, config.checkpoint_dir, os.environ.get("TMPDIR"), home)

@@ -311,6 +311,7 @@ class LeaderServices:
         # Imported here, because a server loads these modules on a thread while Raft elects a
         # leader.
         from grampus.api.app import create_app
+        from grampus.api.experiments.journal import Journal
         from grampus.api.http.listener import ApiServer
 
         self._all_blobs = blobs
@@ -348,13 +349,24 @@ class LeaderServices:
             url=self._config.url,
             find_client=lambda peer, told: proxies.find_sender(Sender(peer, "", ""), told).address,
         )
+        self._journal = Journal(backend, self._config.data / "mlflow")
         app = create_app(
             backend, self.run_notifier, token=self._token, listen=listen.host,
             token_file=str(self._config.data / "token"), cluster_id=self._cluster,
+            journal=self._journal,
         )  # fmt: skip
         self._api = ApiServer(app, listen.host, listen.port, tls, self._config.advertise)
         self._gateway.tls = tls is not None
         return self._api
+
+    async def run_experiments(self) -> None:
+        """Maintains experiments until it is cancelled. Call `make_api` first."""
+        from grampus.api.experiments.upkeep import keep_up
+
+        retention, is_leading = self._config.experiment_retention, self.leadership.held.is_set
+        await in_background(
+            "keeping experiments", partial(keep_up, self._journal, retention, is_leading)
+        )
 
     async def run_log_store(self) -> None:
         """Maintains the copies of attempt logs on this server, until it is cancelled."""

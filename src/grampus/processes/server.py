@@ -293,6 +293,7 @@ class ClusterNode:
         running = self._tasks.start(
             in_background("deleting old runs", services.retention.run),
             services.run_log_store(),
+            services.run_experiments(),
             in_background("fetching missing blobs", self._blob_repair.run),
             self._audit.run(),
             lifecycle.report_ready(api.url, ready, waits),

@@ -226,6 +226,7 @@ class StandaloneNode:
             self._keys.run(),
             api.run(),
             services.run_gateway(),
+            services.run_experiments(),
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),

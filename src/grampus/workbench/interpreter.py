@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from grampus.tasks.extras import missing_on_worker
+from grampus.tasks.tracking.relay.server import connect_notebook
 
 try:
     from jupyter_client.kernelspec import NoSuchKernel
@@ -210,6 +211,7 @@ class InterpreterServer(ServerApp):
         kernels.files, kernels.packages = self.files, self.packages
         if self.files.copy is not None:
             PageConnection.gate.conditions.append(self.files.before_cell)
+        connect_notebook(read_offered())
         await kernels.start_kernel(kernel_id=id, kernel_name=kernel)
         manager = kernels.get_kernel(id)
         self.packages.attach(kernels.replace_process, lambda: manager.execution_state == "busy")

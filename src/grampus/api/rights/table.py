@@ -117,6 +117,8 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.MODEL, "deleteModel", "deleteModelVersion", "deleteModelAlias"),
     **_rows(AUTHOR, On.ANY, "putModelFile", tasks=OPERATOR),
     **_rows(AUTHOR, On.FILE, "hasModelFile", "getModelFile", tasks=VIEWER),
+    # Writing takes the role author on the experiment or model: see `experiments/access.py`.
+    **_rows(VIEWER, On.ROUTE, "callMlflow"),
     # Secrets and connections
     **_rows(VIEWER, On.LIST, "listSecrets", "getSecret", "listConnections", "getConnection"),
     **_rows(AUTHOR, On.PATTERN, "putSecret", "deleteSecret", "putConnection", "deleteConnection"),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator
-from itertools import islice
+from typing import TypeVar
 
 import msgspec
 
@@ -17,19 +17,27 @@ from grampus.domain.training.outcome import (
     Summary,
 )
 
+T = TypeVar("T")
+
 
 def summarize(lines: Iterable[bytes | str], reader: StreamReader | None = None) -> Summary:
-    """Returns the summary of a stream: its first `MAX_SUMMARY_NAMES` metrics, and as many params.
+    """Returns the summary of a stream: up to `MAX_SUMMARY_NAMES` metrics, and as many params.
     The least and greatest values are NaN only if all values are. `reader` collects the rest."""
     reader = reader or StreamReader()
     metrics: dict[str, MetricSummary] = {}
     for name, point in reader.points(lines):
         if name in metrics:
             metrics[name] = _continued(metrics[name], _of_point(point))
-        elif len(metrics) < MAX_SUMMARY_NAMES and _fits(name) and not name.startswith(SYSTEM):
+        elif _fits(name) and not name.startswith(SYSTEM):
             metrics[name] = _of_point(point)
-    params = ((name, param_text(value)) for name, value in reader.params.items() if _fits(name))
-    return Summary(metrics, dict(islice(params, MAX_SUMMARY_NAMES)))
+    params = {name: param_text(value) for name, value in reader.params.items() if _fits(name)}
+    return Summary(_chosen(metrics), _chosen(params))
+
+
+def _chosen(values: dict[str, T]) -> dict[str, T]:
+    """Prefers `best_loss` to `trial-7/loss`, so that the parts don't crowd out the result."""
+    kept = set(sorted(values, key=lambda name: name.count("/"))[:MAX_SUMMARY_NAMES])
+    return {name: value for name, value in values.items() if name in kept}
 
 
 def find_omissions(reader: StreamReader, summary: Summary) -> Iterator[str]:
@@ -46,7 +54,8 @@ def find_omissions(reader: StreamReader, summary: Summary) -> Iterator[str]:
     if missing:
         yield (
             f"the comparison table lacks {_listed(missing)}: it holds {MAX_SUMMARY_NAMES} metrics"
-            f" and {MAX_SUMMARY_NAMES} params, with names of up to {MAX_SUMMARY_NAME} characters"
+            f" and {MAX_SUMMARY_NAMES} params, with names of up to {MAX_SUMMARY_NAME} characters."
+            " To compare by any name, use `grampus experiment runs`"
         )
 
 

@@ -1,12 +1,17 @@
 """Starts the command of a task with `mlflow: true` beside the server that MLflow's client talks to.
 
-This program forks the server and then becomes the command, which therefore keeps its process ID,
-signals and exit code. The server ignores TERM, so that a task can log while it saves. It ends when
-the command and all its children have closed a pipe that they inherit.
+On a cluster with MLflow, this program relays to it, and runs the command as its child: the attempt
+must not end before the last values are sent. It then ends as the command did.
+
+Otherwise it forks the server and becomes the command. That server ends when the command and all
+its children have closed a pipe that they inherit.
+
+Both servers ignore TERM, so that a task can log while it saves.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 import sys
@@ -18,10 +23,13 @@ from grampus.tasks.tracking.file_archive import Source
 
 if TYPE_CHECKING:
     from grampus.tasks.tracking.mlflow_server import MlflowServer
+    from grampus.tasks.tracking.relay.requests import TaskRelay
 
 _TASKS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 #: MLflow's client writes artifacts below this folder of the attempt's own folder.
 _FOLDER, _ARTIFACTS = ".mlflow", "artifacts"
+#: The secrets that the relay masks, as JSON. The command doesn't inherit it.
+SECRETS_VARIABLE = "GRAMPUS_MLFLOW_MASKS"
 
 
 def argv(folder: str, command: Sequence[str]) -> list[str]:
@@ -42,9 +50,43 @@ def artifact_source(folder: str) -> Source:
 
 
 def main(artifacts: str, command: list[str]) -> NoReturn:
-    from grampus.tasks.tracking.mlflow_server import FOREIGN_VARIABLES, MlflowServer
+    from grampus.tasks.run_warnings import warn
+    from grampus.tasks.tracking.mlflow_runs import MlflowError
+    from grampus.tasks.tracking.mlflow_server import MlflowServer
+    from grampus.tasks.tracking.relay.requests import TaskRelay
+    from grampus.tasks.tracking.relay.servers import Servers
 
-    server = MlflowServer(os.environ["GRAMPUS_METRICS"], artifacts)
+    secrets = json.loads(os.environ.pop(SECRETS_VARIABLE, "{}"))
+    servers, metrics = Servers(os.environ), os.environ["GRAMPUS_METRICS"]
+    try:
+        if servers.have_mlflow():
+            _run_with_relay(TaskRelay(servers, secrets, metrics, artifacts), artifacts, command)
+    except MlflowError as error:
+        warn(f"what MLflow logs stays within this task, because {error}")
+    _run_with_own_server(MlflowServer(metrics, artifacts), command)
+
+
+def _run_with_relay(relay: TaskRelay, artifacts: str, command: list[str]) -> NoReturn:
+    from grampus.tasks.tracking.relay.server import RelayServer
+
+    os.makedirs(artifacts, exist_ok=True)
+    server = RelayServer(relay, os.path.dirname(artifacts))
+    if not (child := os.fork()):
+        _become(command, server.variables())
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
+        signal.signal(number, signal.SIG_IGN)
+    for work in (server.serve_forever, relay.outbox.keep_sending):
+        threading.Thread(target=work, daemon=True).start()
+    code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    relay.close()
+    if code < 0:
+        if -code != signal.SIGKILL:
+            signal.signal(-code, signal.SIG_DFL)
+        signal.raise_signal(-code)
+    os._exit(code if code >= 0 else 128 - code)
+
+
+def _run_with_own_server(server: MlflowServer, command: list[str]) -> NoReturn:
     watched, held = os.pipe()
     # Two forks, so that a command that waits for all its children doesn't wait for the server.
     if child := os.fork():
@@ -57,11 +99,17 @@ def main(artifacts: str, command: list[str]) -> NoReturn:
         os.close(held)
         _serve(server, watched)
     os.set_inheritable(held, True)
+    _become(command, server.variables())
+
+
+def _become(command: list[str], variables: dict[str, str]) -> NoReturn:
+    from grampus.tasks.tracking.mlflow_server import FOREIGN_VARIABLES
+
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)  # Python ignores them, and `exec` would keep that.
     env = {name: text for name, text in os.environ.items() if name not in FOREIGN_VARIABLES}
     try:
-        os.execvpe(command[0], command, env | server.variables())
+        os.execvpe(command[0], command, env | variables)
     except OSError as error:
         sys.exit(f"{command[0]} could not be started: {error.strerror}")
 

@@ -53,7 +53,8 @@ class LoggedModels:
 
     def create(self, fields: Fields, parent: Path) -> LoggedModel:
         """`parent` is the folder with the artifacts of its run."""
-        id, name = f"m-{os.urandom(16).hex()}", str(fields.get("name") or "model")
+        id = fields.get("model_id") or f"m-{os.urandom(16).hex()}"
+        name = str(fields.get("name") or "model")
         taken = {model.folder for model in self.by_id.values()}
         folder = parent / unused_name(
             name, lambda new: parent / new in taken or (parent / new / "MLmodel").exists()

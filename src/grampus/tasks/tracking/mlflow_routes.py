@@ -1,4 +1,4 @@
-"""The part of MLflow's REST API that logs, for one attempt.
+"""The part of MLflow's REST API that logs, for an attempt without the cluster's MLflow.
 
 Metrics, params and tags go to the metrics stream. The name of each run but the first becomes a
 prefix of its names, and a subfolder for its artifacts. The client can read back what this attempt
@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH
+from grampus.domain.tracking.metric_lines import MAX_NAME_LENGTH, MAX_NAMES
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
 from grampus.tasks.tracking.mlflow_models import LoggedModels
 from grampus.tasks.tracking.mlflow_runs import (
@@ -37,6 +37,7 @@ from grampus.tasks.tracking.mlflow_runs import (
 _MAX_RUNS = 10_000
 #: Maximum number of points that can be read back, in all and through one model.
 _MAX_POINTS, _MAX_MODEL_POINTS = 1_000_000, 10_000
+_MAX_PREFIXED = MAX_NAMES - 30
 _PATH = re.compile(r"/api/2\.0/mlflow/(?:(logged-models)/(m-[0-9a-f]{32}))?(.*)")
 _PARENT, _NAME = "mlflow.parentRunId", "mlflow.runName"
 _DESCRIPTION, _MODEL_HISTORY = "mlflow.note.content", "mlflow.log-model.history"
@@ -53,6 +54,8 @@ class MlflowRoutes:
         #: Name and tags, by ID.
         self._experiments: dict[str, tuple[str, dict[str, str]]] = {"0": ("Default", {})}
         self._points = 0
+        #: The names in the stream that belong to other runs than the first.
+        self._prefixed: set[str] = set()
         self._is_resumed = may_resume()
         self._lock = threading.Lock()
         self._routes: dict[str, Callable[[Fields], Fields]] = {
@@ -90,8 +93,8 @@ class MlflowRoutes:
             raise MlflowError(
                 501,
                 "NOT_IMPLEMENTED",
-                f"Grampus only records what MLflow logs, and has no {method} {path[:100]}. To"
-                " compare runs, use `grampus run metrics`; to register a model, `models.add`",
+                f"Without MLflow on its servers, Grampus has no {method} {path[:100]}. Install"
+                " 'grampus[mlflow]' there, or use `grampus run metrics` and `models.add`",
             )
         try:
             with self._lock:
@@ -138,13 +141,17 @@ class MlflowRoutes:
         self._record("tags", "experiment/", tags)
         return {}
 
-    def _create_run(self, fields: Fields) -> Fields:
+    def _name_and_prefix(self, fields: Fields) -> tuple[str, str]:
         tags = read_pairs(fields.get("tags", ()))
         name, prefix = str(fields.get("run_name") or tags.get(_NAME) or ""), ""
         if _PARENT in tags or self._runs:
             parent = self._find_run(tags[_PARENT]) if _PARENT in tags else None
             above = "" if parent is None else parent.prefix
             prefix = self._new_prefix(above, name, is_nested=_PARENT in tags)
+        return name, prefix
+
+    def _create_run(self, fields: Fields) -> Fields:
+        name, prefix = self._name_and_prefix(fields)
         id = RunOrigin(own_task(), str(fields.get("experiment_id", "0")), prefix).new_id()
         run = self._add_run(id, fields, name, prefix)
         self._log({"run_id": id, "tags": fields.get("tags", ())})
@@ -252,11 +259,24 @@ class MlflowRoutes:
             if len(name) > MAX_NAME_LENGTH:
                 self._writer.warn(f"names of metrics were cut to {MAX_NAME_LENGTH} characters")
             name = f"{name}_" if name in ("step", "at") else name[:MAX_NAME_LENGTH]
+            if run.prefix and not self._has_room_for(name):
+                continue
             if not lines or lines[-1][1:] != point[:2] or name in lines[-1][0]:
                 lines.append(({}, point.step, point.at))
             lines[-1][0][name] = point.value
         for values, step, at in lines:
             self._writer.add(values, step, at or None)
+
+    def _has_room_for(self, name: str) -> bool:
+        """Leaves some of the stream's names to the first run, which often logs its result last."""
+        if name not in self._prefixed and len(self._prefixed) >= _MAX_PREFIXED:
+            self._writer.warn(
+                f"the task's charts show only {_MAX_PREFIXED} metrics of its nested MLflow runs."
+                " With MLflow on the servers, `grampus experiment runs` shows them all"
+            )
+            return False
+        self._prefixed.add(name)
+        return True
 
     def _link_metric(self, run: Run, metric: Fields, point: MetricPoint) -> None:
         if (model := self._models.by_id.get(metric["model_id"])) is None:

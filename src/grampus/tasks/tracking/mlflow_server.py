@@ -14,26 +14,28 @@ from urllib.parse import parse_qsl, urlsplit
 
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
-from grampus.tasks.tracking.mlflow_runs import MlflowError
+from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 
 MAX_BODY_BYTES = 16 * 1024 * 1024
 #: Variables that are meant for another server, and would make the client fail with this one.
 FOREIGN_VARIABLES = ("MLFLOW_TRACKING_AUTH", "MLFLOW_TRACKING_AWS_SIGV4", "MLFLOW_WORKSPACE")
-_USER = "grampus"
+USER = "grampus"
 
 
-class MlflowServer(socketserver.ThreadingTCPServer):
+class LoopbackServer(socketserver.ThreadingTCPServer):
     daemon_threads = True
     request_queue_size = 128
 
-    def __init__(self, metrics: str, artifacts: str) -> None:
-        """`metrics` is the file of the metrics stream, `artifacts` the folder for artifacts."""
-        super().__init__(("127.0.0.1", 0), _Handler)
+    def __init__(self, handler: type[Handler]) -> None:
+        super().__init__(("127.0.0.1", 0), handler)
         self.token = os.urandom(24).hex()
-        basic = base64.b64encode(f"{_USER}:{self.token}".encode())
+        basic = base64.b64encode(f"{USER}:{self.token}".encode())
         #: The values of `Authorization` that it accepts.
         self.logins = (f"Bearer {self.token}".encode(), b"Basic " + basic)
-        self.routes = MlflowRoutes(MetricWriter(metrics), artifacts)
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        """`fields` are those of the query and the body. Raises MlflowError."""
+        raise NotImplementedError
 
     def variables(self) -> dict[str, str]:
         """Returns the variables that lead MLflow's client here."""
@@ -45,10 +47,11 @@ class MlflowServer(socketserver.ThreadingTCPServer):
             "MLFLOW_TRACKING_URI": f"http://127.0.0.1:{self.server_address[1]}",
             "MLFLOW_TRACKING_TOKEN": self.token,
             # Without these, the client would send the login in ~/.mlflow/credentials.
-            "MLFLOW_TRACKING_USERNAME": _USER,
+            "MLFLOW_TRACKING_USERNAME": USER,
             "MLFLOW_TRACKING_PASSWORD": self.token,
             # The client would print links to pages that this server doesn't have.
             "MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT": "true",
+            "MLFLOW_DISABLE_TELEMETRY": "true",
             "no_proxy": unproxied,
         }
 
@@ -56,8 +59,20 @@ class MlflowServer(socketserver.ThreadingTCPServer):
         """Says nothing: a client that goes away must not add a traceback to the task's log."""
 
 
-class _Handler(BaseHTTPRequestHandler):
-    server: MlflowServer
+class MlflowServer(LoopbackServer):
+    """Answers by itself: in a local run, and on a cluster without MLflow."""
+
+    def __init__(self, metrics: str, artifacts: str) -> None:
+        """`metrics` is the file of the metrics stream, `artifacts` the folder for artifacts."""
+        super().__init__(Handler)
+        self.routes = MlflowRoutes(MetricWriter(metrics), artifacts)
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        return self.routes.answer(method, urlsplit(target).path, fields)
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: LoopbackServer
     protocol_version = "HTTP/1.1"
     #: Seconds after which a silent connection is closed.
     timeout = 60
@@ -66,11 +81,16 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _answer(self) -> None:
         try:
-            url = urlsplit(self.path)
-            fields = dict(parse_qsl(url.query)) | self._read_body()
-            status, answer = 200, self.server.routes.answer(self.command, url.path, fields)
+            self._check_login()
+            self.respond()
         except MlflowError as error:
-            status, answer = error.status, {"error_code": error.code, "message": str(error)}
+            self.send_json(error.status, {"error_code": error.code, "message": str(error)})
+
+    def respond(self) -> None:
+        fields = dict(parse_qsl(urlsplit(self.path).query)) | self._read_body()
+        self.send_json(200, self.server.answer(self.command, self.path, fields))
+
+    def send_json(self, status: int, answer: Fields) -> None:
         data = json.dumps(answer).encode()
         self.send_response(status)
         self.send_header("Content-Type", "application/json")
@@ -82,10 +102,12 @@ class _Handler(BaseHTTPRequestHandler):
 
     do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = _answer
 
-    def _read_body(self) -> dict[str, Any]:
+    def _check_login(self) -> None:
         given = self.headers.get("Authorization", "").encode(errors="replace")
         if not any(hmac.compare_digest(given, login) for login in self.server.logins):
             raise MlflowError(401, "UNAUTHENTICATED", "send the token in MLFLOW_TRACKING_TOKEN")
+
+    def _read_body(self) -> Fields:
         try:
             size = int(self.headers.get("Content-Length", "0"))
             if 0 <= size <= MAX_BODY_BYTES:

@@ -22,6 +22,7 @@ from functools import partial
 from itertools import islice
 from pathlib import Path
 
+import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -38,6 +39,7 @@ from grampus.system.side_work import log_failure
 from grampus.tasks.launch import LaunchSettings, Process, TaskFailure, TemplateError, plan, prepare
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.run_warnings import append_warning
+from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
 from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
 from grampus.worker.core.inputs import CacheHit, PrepareFailed
@@ -549,6 +551,8 @@ class Preparation:
                 text := python_warning(task, self._bundles.folder(staged.bundle))
             ):
                 append_warning(path, text)
+        if task.mlflow and staged.has_secrets:
+            process.env[SECRETS_VARIABLE] = msgspec.json.encode(staged.invocation.secrets).decode()
         if task.files or task.mlflow or max_kept(task.env):
             staged.keeps_files = staged.has_files_folder = True
             staged.process = self.tracking.prepare(

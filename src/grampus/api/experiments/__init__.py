@@ -1,0 +1,1 @@
+"""The server's side of the MLflow address. See `grampus/experiments/DESIGN.md`."""

@@ -1,0 +1,123 @@
+"""MLflow's artifacts, as blobs. They are cut like the files of models, so both share their parts.
+
+A path begins with the ID of its experiment. `registry/NAME/VERSION` shows the files of a model.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import msgspec
+
+from grampus.api.experiments.journal import Journal, read_blob, write_blob
+from grampus.api.notes.note_room import require_spare
+from grampus.api.problems import unwrap_answer
+from grampus.api.rights.rights import Rights
+from grampus.domain.access.caller import Caller, CallerKind
+from grampus.domain.access.roles import Role
+from grampus.domain.model import PART_BYTES, ModelFile, read_manifest
+from grampus.domain.validation.model import MAX_NAME_BYTES, MAX_PATH_BYTES
+from grampus.errors import NotFound, Refused, UsageError
+from grampus.experiments.messages import REGISTRY_FOLDER, Call, writer_role
+from grampus.ledger.experiments.commands import DeleteArtifacts, PutArtifact
+from grampus.ledger.experiments.queries import read_artifacts
+from grampus.ledger.models.queries import read_version
+
+MAX_LISTED = 100_000
+
+
+class Artifact:
+    """A file or folder, as a caller may use it."""
+
+    def __init__(self, journal: Journal, caller: Caller, path: str) -> None:
+        self._journal, self._backend, self._caller = journal, journal.backend, caller
+        self._names = [name for name in path.split("/") if name not in ("", ".")]
+        self.path = "/".join(self._names)
+        if not self._names or ".." in self._names or "\0" in path:
+            raise UsageError(f"{path[:100]!r} is not the path of an artifact")
+        longest = max(len(name.encode()) for name in self._names)
+        if len(self.path.encode()) > MAX_PATH_BYTES or longest > MAX_NAME_BYTES:
+            raise UsageError(
+                f"a path has at most {MAX_PATH_BYTES} bytes, and {MAX_NAME_BYTES} in each name"
+            )
+
+    async def _require(self, role: Role) -> None:
+        id = self._names[0]
+        if id.isascii() and id.isdecimal():
+            call = Call(
+                self._caller, "GET", "/api/2.0/mlflow/experiments/get", f"experiment_id={id}"
+            )
+            async with self._journal.turn():
+                reply = await self._journal.ask(call)
+            if reply.status == 200:
+                name = msgspec.json.decode(reply.body)["experiment"]["name"]
+                Rights(self._caller, role).require(name)
+                return
+        raise NotFound(f"{self.path} is in no experiment that {self._caller.name} may see")
+
+    async def files(self) -> dict[str, ModelFile]:
+        """Returns all files by their relative paths. That of the artifact itself is ""."""
+        if self._names[0] == REGISTRY_FOLDER and len(self._names) > 2:
+            found, top = await self._model_files(), "/".join(self._names[3:])
+        else:
+            await self._require(Role.VIEWER)
+            top = self.path
+            found = await self._backend.reads.query(read_artifacts, top, MAX_LISTED + 1)
+        if len(found) > MAX_LISTED:
+            raise Refused(f"{self.path} has more than {MAX_LISTED:,} files: name a folder in it")
+        prefix = f"{top}/" if top else ""
+        return {
+            each.path[len(prefix) :]: each for each in found if f"{each.path}/".startswith(prefix)
+        }
+
+    async def _model_files(self) -> list[ModelFile]:
+        name, which = self._names[1:3]
+        is_task = self._caller.kind is CallerKind.TASK
+        # The same roles as for the registry's own files.
+        Rights(self._caller, Role.VIEWER if is_task else Role.AUTHOR).require_visible("model", name)
+        await self._backend.barrier()
+        number = int(which) if which.isdecimal() and len(which) < 16 else 0
+        version = await self._backend.reads.query(read_version, name, number)
+        if version is None:
+            raise NotFound(f"model {name} has no version {which}")
+        return list(read_manifest(await read_blob(self._backend, version.manifest)).own_files)
+
+    async def entries(self) -> list[dict[str, object]]:
+        """Returns what is directly in the folder, as MLflow lists it."""
+        found: dict[str, dict[str, object]] = {}
+        for path, file in (await self.files()).items():
+            name, slash, _ = path.partition("/")
+            size = {} if slash else {"file_size": file.size}
+            found[name] = {"path": name, "is_dir": bool(slash), **size}
+        return [found[name] for name in sorted(found) if name]
+
+    async def read(self, file: ModelFile) -> AsyncIterator[bytes]:
+        for hash in file.parts:
+            async for piece in self._backend.blobs.open(hash):
+                yield piece
+
+    async def write(self, pieces: AsyncIterator[bytes]) -> None:
+        await self._require(writer_role(self._caller))
+        backend, parts, size = self._backend, [], 0
+        async for part in _in_parts(pieces):
+            await require_spare(backend, len(part))
+            parts.append(await write_blob(backend, part))
+            size += len(part)
+        command = PutArtifact(backend.clock.now(), self.path, size, tuple(parts))
+        unwrap_answer(await backend.propose(command))
+
+    async def delete(self) -> None:
+        await self._require(writer_role(self._caller))
+        command = DeleteArtifacts(self._backend.clock.now(), self.path)
+        unwrap_answer(await self._backend.propose(command))
+
+
+async def _in_parts(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    held = bytearray()
+    async for piece in pieces:
+        held += piece
+        while len(held) >= PART_BYTES:
+            yield bytes(held[:PART_BYTES])
+            del held[:PART_BYTES]
+    if held:
+        yield bytes(held)

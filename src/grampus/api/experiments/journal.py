@@ -1,0 +1,179 @@
+"""Keeps the MLflow process in step with the journal, and appends the changes that it makes.
+
+Rule: a reply leaves only after its change is committed. If another server's change came first, the
+request runs again on top of that.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+from grampus.api.backend import Backend
+from grampus.api.experiments.process import MlflowProcess, is_installed
+from grampus.api.problems import unwrap_answer
+from grampus.errors import NotFound, Overloaded, Refused
+from grampus.experiments import messages
+from grampus.experiments.messages import EMPTY, TORN, Message, Reply
+from grampus.ids import content_hash
+from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.experiments import queries
+from grampus.ledger.experiments.commands import (
+    AttemptKey,
+    Change,
+    ChangeExperiments,
+    FoldExperiments,
+    Stage,
+)
+from grampus.ledger.models.commands import ModelCommand
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: A larger change is stored as a blob.
+INLINE_BYTES = 8 * 1024
+#: The journal is folded once its later entries have this size, and a quarter of the first one's.
+FOLD_BYTES = 8 * 1024 * 1024
+MAX_WAITING, WAIT_S = 128, 100.0
+_STREAM_BYTES = 4 * 1024 * 1024
+
+
+async def read_blob(backend: Backend, hash: str) -> bytes:
+    return b"".join([piece async for piece in backend.blobs.open(hash)])
+
+
+async def write_blob(backend: Backend, data: bytes) -> str:
+    async def pieces() -> AsyncIterator[bytes]:
+        yield data
+
+    hash = await asyncio.to_thread(content_hash, data)
+    await backend.blobs.put(hash, pieces())
+    return hash
+
+
+class Journal:
+    def __init__(self, backend: Backend, folder: Path) -> None:
+        self.backend = backend
+        self.process = MlflowProcess(folder)
+        self._position = EMPTY
+        self._lock = asyncio.Lock()
+        self._waiting = 0
+
+    async def require_support(self) -> None:
+        """Raises Refused if this server has no MLflow address."""
+        if self.process.is_running:
+            return
+        if not await asyncio.to_thread(is_installed):
+            raise Refused("experiments need MLflow on the servers: pip install 'grampus[mlflow]'")
+        if not await self.backend.reads.query(RunQueries.has_version, EXPERIMENT_VERSION):
+            raise Refused("experiments need the newest Grampus on every server")
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncIterator[None]:
+        """Gives sole use of the process, with all changes that were acknowledged before."""
+        busy = Overloaded("too many MLflow requests are waiting on this server: try again")
+        if self._waiting >= MAX_WAITING:
+            raise busy
+        self._waiting += 1
+        try:
+            async with asyncio.timeout(WAIT_S):
+                await self._lock.acquire()
+        except TimeoutError:
+            raise busy from None
+        finally:
+            self._waiting -= 1
+        try:
+            if not self.process.is_running:
+                await self.process.start()
+                await self.ask(messages.Locate())
+            await self.backend.barrier()
+            await self._catch_up()
+            yield
+        finally:
+            self._lock.release()
+
+    async def ask(self, message: Message) -> Reply:
+        reply = await self.process.ask(message)
+        self._position = reply.position
+        return reply
+
+    async def _catch_up(self) -> None:
+        while True:
+            changes = await self.backend.reads.query(queries.read_changes, *self._position)
+            if changes is None:
+                await self.ask(messages.Clear())
+                continue
+            pieces: list[bytes] = []
+            for change in changes:
+                if change.data:
+                    pieces.append(change.data)
+                for hash in change.parts:
+                    if pieces:
+                        await self.ask(messages.Apply(pieces, TORN))
+                    pieces = [await read_blob(self.backend, hash)]
+            if changes:
+                await self.ask(messages.Apply(pieces, (changes[-1].n, changes[-1].id)))
+            if len(changes) < queries.PAGE:
+                return
+
+    async def append(
+        self,
+        reply: Reply,
+        registry: ModelCommand | None = None,
+        listed: tuple[AttemptKey, ...] = (),
+    ) -> bool:
+        """Commits the change of a reply. Returns False if another one came first."""
+        backend, data = self.backend, reply.change
+        parts = (await write_blob(backend, data),) if len(data) > INLINE_BYTES else ()
+        id = backend.entropy(8).hex()
+        change = Change(reply.position[0] + 1, id, len(data), parts, b"" if parts else data)
+        version = reply.registry.version if reply.registry else 0
+        command = ChangeExperiments(
+            backend.clock.now(), change, registry, version, reply.deleted_folders, listed
+        )
+        return bool(unwrap_answer(await backend.propose(command)))
+
+    async def list_curves(self) -> None:
+        """Turns the metrics streams that were kept since the last call into runs."""
+        reads = self.backend.reads
+        while await reads.query(queries.list_curves, Stage.KEPT):
+            async with self.turn():
+                await self._list(await reads.query(queries.list_curves, Stage.KEPT))
+
+    async def _list(self, kept: list[queries.Curves]) -> None:
+        attempts, size = [], 0
+        for each in kept:
+            try:
+                stream = await read_blob(self.backend, each.hash) if each.hash else b""
+            except NotFound:
+                stream = b""
+            attempts.append((each, stream))
+            size += len(stream)
+            if size > _STREAM_BYTES:
+                break
+        if attempts:
+            reply = await self.ask(messages.AddCurves(attempts))
+            await self.append(reply, listed=tuple((each.session, each.n) for each, _ in attempts))
+
+    async def expire(self, before: int) -> None:
+        """Deletes the runs that were last changed before a time."""
+        while True:
+            async with self.turn():
+                registry = await self.backend.reads.query(queries.read_registry)
+                reply = await self.ask(messages.Expire(before, registry))
+                if not (reply.change and await self.append(reply)):
+                    return
+
+    async def fold(self) -> None:
+        """Replaces a long journal with its result."""
+        first, later = await self.backend.reads.query(queries.measure_journal)
+        if later < max(FOLD_BYTES, first // 4):
+            return
+        async with self.turn():
+            parts: list[str] = []
+            size = 0
+            while piece := (await self.ask(messages.Dump(is_first=not parts))).change:
+                parts.append(await write_blob(self.backend, piece))
+                size += len(piece)
+            change = Change(*self._position, size, tuple(parts), b"")
+            await self.backend.propose(FoldExperiments(self.backend.clock.now(), change))

@@ -1,0 +1,106 @@
+"""Turns what MLflow's registry has accepted into commands for the cluster's registry."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import tempfile
+from asyncio.subprocess import PIPE
+from pathlib import Path
+
+from msgspec import msgpack
+from msgspec.structs import replace
+
+from grampus.api.backend import Backend
+from grampus.api.experiments.artifacts import Artifact
+from grampus.api.experiments.journal import Journal, write_blob
+from grampus.api.experiments.process import end_program, start_program
+from grampus.api.notes.note_room import require_spare
+from grampus.domain.access.caller import Caller
+from grampus.domain.model import Manifest, ModelFile, ModelOrigin
+from grampus.domain.validation.model import check_manifest
+from grampus.errors import InvalidInput, NotFound, Refused, UsageError
+from grampus.experiments.messages import ARTIFACTS, RegistryChange
+from grampus.ledger.models import commands
+
+#: MLflow writes this file into a version that it downloads. Here it also makes each version
+#: differ from all others, since the registry would merge equal ones and MLflow doesn't.
+_META = "registered_model_meta"
+_DESCRIBE_TIMEOUT_S = 900.0
+
+
+async def describe_model(journal: Journal, caller: Caller, source: str) -> Manifest:
+    """Returns the manifest of the model at an address, with all its parts stored."""
+    if not source.startswith(ARTIFACTS):
+        raise UsageError(
+            f"Grampus doesn't support registering {source[:200]}, which is outside of the cluster:"
+            " log the model to a run first, or use `grampus model add`"
+        )
+    artifact = Artifact(journal, caller, source.removeprefix(ARTIFACTS))
+    files = await artifact.files()
+    if not files:
+        raise NotFound(f"there are no files at {source}: log the model before you register it")
+    await require_spare(journal.backend, sum(file.size for file in files.values()))
+    folder = Path(tempfile.mkdtemp(dir=journal.process.scratch))
+    try:
+        for name, file in files.items():
+            path = folder / "model" / (name or Path(file.path).name)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("wb") as copy:
+                async for piece in artifact.read(file):
+                    await asyncio.to_thread(copy.write, piece)
+        manifest, made = await _describe(folder)
+    finally:
+        await asyncio.to_thread(shutil.rmtree, folder)
+    if set(manifest.blobs) - {hash for file in files.values() for hash in file.parts} - set(made):
+        raise UsageError("the model needs files that aren't in its folder: use `grampus model add`")
+    for data in made.values():
+        await write_blob(journal.backend, data)
+    return manifest
+
+
+async def _describe(folder: Path) -> tuple[Manifest, dict[str, bytes]]:
+    process = await start_program("model_folder", folder, stderr=PIPE)
+    try:
+        output, errors = await asyncio.wait_for(process.communicate(), _DESCRIBE_TIMEOUT_S)
+    except TimeoutError:
+        raise Refused("reading the model took too long: use `grampus model add`") from None
+    finally:
+        await end_program(process)
+    if process.returncode:
+        why = errors.decode(errors="replace")[-2_000:].strip()
+        raise UsageError(f"Grampus can't register this model: {why}")
+    return msgpack.decode(output, type=tuple[Manifest, dict[str, bytes]])
+
+
+async def registry_command(
+    backend: Backend,
+    asked: RegistryChange,
+    manifest: Manifest | None,
+    origin: ModelOrigin | None,
+    by: str,
+) -> commands.ModelCommand:
+    """`manifest` describes the files of a new version."""
+    at, model = backend.clock.now(), asked.model
+    match asked.request:
+        case "SetRegisteredModelAlias":
+            return commands.SetModelAlias(at, model, asked.alias, asked.version, None, by)
+        case "DeleteRegisteredModelAlias":
+            return commands.DeleteModelAlias(at, model, asked.alias, None, by)
+        case "DeleteModelVersion":
+            return commands.DeleteModelVersion(at, model, asked.version, by)
+        case "DeleteRegisteredModel":
+            return commands.DeleteModel(at, model, by)
+    assert manifest is not None
+    text = f"model_name: '{model}'\nmodel_version: '{asked.version}'\n".encode()
+    meta = ModelFile(_META, len(text), (await write_blob(backend, text),))
+    others = [file for file in manifest.files if file.path != _META]
+    manifest = replace(manifest, files=(*others, meta))
+    if problems := check_manifest(manifest):
+        raise InvalidInput(problems)
+    return commands.AddModelVersion(
+        at=at, model=model, manifest=await write_blob(backend, manifest.content()),
+        format=manifest.format, files=len(manifest.own_files), size=manifest.size,
+        blobs=bytes.fromhex("".join(manifest.blobs)), base=None, learned=False, metrics={},
+        origin=origin, alias="", if_version=None, by=by,
+    )  # fmt: skip

@@ -1,0 +1,184 @@
+"""The cluster's MLflow address. Its API is MLflow's, so it isn't in the OpenAPI document."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from urllib.parse import quote
+
+import msgspec
+from fastapi import Depends, Request, Response
+from starlette.responses import JSONResponse, StreamingResponse
+
+from grampus.api.dependencies import caller_of
+from grampus.api.experiments.artifacts import Artifact
+from grampus.api.experiments.journal import Journal
+from grampus.api.experiments.registration import describe_model, registry_command
+from grampus.api.experiments.upkeep import include_ended_tasks
+from grampus.api.identity.on_behalf import TARGET
+from grampus.api.problems import problem, unwrap_answer
+from grampus.api.requests.bodies import read_body
+from grampus.api.rights.rights import check_route
+from grampus.api.router import Router
+from grampus.api.routes.services.models import actor_name, read_actor
+from grampus.domain.model import MAX_MODEL_BYTES, Manifest
+from grampus.domain.tracking.mlflow_address import (
+    ARTIFACT_ROUTE,
+    KEY_HEADER,
+    MLFLOW_PATH,
+    STATUS_ROUTE,
+)
+from grampus.errors import (
+    Forbidden,
+    GrampusError,
+    NotFound,
+    NotLeader,
+    OutcomeUnknown,
+    Overloaded,
+    Refused,
+    UsageError,
+)
+from grampus.experiments.messages import Call, Reply
+from grampus.ids import content_hash
+from grampus.ledger.experiments.queries import read_registry
+from grampus.ledger.models.commands import DeleteModel
+from grampus.ledger.models.queries import read_model
+
+MAX_BODY_BYTES = 16 * 1024 * 1024
+#: How often a request runs again because the changes of other servers came first.
+MAX_ROUNDS = 50
+_ERRORS: tuple[tuple[type[GrampusError], int, str], ...] = (
+    (NotFound, 404, "RESOURCE_DOES_NOT_EXIST"),
+    (Forbidden, 403, "PERMISSION_DENIED"),
+    (UsageError, 400, "INVALID_PARAMETER_VALUE"),
+    (Overloaded, 429, "REQUEST_LIMIT_EXCEEDED"),
+    (NotLeader, 503, "TEMPORARILY_UNAVAILABLE"),
+    (Refused, 409, "RESOURCE_CONFLICT"),
+    (GrampusError, 503, "TEMPORARILY_UNAVAILABLE"),
+)
+
+
+async def check_request(request: Request) -> None:
+    """Checks the caller's rights, and leaves the query to MLflow."""
+    check_route(request)
+
+
+router = Router(dependencies=[Depends(check_request)])
+
+
+@router.api_route(
+    MLFLOW_PATH + "/{path:path}",
+    methods=["GET", "POST", "PUT", "PATCH", "DELETE"],
+    operation_id="callMlflow",
+    summary="Use MLflow's REST API",
+    include_in_schema=False,
+)
+async def call_mlflow(request: Request, path: str) -> Response:
+    journal: Journal | None = request.app.state.journal
+    path = f"/{path}"
+    try:
+        if journal is None:
+            raise Refused("this node keeps no experiments")
+        await journal.require_support()
+        if path == STATUS_ROUTE:
+            return JSONResponse({})
+        if path.endswith("/mlflow/server-info"):
+            raise NotFound("this server has none of MLflow's optional features")
+        if f"{path}/".startswith(f"{ARTIFACT_ROUTE}/"):
+            return await _use_artifact(journal, request, path.removeprefix(ARTIFACT_ROUTE))
+        reply = await _call(journal, request, path)
+    except GrampusError as error:
+        status, code = next(each[1:] for each in _ERRORS if isinstance(error, each[0]))
+        return _error(status, code, str(error))
+    if reply.status != 200:
+        refusal = msgspec.json.decode(reply.body)
+        return _error(reply.status, refusal["error_code"], refusal["message"])
+    return Response(reply.body, media_type="application/json")
+
+
+def _error(status: int, code: str, text: str) -> Response:
+    """Returns an error that both MLflow's clients and those of Grampus can read."""
+    kind = {
+        400: "invalid-input",
+        403: "forbidden",
+        404: "not-found",
+        429: "overloaded",
+        503: "no-quorum",
+    }
+    document = msgspec.json.decode(problem(kind.get(status, "conflict"), text, MLFLOW_PATH).body)
+    document |= {"status": status, "error_code": code, "message": text}
+    return JSONResponse(document, status, media_type="application/problem+json")
+
+
+async def _use_artifact(journal: Journal, request: Request, path: str) -> Response:
+    artifact = Artifact(journal, caller_of(request), path or request.query_params.get("path", ""))
+    request.scope[TARGET] = f"artifacts of experiment {artifact.path.partition('/')[0]}"
+    if not path:
+        return JSONResponse({"files": await artifact.entries()})
+    match request.method:
+        case "GET":
+            if (file := (await artifact.files()).get("")) is None:
+                raise NotFound(f"there is no artifact {artifact.path}")
+            headers = {"Content-Length": str(file.size), "Content-Disposition": "attachment"}
+            return StreamingResponse(artifact.read(file), 200, headers, "application/octet-stream")
+        case "PUT":
+            await artifact.write(read_body(request, MAX_MODEL_BYTES, "an artifact"))
+        case "DELETE":
+            await artifact.delete()
+        case _:
+            raise UsageError("artifacts take GET, PUT and DELETE")
+    return JSONResponse({})
+
+
+async def _call(journal: Journal, request: Request, path: str) -> Reply:
+    backend, caller = journal.backend, caller_of(request)
+    body = b""
+    if request.method != "GET":
+        body = b"".join([piece async for piece in read_body(request, MAX_BODY_BYTES)])
+    given = request.headers.get(KEY_HEADER) or backend.entropy(16).hex()
+    key = content_hash(msgspec.json.encode([caller.name, given, request.method, path]) + body)[:32]
+    call = Call(caller, request.method, quote(path), request.url.query, body, key)
+    if path.endswith(("/runs/search", "/experiments/search", "/experiments/get-by-name")):
+        await include_ended_tasks(journal)
+    manifests: dict[str, Manifest] = {}
+    for _ in range(MAX_ROUNDS):
+        async with journal.turn():
+            if "/registered-models/" in path or "/model-versions/" in path:
+                call.registry = await backend.reads.query(read_registry)
+            reply = await journal.ask(call)
+            if not reply.change:
+                return reply
+            source = reply.registry.source if reply.registry else ""
+            is_ready = not source or source in manifests
+            # If the outcome is unknown, the next round finds the answer by its key or tries again.
+            with suppress(OutcomeUnknown):
+                if is_ready and await _commit(journal, request, reply, manifests.get(source)):
+                    return reply
+        if is_ready:
+            await asyncio.sleep(backend.entropy(1)[0] / 10_000)
+        else:
+            manifests[source] = await describe_model(journal, caller, source)
+    raise Overloaded("other servers are writing to experiments all the time: try again")
+
+
+async def _commit(
+    journal: Journal, request: Request, reply: Reply, manifest: Manifest | None
+) -> bool:
+    request.scope[TARGET] = reply.target
+    if reply.registry is None:
+        return await journal.append(reply)
+    asked = reply.registry
+    request.scope[TARGET] = (
+        f"{asked.model} {asked.request} {asked.alias or asked.version or ''}".strip()
+    )
+    actor = await read_actor(request.app.state.shared, request, caller_of(request).name)
+    origin = None if isinstance(actor, str) else actor
+    command = await registry_command(journal.backend, asked, manifest, origin, actor_name(actor))
+    is_done = await journal.append(reply, command)
+    if is_done and isinstance(command, DeleteModel):
+        # A command deletes a limited number of versions.
+        await journal.backend.barrier()
+        if await journal.backend.reads.query(read_model, asked.model):
+            while unwrap_answer(await journal.backend.propose(command)):
+                pass
+    return is_done

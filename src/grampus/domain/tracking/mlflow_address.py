@@ -1,0 +1,8 @@
+"""Where a server has its MLflow address, and the routes below it that Grampus answers itself."""
+
+MLFLOW_PATH = "/api/v1/mlflow"
+#: Answers 200 if the server has MLflow, without starting it.
+STATUS_ROUTE = "/health"
+ARTIFACT_ROUTE = "/api/2.0/mlflow-artifacts/artifacts"
+#: A write that is repeated with the same value in this header happens only once.
+KEY_HEADER = "Idempotency-Key"

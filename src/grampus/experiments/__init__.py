@@ -1,0 +1,1 @@
+"""The process in which MLflow's own code answers requests. Servers import only `messages`."""

@@ -1,0 +1,76 @@
+"""Answers a server's messages one by one, until its input ends. It works in its current folder."""
+
+from __future__ import annotations
+
+import gc
+import os
+import sqlite3
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from msgspec import msgpack
+
+from grampus.experiments import messages
+from grampus.experiments.answers import Answers, open_database
+from grampus.experiments.messages import LENGTH, Message, Reply
+from grampus.experiments.retention import expire
+from grampus.experiments.task_runs import add_attempt
+
+
+class Engine:
+    def __init__(self, folder: Path) -> None:
+        self._db = open_database(folder)
+        self._answers = Answers(self._db)
+        self._dump: Iterator[bytes] = iter(())
+
+    def reply(self, message: Message) -> Reply:
+        db, reply = self._db, Reply()
+        match message:
+            case messages.Clear():
+                db.clear()
+            case messages.Apply():
+                db.apply(message.changes, message.position)
+            case messages.Dump():
+                if message.is_first:
+                    self._dump = db.dump()
+                reply.change = next(self._dump, b"")
+            case messages.Call():
+                with db.trial():
+                    reply = self._answers.answer(message)
+            case messages.AddCurves():
+                with db.trial():
+                    for attempt, stream in message.attempts:
+                        add_attempt(db, self._answers.store, attempt, stream)
+                    reply.change = db.change()
+            case messages.Expire():
+                with db.trial():
+                    reply.deleted_folders = expire(db, message)
+                    reply.change = db.change()
+        reply.position = db.position()
+        return reply
+
+
+def main() -> None:
+    output, source = os.fdopen(os.dup(1), "wb"), sys.stdin.buffer
+    os.dup2(2, 1)
+    engine, decoder = Engine(Path()), msgpack.Decoder(Message)
+    gc.freeze()
+    while head := source.read(LENGTH.size):
+        message = decoder.decode(source.read(LENGTH.unpack(head)[0]))
+        # A search creates objects by the million, and none is garbage before it has answered.
+        gc.disable()
+        data = msgpack.encode(engine.reply(message))
+        output.write(LENGTH.pack(len(data)) + data)
+        output.flush()
+        gc.enable()
+
+
+if __name__ == "__main__":
+    try:
+        main()
+    except sqlite3.DatabaseError:
+        # The copy may be damaged. The next process builds it again.
+        for file in Path().glob("*.db*"):
+            file.unlink()
+        raise

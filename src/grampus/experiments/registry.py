@@ -1,0 +1,135 @@
+"""Shows the cluster's registry in MLflow's tables.
+
+The ledger decides which versions and aliases exist. MLflow's tables add descriptions, tags, stages
+and the run that a version comes from.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from mlflow.entities.model_registry.model_version_stages import STAGE_DELETED_INTERNAL
+from mlflow.exceptions import MlflowException
+from mlflow.protos.databricks_pb2 import INVALID_PARAMETER_VALUE, NOT_IMPLEMENTED
+
+from grampus.domain.access.caller import Caller
+from grampus.domain.access.roles import Role
+from grampus.domain.validation.model import check_alias, check_model_name
+from grampus.experiments.database import Database
+from grampus.experiments.messages import ARTIFACTS, REGISTRY_FOLDER, RegistryChange
+from grampus.ledger.experiments.queries import Registry
+
+LIVE = f"current_stage != '{STAGE_DELETED_INTERNAL}'"
+_VERSION = "name = ? AND version = ?"
+_TABLES = (
+    "registered_model_aliases", "model_version_tags", "model_versions", "registered_model_tags",
+    "registered_models",
+)  # fmt: skip
+
+
+def reconcile(db: Database, registry: Registry) -> None:
+    sql = db.sql
+    wanted = {(name, version): created for name, version, created in registry.versions}
+    present = set(sql.execute(f"SELECT name, version FROM model_versions WHERE {LIVE}"))
+    for name in {name for name, _ in present} - {name for name, _ in wanted}:
+        _delete_model(db, name)
+    for table in ("model_version_tags", "model_versions"):
+        sql.executemany(f"DELETE FROM {table} WHERE {_VERSION}", present - wanted.keys())
+    for name, version in sorted(wanted.keys() - present):
+        sql.execute(
+            "INSERT OR IGNORE INTO registered_models (name, creation_time, last_updated_time)"
+            " VALUES (?, ?, ?)",
+            (name, wanted[name, version], wanted[name, version]),
+        )
+        _add_version(db, name, version, wanted[name, version], "None")
+    aliases = set(sql.execute("SELECT name, alias, version FROM registered_model_aliases"))
+    sql.executemany(
+        "DELETE FROM registered_model_aliases WHERE name = ? AND alias = ? AND version = ?",
+        aliases - set(registry.aliases),
+    )
+    sql.executemany(
+        "INSERT INTO registered_model_aliases (name, alias, version) VALUES (?, ?, ?)",
+        sorted(set(registry.aliases) - aliases),
+    )
+
+
+def _add_version(db: Database, name: str, version: int, created: int, stage: str) -> None:
+    db.sql.execute(
+        "INSERT OR IGNORE INTO model_versions"
+        " (name, version, creation_time, last_updated_time, current_stage, source, status)"
+        " SELECT name, ?, ?, ?, ?, ?, 'READY' FROM registered_models WHERE name = ?",
+        (version, created, created, stage, _address(name, version), name),
+    )
+
+
+def _delete_model(db: Database, name: str) -> None:
+    for table in _TABLES:
+        db.sql.execute(f"DELETE FROM {table} WHERE name = ?", (name,))
+
+
+def _address(name: str, version: int) -> str:
+    return f"{ARTIFACTS}{REGISTRY_FOLDER}/{name}/{version}"
+
+
+def prepare(db: Database, registry: Registry, caller: Caller, message: Any) -> None:
+    """Prepares the tables for a request. Raises MlflowException if the registry can't follow it."""
+    reconcile(db, registry)
+    problems = []
+    match type(message).__name__:
+        case "SearchRegisteredModels" | "SearchModelVersions":
+            for name in db.column("SELECT name FROM registered_models"):
+                if not caller.may(Role.VIEWER, name):
+                    _delete_model(db, name)  # Nothing that a search changes is kept.
+        case "CreateRegisteredModel":
+            if any(tag.key == "mlflow.prompt.is_prompt" for tag in message.tags):
+                raise MlflowException("Grampus doesn't support MLflow's prompts", NOT_IMPLEMENTED)
+            problems = check_model_name(message.name, "name")
+        case "SetRegisteredModelAlias":
+            problems = check_alias(message.alias, "alias")
+        case "CreateModelVersion":
+            # MLflow counts on from its highest row, which must be the ledger's highest number.
+            newest = registry.newest.get(message.name, 0)
+            for table in ("model_version_tags", "model_versions"):
+                db.sql.execute(
+                    f"DELETE FROM {table} WHERE name = ? AND version > ?", (message.name, newest)
+                )
+            _add_version(db, message.name, newest, 0, STAGE_DELETED_INTERNAL)
+    if problems:
+        raise MlflowException(f"in Grampus, {problems[0].message}", INVALID_PARAMETER_VALUE)
+
+
+def consequence(db: Database, registry: Registry, message: Any) -> RegistryChange | None:
+    """Returns what the ledger has to do after MLflow has accepted a request."""
+    request, name, alias = type(message).__name__, message.name, getattr(message, "alias", "")
+    match request:
+        case "CreateModelVersion":
+            version = registry.newest.get(name, 0) + 1
+            (source,) = db.column(
+                f"SELECT storage_location FROM model_versions WHERE {_VERSION}", name, version
+            )
+            db.sql.execute(
+                f"UPDATE model_versions SET storage_location = ? WHERE {_VERSION}",
+                (_address(name, version), name, version),
+            )
+            return RegistryChange(request, name, version, source=_resolve(db, source))
+        case "DeleteRegisteredModel" if all(each[0] != name for each in registry.versions):
+            return None
+        case "DeleteRegisteredModelAlias" if all(
+            each[:2] != (name, alias) for each in registry.aliases
+        ):
+            return None
+    return RegistryChange(request, name, int(getattr(message, "version", 0)), alias)
+
+
+def _resolve(db: Database, source: str) -> str:
+    """Returns the address of the files that `runs:/ID/NAME` stands for."""
+    if not source.startswith("runs:/"):
+        return source
+    run, _, path = source.removeprefix("runs:/").strip("/").partition("/")
+    found: list[str] = db.column(
+        "SELECT artifact_location FROM logged_models WHERE source_run_id = ? AND name = ?"
+        " AND lifecycle_stage = 'active' ORDER BY creation_timestamp_ms DESC",
+        run, path,
+    )  # fmt: skip
+    found += db.column("SELECT artifact_uri || '/' || ? FROM runs WHERE run_uuid = ?", path, run)
+    return found[0] if found else source

@@ -1,0 +1,111 @@
+"""Turns what a task has written to its metrics stream into a run of its workflow's experiment.
+
+It writes the rows itself, because a stream may have names that MLflow's requests would refuse.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import sys
+from typing import Any
+
+import msgspec
+
+from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader, join_attempts
+from grampus.domain.training.outcome import Summary
+from grampus.experiments.database import Database
+from grampus.experiments.messages import ARTIFACTS
+from grampus.ledger.experiments.queries import Curves
+
+_STATUS = {"SUCCEEDED": "FINISHED", "CANCELLED": "KILLED"}
+_POINT = "(run_uuid, key, step, timestamp, value, is_nan) VALUES (?, ?, ?, ?, ?, ?)"
+
+
+def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> None:
+    """Adds an attempt to the run of its task. `store` is MLflow's."""
+    id = hashlib.sha256(f"{attempt.run}/{attempt.task}".encode()).hexdigest()[:32]
+    reader = StreamReader()
+    curves = join_attempts([reader.points(stream.splitlines())])
+    if not stream:
+        summary = msgspec.msgpack.decode(attempt.summary, type=Summary)
+        curves = {
+            name: [Point(each.step or 0, each.last, None, 0)]
+            for name, each in summary.metrics.items()
+        }
+        reader.params = summary.params
+        reader.tags["grampus.warning"] = "the curves were lost: these are only the last values"
+    if (relayed := _relayed_names(db, attempt, id)) is not None:
+        curves = {name: points for name, points in curves.items() if _is_new(name, relayed)}
+        if not curves:
+            return
+    name = f"{attempt.run}/{attempt.task}"
+    _add_run(db, store, attempt, id, name)
+    tags = {
+        "mlflow.runName": name, "grampus.run": attempt.run, "grampus.task": attempt.task,
+        "grampus.workflow": attempt.workflow,
+    }  # fmt: skip
+    params = msgspec.json.decode(attempt.params) | reader.params
+    for table, values in (("tags", reader.tags | tags), ("params", params)):
+        db.sql.executemany(
+            f"INSERT INTO {table} (run_uuid, key, value) VALUES (?, ?, ?)"
+            " ON CONFLICT (key, run_uuid) DO UPDATE SET value = excluded.value",
+            [(id, key, _text(value)) for key, value in values.items()],
+        )
+    for key, points in curves.items():
+        # An attempt that goes back to an earlier step replaces what came after that step.
+        db.sql.execute(
+            "DELETE FROM metrics WHERE run_uuid = ? AND key = ? AND step >= ?",
+            (id, key, points[0].step),
+        )
+        db.sql.execute("DELETE FROM latest_metrics WHERE run_uuid = ? AND key = ?", (id, key))
+        rows = [
+            (id, key, each.step, each.at or attempt.ended, *_stored(each.value)) for each in points
+        ]
+        db.sql.executemany(f"INSERT OR IGNORE INTO metrics {_POINT}", rows)
+        db.sql.execute(f"INSERT INTO latest_metrics {_POINT}", rows[-1])
+    db.sql.commit()
+
+
+def _add_run(db: Database, store: Any, attempt: Curves, id: str, name: str) -> None:
+    found = db.column("SELECT experiment_id FROM experiments WHERE name = ?", attempt.workflow)
+    experiment = found[0] if found else store.create_experiment(attempt.workflow)
+    db.sql.execute(
+        "INSERT INTO runs (run_uuid, name, user_id, status, start_time, end_time, lifecycle_stage,"
+        " artifact_uri, experiment_id) VALUES (?, ?, '', ?, ?, ?, 'active', ?, ?) ON CONFLICT"
+        " (run_uuid) DO UPDATE SET status = excluded.status, end_time = excluded.end_time",
+        (
+            id, name, _STATUS.get(attempt.state, "FAILED"), attempt.started, attempt.ended,
+            f"{ARTIFACTS}{experiment}/{id}/artifacts", experiment,
+        ),
+    )  # fmt: skip
+
+
+def _relayed_names(db: Database, attempt: Curves, id: str) -> set[str] | None:
+    """Returns the metrics of the runs that the task has created with MLflow's client, if any."""
+    names = db.column(
+        "SELECT DISTINCT m.key FROM tags r INDEXED BY grampus_tags_by_job"
+        " CROSS JOIN tags t USING (run_uuid) LEFT JOIN latest_metrics m USING (run_uuid)"
+        " WHERE r.key = 'grampus.run' AND r.value = ? AND t.key = 'grampus.task' AND t.value = ?"
+        " AND r.run_uuid != ?",
+        attempt.run, attempt.task, id,
+    )  # fmt: skip
+    return set(names) if names else None
+
+
+def _is_new(name: str, relayed: set[str]) -> bool:
+    """In the stream, the metrics of a nested run have its name as a prefix."""
+    parts = name.split("/")
+    endings = ("/".join(parts[start:]) for start in range(len(parts)))
+    return not name.startswith(SYSTEM) and relayed.isdisjoint(endings)
+
+
+def _text(value: object) -> str:
+    return value if isinstance(value, str) else msgspec.json.encode(value).decode()
+
+
+def _stored(value: float) -> tuple[float, bool]:
+    """Returns the columns `value` and `is_nan`."""
+    if math.isnan(value):
+        return 0.0, True
+    return max(-sys.float_info.max, min(value, sys.float_info.max)), False

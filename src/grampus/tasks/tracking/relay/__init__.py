@@ -1,0 +1,1 @@
+"""Passes the requests of MLflow's client from an attempt to the cluster's MLflow address."""

@@ -1,0 +1,205 @@
+"""Decides how each request of MLflow's client gets to the cluster."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import threading
+from collections.abc import Mapping
+from functools import partial
+from typing import IO, Any
+from urllib.parse import unquote, urlencode, urlsplit
+
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.tasks.masking.masks import Masks
+from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
+from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
+from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, RunOrigin, as_pairs, own_task
+from grampus.tasks.tracking.relay.mirror import PREFIX_TAG, Mirror
+from grampus.tasks.tracking.relay.outbox import Outbox
+from grampus.tasks.tracking.relay.servers import UNAVAILABLE, Servers
+
+_API = "/api/2.0/mlflow/"
+#: The requests that don't wait for a server, and what they are in a batch.
+_HELD = {
+    "runs/log-batch": "",
+    "runs/log-metric": "metrics",
+    "runs/log-parameter": "params",
+    "runs/set-tag": "tags",
+}
+#: The requests that choose an experiment to log to.
+_CHOOSING = (
+    "experiments/get", "experiments/get-by-name", "experiments/create", "runs/create",
+    "logged-models",
+)  # fmt: skip
+
+
+class Relay:
+    """Passes every request on, without secrets. Any thread may use it."""
+
+    def __init__(self, servers: Servers, secrets: Mapping[str, str]) -> None:
+        self.servers = servers
+        self._masks = Masks(secrets) if secrets else None
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        return self.servers.ask(method, target, self._masked(fields))
+
+    def upload(self, target: str, file: IO[bytes]) -> None:
+        file.seek(0)
+        if self._masks and (
+            name := self._masks.find_secret(iter(partial(file.read, 1 << 20), b""))
+        ):
+            raise MlflowError(400, "INVALID_PARAMETER_VALUE", f"the file contains {name}")
+        self.servers.open("PUT", target, file).close()
+
+    def _masked(self, value: Any) -> Any:
+        if self._masks is None:
+            return value
+        if isinstance(value, dict):
+            return {key: self._masked(each) for key, each in value.items()}
+        if isinstance(value, list):
+            return [self._masked(each) for each in value]
+        return self._masks.mask_text(value) if isinstance(value, str) else value
+
+
+class TaskRelay(Relay):
+    """Also logs in the background, and keeps a copy with the task. What a task can do on a cluster
+    without MLflow gives at most a warning here."""
+
+    def __init__(
+        self, servers: Servers, secrets: Mapping[str, str], metrics: str, artifacts: str
+    ) -> None:
+        super().__init__(servers, secrets)
+        self._writer = writer = MetricWriter(metrics)
+        self._tags = {
+            f"grampus.{name}": os.environ[f"GRAMPUS_{name.upper()}"]
+            for name in ("run", "task", "workflow")
+        }
+        self._mirror = Mirror(writer, artifacts, self._tags)
+        self.outbox = Outbox(servers, writer.warn)
+        #: Takes over if the task resumes a run that began without the cluster's MLflow.
+        self._local, self._is_local = MlflowRoutes(writer, artifacts), False
+        #: The experiment that stands in for each one that the task may not use, by ID.
+        self._stand_ins: dict[str, str] = {}
+        self._creating = threading.Lock()
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        path = urlsplit(target).path
+        route, run = path.removeprefix(_API), str(fields.get("run_id") or fields.get("run_uuid"))
+        if self._is_local or ((origin := RunOrigin.of(run)) and origin.task == own_task()):
+            return self._answer_locally(method, path, fields)
+        if route in _HELD and self._mirror.knows(run):
+            self._mirror.answer(method, path, fields)
+            item = {
+                key: value for key, value in fields.items() if key not in ("run_id", "run_uuid")
+            }
+            self.outbox.add(run, self._masked({_HELD[route]: [item]} if _HELD[route] else item))
+            return {}
+        self.outbox.flush()
+        try:
+            return self._pass_on(method, target, route, fields)
+        except MlflowError as error:
+            if (
+                error.status == 404
+                and route == "runs/get"
+                and self._mirror.is_empty
+                and may_resume()
+            ):
+                return self._answer_locally(method, path, fields)
+            if error.status == 501 and path.endswith("/traces"):  # The client swallows this error.
+                self._writer.warn("MLflow's traces are not recorded")
+            if error.status in (403, 404) and route in _HELD:
+                return self._mirror.answer(method, path, fields)  # It warns.
+            raise
+
+    def _answer_locally(self, method: str, path: str, fields: Fields) -> Fields:
+        if self._is_local:
+            return self._local.answer(method, path, fields)
+        answer = self._local.answer(method, path, fields)
+        self._is_local = True
+        self._writer.warn(
+            "the cluster doesn't know the resumed MLflow run, so it stays within this task"
+        )
+        return answer
+
+    def _pass_on(self, method: str, target: str, route: str, fields: Fields) -> Fields:
+        if "experiment_ids" in fields:
+            fields["experiment_ids"] = [
+                self._stand_ins.get(id, id) for id in fields["experiment_ids"]
+            ]
+        if route == "experiments/create" and fields.pop("artifact_location", None):
+            self._writer.warn("MLflow's artifact_location is ignored: the cluster keeps artifacts")
+        if route == "runs/create":
+            return self._create_run(target, fields)
+        if route in _CHOOSING:
+            answer = self._choose(method, target, route, fields)
+        else:
+            answer = super().answer(method, target, fields)
+        if route == "metrics/get-history":
+            self._mirror.note_read(fields.get("run_id", ""), fields["metric_key"])
+        self._mirror.copy(method, route, fields, answer)
+        return answer
+
+    def _create_run(self, target: str, fields: Fields) -> Fields:
+        with self._creating:  # Two runs must not get the same prefix.
+            prefix = self._mirror.next_prefix(fields)
+            own = self._tags | ({PREFIX_TAG: prefix} if prefix else {})
+            tags = [tag for tag in fields.get("tags", ()) if tag["key"] not in own] + as_pairs(own)
+            answer = self._choose("POST", target, "runs/create", fields | {"tags": tags})
+            self._mirror.copy("POST", "runs/create", fields, answer)
+        return answer
+
+    def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
+        """Uses the workflow's experiment in place of one that the task may not use."""
+        id = fields.get("experiment_id", "")
+        try:
+            return super().answer(method, target, fields)
+        except MlflowError as error:
+            if error.code == "RESOURCE_ALREADY_EXISTS":
+                self._writer.warn(f"the experiment {fields['name']} already exists, and is reused")
+                return {"experiment_id": self._experiment(fields["name"])["experiment_id"]}
+            is_needed = method == "POST" or id in ("0", os.environ.get("MLFLOW_EXPERIMENT_ID"))
+            if not (error.status == 403 or (error.status == 404 and is_needed)):
+                raise
+            own = self._experiment(self._tags["grampus.workflow"])
+            if id != "0":
+                self._writer.warn(f"MLflow logs to the experiment {own['name']} instead: {error}")
+        self._stand_ins[id] = own["experiment_id"]
+        chosen = {"experiment_id": own["experiment_id"]}
+        if route.startswith("experiments/"):
+            return {"experiment": own} if method == "GET" else chosen
+        return super().answer(method, target, fields | chosen)
+
+    def _experiment(self, name: str) -> Fields:
+        """Returns an experiment, which it creates if necessary."""
+        try:
+            self.servers.ask("POST", f"{_API}experiments/create", {"name": name})
+        except MlflowError as error:
+            if error.code != "RESOURCE_ALREADY_EXISTS":
+                raise
+        target = f"{_API}experiments/get-by-name?{urlencode({'experiment_name': name})}"
+        return dict(self.servers.ask("GET", target, {})["experiment"])
+
+    def upload(self, target: str, file: IO[bytes]) -> None:
+        if (path := self._mirror.file_of(unquote(target.removeprefix(ARTIFACT_ROUTE)))) is None:
+            super().upload(target, file)
+            return
+        path.parent.mkdir(parents=True, exist_ok=True)
+        file.seek(0)
+        with path.open("wb") as copy:
+            shutil.copyfileobj(file, copy)
+        try:
+            super().upload(target, file)
+        except MlflowError as error:
+            if error.status == UNAVAILABLE:
+                raise
+            self._writer.warn(f"the experiment lacks the artifact {path.name}: {error}")
+
+    def close(self) -> None:
+        self._writer.flush()
+        try:
+            self.outbox.flush()
+        except MlflowError as error:
+            self._writer.warn(
+                f"the experiment lacks the last {self.outbox.count:,} values: {error}"
+            )

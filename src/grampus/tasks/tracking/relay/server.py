@@ -1,0 +1,84 @@
+"""The loopback server of an attempt whose cluster has MLflow."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+import threading
+from collections.abc import Mapping
+
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
+from grampus.tasks.tracking.mlflow_server import USER, Handler, LoopbackServer
+from grampus.tasks.tracking.relay.requests import Relay
+from grampus.tasks.tracking.relay.servers import Servers
+
+
+class RelayServer(LoopbackServer):
+    def __init__(self, relay: Relay, scratch: str | None = None) -> None:
+        """Uploads wait in the folder `scratch`, so that they can be repeated."""
+        super().__init__(_Handler)
+        self.relay, self.scratch = relay, scratch
+
+    def answer(self, method: str, target: str, fields: Fields) -> Fields:
+        try:
+            return self.relay.answer(method, target, fields)
+        except (KeyError, TypeError, ValueError, AttributeError) as error:
+            raise MlflowError(400, "INVALID_PARAMETER_VALUE", f"bad request: {error!r}") from None
+
+
+class _Handler(Handler):
+    server: RelayServer
+
+    def respond(self) -> None:
+        if not self.path.startswith(f"{ARTIFACT_ROUTE}/") or self.command not in ("GET", "PUT"):
+            super().respond()
+        elif self.command == "GET":
+            self._download()
+        else:
+            try:
+                self._upload()
+            except (OSError, ValueError) as error:
+                raise MlflowError(
+                    400, "BAD_REQUEST", f"the artifact can't be stored: {error}"
+                ) from None
+            self.send_json(200, {})
+
+    def _download(self) -> None:
+        with self.server.relay.servers.open("GET", self.path) as response:
+            self.send_response(200)
+            self.send_header("Content-Length", response.headers["Content-Length"])
+            self.send_header("Connection", "close")  # So the client notices if the rest is missing.
+            self.end_headers()
+            shutil.copyfileobj(response, self.wfile)
+
+    def _upload(self) -> None:
+        # The client sends only empty files in chunks.
+        if "Transfer-Encoding" in self.headers and self.rfile.read(5) != b"0\r\n\r\n":
+            raise ValueError("send a Content-Length")
+        left = int(self.headers.get("Content-Length", "0"))
+        with tempfile.TemporaryFile(dir=self.server.scratch) as file:
+            while left > 0:
+                if not (piece := self.rfile.read(min(left, 1 << 20))):
+                    raise ValueError("the request is incomplete")
+                left -= file.write(piece)
+            self.server.relay.upload(self.path, file)
+
+
+def connect_notebook(secrets: Mapping[str, str]) -> None:
+    """Leads MLflow's client in child processes to the cluster, unless it has another address."""
+    servers = Servers(os.environ)
+    try:
+        if "MLFLOW_TRACKING_URI" in os.environ or not servers.have_mlflow(patience=2):
+            return
+    except MlflowError as error:
+        print(f"MLflow isn't connected to the cluster: {error}", flush=True)
+        return
+    server = RelayServer(Relay(servers, secrets))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    variables = server.variables()
+    # With the login in the address, a cell can still choose another server with its own login.
+    address = variables["MLFLOW_TRACKING_URI"].replace("//", f"//{USER}:{server.token}@")
+    os.environ.update({name: text for name, text in variables.items() if "_TRACKING_" not in name})
+    os.environ["MLFLOW_TRACKING_URI"] = address
