@@ -31,6 +31,7 @@ _GOTTEN = {
     "grampus.sdk.sessions": ("Lock", "Session"),
     "grampus.sdk.secrets": ("Connections", "Secrets"),
     "grampus.sdk.services": ("Service",),
+    "grampus.sdk.experiments": ("Experiments", "ExperimentRun"),
     "grampus.sdk.models.registry": ("Models",),
     "grampus.sdk.models.transfer": ("TransferProgress",),
     "grampus.sdk.local": ("LocalRun",),

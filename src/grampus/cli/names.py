@@ -26,6 +26,7 @@ GROUPS = {
     "pool": Noun("commands.pool", "Limit how many tasks use a database or API at once."),
     "notebook": Noun("note.commands", "Save, restore, run and schedule notebooks."),
     "kernel": Noun("commands.interpreter", "List, inspect and stop notebook kernels."),
+    "experiment": Noun("commands.experiment", "Search logged runs, and connect MLflow."),
     "model": Noun("model.commands", "Register model versions, promote them and score data."),
     "service": Noun("service.commands", "Deploy model APIs, dashboards and other servers."),
     "worker": Noun("commands.worker", "Start, list, drain and remove workers."),
@@ -41,7 +42,7 @@ GROUPS = {
 SECTIONS = {
     "Get started": "init up console login logout whoami import",
     "Workflows": "deploy workflow run schedule backfill event webhook alert secret connection pool",
-    "Machine learning": "submit workbench notebook kernel model service",
+    "Machine learning": "submit workbench notebook kernel experiment model service",
     "Operate": "doctor worker server cluster user token audit kv config",
 }
 #: Other names that work too, by group. The help and the completion leave them out.

@@ -38,6 +38,7 @@ from grampus.sdk.secrets import Connections, Secrets
 from grampus.sdk.services import Service
 
 if TYPE_CHECKING:
+    from grampus.sdk.experiments import Experiments
     from grampus.sdk.models.registry import Models
 
 #: Default timeout of a request, in seconds.
@@ -159,6 +160,13 @@ class Client(
         copy.on_stale(self._transport.on_stale)
         copy.on_silence(self._transport.on_silence)
         return copy
+
+    @cached_property
+    def experiments(self) -> Experiments:
+        """The experiments of the cluster. See `Experiments`."""
+        from grampus.sdk.experiments import Experiments
+
+        return Experiments(self._transport)
 
     @cached_property
     def models(self) -> Models:

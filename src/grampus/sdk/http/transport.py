@@ -152,6 +152,11 @@ class Transport:
         return self._cluster
 
     @property
+    def address(self) -> Address:
+        """The address that is tried first."""
+        return self._addresses[0]
+
+    @property
     def urls(self) -> list[str]:
         return [a.url for a in self._addresses]
 
