@@ -94,3 +94,23 @@ def save(path): load().remember(path.encode())
         assert (await run_warm(house, "save")).read_text() == "handler destructor"
 
     tell(tmp_path, source, story)
+
+
+def test_a_daemon_thread_keeps_its_globals(tmp_path):
+    source = """
+import threading, time, weakref
+class Slow: pass
+def beat():
+    while STATE["on"]: time.sleep(0.001)
+def start(path):
+    global SLOW, STATE
+    SLOW = Slow()
+    time.reference = weakref.ref(SLOW, lambda _, sleep=time.sleep: sleep(0.1))
+    STATE = {"on": True}
+    threading.Thread(target=beat, daemon=True).start()
+"""
+
+    async def story(house):
+        await run_warm(house, "start")  # It checks that stderr has no traceback.
+
+    tell(tmp_path, source, story)

@@ -11,12 +11,15 @@ import gc
 import io
 import os
 import sys
+import traceback
 from contextlib import suppress
 from pathlib import PurePath
 from types import FunctionType, ModuleType
 from typing import Any, NoReturn
 
 _LIBC = ctypes.CDLL(None)
+#: After this many calls, Python no longer writes to the code, which would copy pages in a fork.
+_WARM_UP_RUNS = 20
 #: Values that hold nothing to close. Daemon threads may still read them.
 _KEPT = (str, bytes, int, float, PurePath, ModuleType)
 #: Parts of the paths of shared libraries that save nothing at exit: Python's own, and those that
@@ -51,12 +54,16 @@ class ForkExit:
 
     def after_import(self, bundle: str | None, shared: int, has_threads: bool) -> None:
         """`bundle` is None if only libraries were imported. Attempts inherit `shared` descriptors.
-        Call it before `gc.freeze`."""
+        It freezes the objects of the import."""
         _LIBC.fflush(None)  # Otherwise each fork would write what is in the buffers.
         self._bundle, self._has_lost_threads = bundle, has_threads
         self._descriptors = shared + 4  # With the standard streams, and the one that lists them.
         self._has_destructors = bundle is not None and bool(_types_with_destructors())
-        self._uses_native_code()
+        gc.freeze()
+        for _ in range(_WARM_UP_RUNS):
+            self._needs_cleanup()
+            self._uses_native_code()
+            _flush_streams()
 
     def exit(self, code: int, folder: str | None) -> NoReturn:
         """Ends the process after its `atexit` functions. `folder` is its copy of the bundle."""
@@ -65,10 +72,7 @@ class ForkExit:
             if self._has_destructors:
                 gc.unfreeze()
             _finalize_modules((f"{folder}/", f"{self._bundle}/"))
-        for stream in (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__):
-            if stream is not None:
-                with suppress(AttributeError, OSError, ValueError):
-                    stream.flush()
+        _flush_streams()
         # Exit handlers would wait forever for threads that exist only in the fork server.
         if not self._has_lost_threads:
             if needs_cleanup:
@@ -96,6 +100,15 @@ class ForkExit:
         return self._has_native_code
 
 
+def _flush_streams() -> None:
+    streams: tuple[Any, ...] = (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__)
+    for stream in streams:
+        try:
+            stream.flush()
+        except (AttributeError, OSError, ValueError):
+            continue  # The task has closed or replaced it.
+
+
 def _types_with_destructors() -> dict[int, type]:
     """Returns the types of unfrozen objects with a `__del__` in Python, by their ID."""
     kinds = {id(kind): kind for kind in map(type, gc.get_objects())}
@@ -117,6 +130,25 @@ def _finalize_modules(folders: tuple[str, ...]) -> None:
                 namespaces[name] = variables
     gc.collect()  # As at Python's exit, this moves owners ahead of what they own.
     _run_destructors(set(namespaces))
+    if not _is_running(folders):
+        _clear(namespaces)
+    for each in gc.get_objects():
+        if type(each) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+            with suppress(OSError, ValueError):
+                each.flush()
+
+
+def _is_running(folders: tuple[str, ...]) -> bool:
+    """Returns True if a daemon thread is in the user's code, and so still needs its globals."""
+    stacks = map(traceback.walk_stack, sys._current_frames().values())
+    return any(
+        str(frame.f_globals.get("__file__")).startswith(folders)
+        for stack in stacks
+        for frame, _ in stack
+    )
+
+
+def _clear(namespaces: dict[str, dict[str, Any]]) -> None:
     # Functions and classes go last, because libraries may call them when they close.
     for kept in ((*_KEPT, FunctionType, type), _KEPT):
         for variables in namespaces.values():
@@ -124,10 +156,6 @@ def _finalize_modules(folders: tuple[str, ...]) -> None:
                 if not issubclass(type(variables.get(variable)), kept):
                     variables[variable] = None
         gc.collect()
-    for each in gc.get_objects():
-        if type(each) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
-            with suppress(OSError, ValueError):
-                each.flush()
 
 
 def _run_destructors(modules: set[str]) -> None:
