@@ -46,10 +46,12 @@ NAMES = (
     "submit",
     "images",
     "metrics",
+    "experiments",
 )
 BRIEF = {
     "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],
+    "experiments": ["--runs", "1000"],
     "nightly": ["1"],
     "workers": ["--workers", "200"],
     "booking": ["--rounds", "2", "--days", "3"],
