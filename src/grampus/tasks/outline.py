@@ -25,7 +25,7 @@ from grampus.domain.templates.value_text import (
     is_missing,
     to_plain,
 )
-from grampus.tasks.values.ordered_sets import write_sets
+from grampus.tasks.ordered_sets import write_sets
 
 #: Parts that are nested deeper are opaque. Each level takes up to four levels of JSON.
 _MAX_DEPTH = 24

@@ -11,9 +11,9 @@ from typing import Any
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.ordered_sets import write_sets
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
-from grampus.tasks.values.ordered_sets import write_sets
 
 #: Smaller buffers stay inside the pickle.
 MIN_BUFFER_BYTES = 64 * 1024
