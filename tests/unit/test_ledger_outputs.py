@@ -4,17 +4,21 @@ import pickle
 
 import pytest
 
-from grampus.domain.run import EXPIRED_FILES, AttemptState, Value
+from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
 from grampus.domain.workflow import Shell, Task
+from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.notes.sync_queries import released_blobs
-from grampus.ledger.outputs.commands import KeepListed, ReleaseListed
+from grampus.ledger.outputs.commands import KeepListed, ReleaseListed, ReportFullDisk
 from grampus.ledger.outputs.queries import next_release
-from grampus.ledger.runs.commands import DeleteRun
+from grampus.ledger.runs.commands import DeleteRun, RetryRun
+from grampus.ledger.runs.events import TaskReady
+from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_of_attempt
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import readable_part
 from grampus.tasks.values.reading import ResultReader
-from tests.unit.runs_book import Book
+from tests.unit.runs_book import Book, refused
 
 LIST, ELEMENT, FILES = "a" * 64, "b" * 64, "c" * 64
 LARGE = Value("pickle", None, LIST, 20_000)
@@ -84,3 +88,67 @@ def test_a_failed_run_keeps_its_outputs():
     book.end(2, AttemptState.FAILED)
     assert book.state("r1") == "FAILED"
     assert needed_at(book, 70_000) == [LIST]
+
+
+def reader(name, *inputs, part="output"):
+    command = "echo " + " ".join(f"{{{{ tasks.{each}.{part} }}}}" for each in inputs)
+    return Task(name, Shell(command), after=inputs, keep=1)
+
+
+def expired(*tasks, output=LARGE):
+    book = Book(*tasks)
+    book.submit("r1")
+    for index in range(len(tasks)):
+        book.start("r1", index)
+        book.end(index + 1, output=output)
+    sql = "INSERT INTO outcome (run, task, attempt, hash) VALUES ('r1', 0, 1, ?)"
+    book.queries.database.execute(sql, (FILES,))
+    needed_at(book, 100)
+    return book
+
+
+@pytest.mark.parametrize(
+    "rerun",
+    [
+        lambda task: RetryRun(200, "r1", task, "ann"),
+        lambda task: SubmitPart(200, "r2", "w", 1, b"{}", "y", 0, 1, "r1", task),
+    ],
+    ids=["retry", "like"],
+)
+def test_a_rerun_without_its_inputs_is_refused_with_a_fix_that_works(rerun):
+    def starts(book, task):
+        book.do(rerun(task))
+        return TaskReady in map(type, book.events)
+
+    chain = expired(reader("a"), reader("b", "a"), reader("c", "b"))
+    assert "--from a" in refused(chain.do(rerun("c")), "conflict")
+    assert starts(chain, "a")
+    join = expired(reader("a"), reader("b"), reader("c", "a", "b"))
+    assert "run start --like r1" in refused(join.do(rerun("c")), "conflict")
+    tasks = reader("a"), reader("b", "a", part="files"), reader("c", "a")
+    files = expired(*tasks, output=Value("json", b"1", None, 1))
+    assert "--from a" in refused(files.do(rerun("b")), "conflict")
+    assert starts(files, "c")
+    assert starts(expired(reader("a"), Task("b", Shell("x"), after=("a",))), "b")
+
+
+@pytest.mark.parametrize(
+    ("size", "element", "waits"),
+    [(IN_MEMORY_LIMIT, 0, False), (IN_MEMORY_LIMIT + 1, 0, True), (9, 5, False), (9, 99, True)],
+)
+def test_only_readers_of_large_inputs_need_a_new_worker(size, element, waits):
+    reads = Task("b", Shell("echo {{ tasks.a.output }}"), after=("a",))
+    book = Book(Task("a", Shell("x")), reads, Task("c", Shell("x"), after=("a",)))
+    if element:
+        book.do(KeepListed(1, "r1", 0, LIST, (ELEMENT,)))
+        sql = "INSERT INTO output (run, task, encoding, blob, size) VALUES (?, ?, 'pickle', ?, ?)"
+        book.queries.database.execute(sql, ("r1", 5, ELEMENT, element))
+    finish(book, "r1", 1, Value("pickle", None, LIST, size))
+    ready = {e.task: e.definitions == 9 for e in book.events if isinstance(e, TaskReady)}
+    assert ready == {"b": waits, "c": False}
+
+
+def test_a_full_disk_raises_an_alert():
+    book = Book()
+    book.do(AddAlertRule(1, ("worker",), "*", "run:w", "ann"), ReportFullDisk(2, "a"))
+    assert AlertRaised in map(type, book.events)

@@ -61,6 +61,7 @@ from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
+from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
 from grampus.server.maintenance.lifecycle import ServerLifecycle, with_advice
 from grampus.server.maintenance.tls import ServerTls
@@ -121,6 +122,9 @@ class ClusterNode:
         self._local_blobs = blobs = LocalBlobStore(config.data / "blobs")
         self._blobs = BlobReplicator(blobs, replica, peers, connections.run_readers)
         reads = connections.run_readers
+        self._disk_alert = DiskAlert(
+            blobs, reads, Proposer(replica), SystemClock(), identity.me.name
+        )
         transfers = Transfers(
             blobs, reads, Proposer(replica), SystemClock(), identity.history, config.bucket_file
         )
@@ -305,6 +309,7 @@ class ClusterNode:
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
+            in_background("watching the disk", self._disk_alert.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )

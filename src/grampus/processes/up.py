@@ -67,6 +67,7 @@ from grampus.server.bootstrap.restored_node import forget_founder
 from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
+from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
@@ -141,6 +142,9 @@ class StandaloneNode:
         keep_stored(self._token, partial(write_token_file, config.data, unless=stored))
         keep_data_hidden(config, connections.loop_reader, replica)
         self._cluster_id, self._folder_id = folder.identity.cluster, folder.identity.node
+        self._disk_alert = DiskAlert(
+            self._blobs, connections.run_readers, Proposer(replica), SystemClock(), config.name
+        )
         transfers = Transfers(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(),
             folder.identity.bucket_folder(ledger.history or folder.identity.history),
@@ -230,6 +234,7 @@ class StandaloneNode:
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
+            in_background("watching the disk", self._disk_alert.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )

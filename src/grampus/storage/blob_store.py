@@ -99,6 +99,8 @@ class LocalBlobStore:
         self.backups = 0
         #: Set when a blob is refused for lack of space. Whoever can evict blobs resets it.
         self.lacked_room = False
+        #: How often it has refused a blob for lack of room.
+        self.refusals = 0
         self._lock = threading.Lock()
         self._checks, self._checks_lock = BlobChecks(), threading.Lock()
         self._partial = PartialBlobs()
@@ -178,6 +180,7 @@ class LocalBlobStore:
         """Raises DiskFull if `size` bytes from a task would reach into the reserve."""
         if size > self.spare_bytes():
             self.lacked_room = True
+            self.refusals += 1
             raise DiskFull
 
     def require_room(self, size: int) -> None:
@@ -186,6 +189,7 @@ class LocalBlobStore:
         free, reserve = self._space()
         if size and size > free - reserve // 2:
             self.lacked_room = True
+            self.refusals += 1
             raise DiskFull
 
     def _space(self) -> tuple[int, int]:

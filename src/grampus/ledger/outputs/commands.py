@@ -39,4 +39,13 @@ class ReleaseListed(
     owner: str
 
 
-OutputCommand = KeepListed | ReleaseOutputs | ReleaseListed
+class ReportFullDisk(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-full-disk"
+):
+    """Raises the alert that a server has no room for results."""
+
+    at: int
+    server: str
+
+
+OutputCommand = KeepListed | ReleaseOutputs | ReleaseListed | ReportFullDisk

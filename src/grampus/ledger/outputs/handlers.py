@@ -14,9 +14,16 @@ from grampus.domain.scalars.duration import format_duration
 from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
+from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.notes.history import release, trim_released
-from grampus.ledger.outputs.commands import MAX_HASHES, KeepListed, ReleaseListed, ReleaseOutputs
+from grampus.ledger.outputs.commands import (
+    MAX_HASHES,
+    KeepListed,
+    ReleaseListed,
+    ReleaseOutputs,
+    ReportFullDisk,
+)
 from grampus.ledger.outputs.queries import UNUSED_LISTS
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -98,11 +105,21 @@ def _expire_files(tx: RunTransaction, key: tuple[str, int, int, int, int], text:
     return [hash for _, _, hash in rows]
 
 
+def report_full_disk(tx: RunTransaction, command: ReportFullDisk) -> None:
+    text = (
+        f"server {command.server} has no room for results and files. Free some disk space, delete"
+        " old runs, or move data to a bucket"
+    )
+    for channel in find_channels(tx, command.at, "worker", ""):
+        write_alert(tx, command.at, channel, "worker", text=text)
+
+
 OUTPUTS = Subject(
     LARGE_VALUE_VERSION,
     commands={
         KeepListed: keep_listed,
         ReleaseListed: release_listed,
         ReleaseOutputs: release_outputs,
+        ReportFullDisk: report_full_disk,
     },
 )
