@@ -123,6 +123,13 @@ $(VENV)/seaweed.stamp: | $(VENV)/dev.stamp
 	@touch $@
 export WEED ?= $(if $(SEAWEED),$(abspath $(VENV))/seaweed/bin/weed,weed)
 
+# Helm and a real API server, for the tests of the chart.
+KUBERNETES := $(if $(shell command -v micromamba),$(VENV)/kubernetes.stamp)
+$(VENV)/kubernetes.stamp: | $(VENV)/dev.stamp
+	@echo "Installing Helm and Kubernetes, for the tests of the chart ..."
+	@micromamba create -q -y -p $(abspath $(VENV))/kubernetes -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd
+	@touch $@
+
 # Python for Windows, which runs in Wine. Its folders `lib` and `Lib` would be the same there.
 # Wine 8 can't load the compiled part of pydantic, which typer uses from 0.29 on.
 WINDOWS := $(if $(and $(shell command -v wine),$(shell command -v micromamba)),$(VENV)/windows.stamp)
@@ -232,7 +239,7 @@ test-faults: $(VENV)/dev.stamp $(RAFT:raft.stamp=raft-tests.stamp) $(BROWSER) $(
 	@$(call beside,$(or $(LOWEST),true),$(PYTEST) -n $(or $(JOBS),3) -m faults)
 
 # One at a time, because these programs use all cores. ONLY=word selects tests by name.
-test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED)
+test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) -m peers $(if $(ONLY),-k "$(ONLY)")
 
 lowest: | $(BIN)/python

@@ -93,6 +93,13 @@ def _missing_programs(*names: str) -> str | None:
     return f"{' and '.join(missing)} not installed" if missing else None
 
 
+def _missing_kubernetes() -> str | None:
+    if os.geteuid():
+        return "only root can create the namespaces of pods"
+    helm = f"{sys.prefix}/kubernetes/bin/helm"
+    return _missing_programs(helm, "buildah", "mmdebstrap", "ip", "openssl", "rustc")
+
+
 def _missing_raft() -> str | None:
     return None if importlib.util.find_spec("grampus_raft") else "grampus_raft is not built"
 
@@ -143,6 +150,12 @@ REQUIREMENTS = {
         partial(_missing_programs, "nginx", "openssl"),
         "the test behind a reverse proxy",
         "On Debian and Ubuntu: apt-get install nginx-light openssl",
+    ),
+    "kubernetes": Requirement(
+        _missing_kubernetes,
+        "tests of the image and the Helm chart",
+        "Get micromamba and Rust, apt-get install buildah mmdebstrap iproute2 openssl, then run as"
+        " root: make test-peers",
     ),
     "images": Requirement(
         partial(_missing_programs, "bwrap", "busybox"),

@@ -1,0 +1,29 @@
+# docker build -f Containerfile -t grampus .
+# BASE needs Python 3.11 or newer with venv, and a glibc that is at least as new as that of RUST.
+ARG BASE=python:3.12-slim-bookworm
+ARG RUST=rust:1-slim-bookworm
+
+FROM ${RUST} AS wheels
+RUN apt-get update && apt-get install -y --no-install-recommends python3-pip
+WORKDIR /source
+COPY raft raft
+RUN python3 -m pip wheel --no-deps -w /wheels ./raft
+COPY pyproject.toml README.md LICENSE ./
+COPY src src
+RUN python3 -m pip wheel --no-deps -w /wheels .
+
+FROM ${BASE}
+# For example: workbench,serving
+ARG EXTRAS=""
+COPY --from=wheels /wheels /wheels
+RUN python3 -m venv /opt/grampus \
+    && /opt/grampus/bin/pip install --no-cache-dir /wheels/grampus_raft-*.whl \
+        "$(echo /wheels/grampus-*.whl)${EXTRAS:+[$EXTRAS]}" \
+    && echo 'grampus:x:10001:10001::/home/grampus:/bin/sh' >> /etc/passwd \
+    && install -d -o 10001 -g 10001 /data /home/grampus
+ENV PATH=/opt/grampus/bin:$PATH HOME=/home/grampus GRAMPUS_DATA=/data/node
+USER 10001:10001
+WORKDIR /home/grampus
+EXPOSE 8470 8471 8472 8479
+ENTRYPOINT ["grampus"]
+CMD ["up", "--listen", "0.0.0.0:8470"]

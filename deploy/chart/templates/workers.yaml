@@ -1,0 +1,92 @@
+{{- range $group, $overrides := .Values.workers }}
+{{- $worker := deepCopy $.Values.workerDefaults }}
+{{- range $key, $value := $overrides }}
+{{- if not (hasKey $worker $key) }}
+{{- fail (printf "workers.%s.%s is unknown: see workerDefaults in values.yaml" $group $key) }}
+{{- end }}
+{{- $_ := set $worker $key $value }}
+{{- end }}
+{{- $name := printf "%s-worker-%s" $.Release.Name ($group | lower | replace "_" "-") }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+spec:
+  {{- if not $worker.maxReplicas }}
+  replicas: {{ $worker.replicas }}
+  {{- end }}
+  selector:
+    matchLabels: {{- include "grampus.labels" $ | nindent 6 }}
+      app.kubernetes.io/component: worker-{{ $group }}
+  template:
+    metadata:
+      labels: {{- include "grampus.labels" $ | nindent 8 }}
+        app.kubernetes.io/component: worker-{{ $group }}
+    spec:
+      {{- include "grampus.pod" $ | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $worker.drainSeconds 40 }}
+      nodeSelector: {{ toJson $worker.nodeSelector }}
+      tolerations: {{ toJson $worker.tolerations }}
+      containers:
+        - name: worker
+          image: {{ $worker.image | default (include "grampus.image" $) | quote }}
+          securityContext: {{ include "grampus.restricted" $ }}
+          resources: {{ toJson $worker.resources }}
+          command:
+            - grampus
+            - worker
+            - start
+            - --ephemeral
+            - --group={{ $group }}
+            - --join={{ include "grampus.peers" $ }}
+            - --secret-file=/secrets/worker/secret
+            - --drain={{ int $worker.drainSeconds }}s
+          env:
+            - {name: TMPDIR, value: /data}
+            {{- include "grampus.env" $worker.env | indent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /secrets/worker, readOnly: true}
+            {{- range $worker.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+      volumes:
+        - {name: data, emptyDir: {}}
+        - name: secret
+          secret:
+            secretName: {{ $.Release.Name }}-workers
+            items: [{key: {{ quote $group }}, path: secret}]
+        {{- range $worker.volumes }}
+        - {{ toJson . }}
+        {{- end }}
+{{- if $worker.maxReplicas }}
+{{- $secret := required "maxReplicas needs apiSecret" $worker.apiSecret }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: {{ $name }}
+spec:
+  secretTargetRef:
+    - {parameter: token, name: {{ quote $secret }}, key: token}
+    - {parameter: ca, name: {{ quote $secret }}, key: ca.pem}
+---
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: {{ $name }}
+spec:
+  scaleTargetRef: {name: {{ $name }}}
+  minReplicaCount: {{ $worker.replicas }}
+  maxReplicaCount: {{ $worker.maxReplicas }}
+  triggers:
+    - type: metrics-api
+      authenticationRef: {name: {{ $name }}}
+      metadata:
+        url: https://{{ include "grampus.apiHost" $ }}:8470/api/v1/demand/{{ $group }}
+        valueLocation: workers
+        targetValue: "1"
+        authMode: bearer
+{{- end }}
+{{- end }}

@@ -1,0 +1,59 @@
+# Required: an image that you have built from the Containerfile.
+image: ""
+imagePullSecrets: []
+
+# With false, create the Secrets RELEASE-cluster (key `secret`) and RELEASE-workers (one key per
+# group) yourself. Do that if you deploy through `helm template`, as Argo CD does, because it would
+# generate new secrets each time.
+createSecrets: true
+
+servers:
+  replicas: 3
+  storage: 20Gi
+  storageClassName: ""
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  # Settings, such as GRAMPUS_RETENTION: 90d
+  env: {}
+  # Starts the pods without their servers, for `grampus cluster recover` and `restore`.
+  maintenance: false
+
+# One Deployment per group. Each can override anything in workerDefaults.
+workers:
+  default: {}
+
+workerDefaults:
+  image: ""
+  replicas: 1
+  # Above 0, KEDA scales the group between `replicas` and this number. It needs apiSecret.
+  maxReplicas: 0
+  drainSeconds: 3600
+  resources:
+    limits: {cpu: 2, memory: 4Gi}
+  nodeSelector: {}
+  tolerations: []
+  env: {}
+  volumes: []
+  volumeMounts: []
+  # A Secret with the keys `token` and `ca.pem`, with which KEDA reads the demand.
+  apiSecret: ""
+
+ingress:
+  # Each host that you set gets a rule.
+  hosts: {api: "", gateway: "", workbench: ""}
+  className: ""
+  tlsSecret: ""
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
+
+snapshots:
+  # A cron expression.
+  schedule: ""
+  # An existing PersistentVolumeClaim for the snapshots and their keys. Nothing deletes old ones.
+  claim: ""
+  # A Secret with the keys `token` (an admin's) and `ca.pem`.
+  apiSecret: ""
