@@ -27,6 +27,12 @@ def _repair():
     BROKEN.clear()
 
 
+@pytest.fixture(autouse=True)
+def _stop_the_clock(monkeypatch):
+    """A deadline becomes the time that is left, which would otherwise differ between runs."""
+    monkeypatch.setattr(asyncio.BaseEventLoop, "time", lambda _: 0)
+
+
 @task(keep="1h")
 def step(name, *more):
     if name in BROKEN:
@@ -233,11 +239,16 @@ def test_drivers_wait_for_a_new_worker_and_leave_a_draining_one():
     assert [each.index for each in world.attempts.values()] == [element_index(1, 0)]
 
 
+@workflow(dynamic=True)
+async def nap():
+    await asyncio.sleep(3600)
+
+
 def test_a_timer_is_as_long_as_written_on_a_slow_machine(monkeypatch):
-    expected = DynamicWorld(ranks)
+    expected = DynamicWorld(nap)
     expected.drive()
     seconds = itertools.count()
     monkeypatch.setattr(asyncio.BaseEventLoop, "time", lambda _: next(seconds))
-    slow = DynamicWorld(ranks)
+    slow = DynamicWorld(nap)
     slow.drive()
     assert slow.ledger.checksum() == expected.ledger.checksum()

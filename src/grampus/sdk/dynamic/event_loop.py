@@ -72,7 +72,6 @@ class _Loop(asyncio.SelectorEventLoop):
     ) -> None:
         super().__init__(_Selector(driver, refuse))
         self._driver, self._start_timer, self._refuse = driver, start_timer, refuse
-        self._last_reading = super().time()
         numbers = count()
         self.set_task_factory(
             lambda loop, coro, **more: _Task(next(numbers), coro, loop=loop, **more)
@@ -80,16 +79,10 @@ class _Loop(asyncio.SelectorEventLoop):
         #: By the id of their handle, because handles compare equal by time and callback.
         self._timers: dict[int, Pending] = {}
 
-    def time(self) -> float:
-        self._last_reading = super().time()
-        return self._last_reading
-
     def call_at(  # type: ignore[override]
         self, when: float, callback: Any, *args: Any, context: Any = None
     ) -> asyncio.TimerHandle:
-        # `asyncio.timeout` has just added its delay to a reading of the clock.
-        delay = round(when - self._last_reading, 6)
-        return self.call_later(delay, callback, *args, context=context)
+        return self.call_later(when - self.time(), callback, *args, context=context)
 
     def call_later(  # type: ignore[override]
         self, delay: float, callback: Any, *args: Any, context: Any = None
