@@ -117,9 +117,9 @@ mlflow.register_model(f"runs:/{run.info.run_id}/model", "tuned")
 FLOWERS = [[5.1, 3.5, 1.4, 0.2], [7.7, 2.6, 6.9, 2.3]]
 
 
-def train(ground, name, script, python="python", **options):
+def train(ground, name, script, **options):
     path = ground.write(f"{name}_script.py", script)
-    task = {"shell": f"{python} {path}", "mlflow": True, **options}
+    task = {"shell": f"python {path}", "mlflow": True, **options}
     file = ground.write(f"{name}.yaml", json.dumps({"workflow": name, "tasks": {"fit": task}}))
     with ground.client() as client:
         ended = client.start(file, wait=True)
@@ -158,3 +158,236 @@ def test_an_optuna_search_ends_in_a_served_model(ground, laptop):
     assert len(laptop.search_runs(laptop.get_experiment_by_name("optuna").experiment_id)) == 101
     assert "best_error" in cli(ground, "run", "metrics", run, "--metric", "best_error")
     assert serve(ground, "best", "tuned", FLOWERS) == [0, 2]
+
+
+TRAINER = """
+import mlflow
+from transformers import (
+    BertConfig, BertForSequenceClassification, BertTokenizer, Trainer, TrainingArguments, pipeline,
+    set_seed,
+)
+
+set_seed(0)
+words = "[PAD] [UNK] [CLS] [SEP] [MASK] good bad".split()
+tokenizer = BertTokenizer(vocab={word: number for number, word in enumerate(words)})
+model = BertForSequenceClassification(BertConfig(
+    vocab_size=7, hidden_size=16, num_hidden_layers=1, num_attention_heads=1, intermediate_size=16,
+))
+rows = [{**tokenizer(word), "labels": int(word == "good")} for word in ["good", "bad"] * 16]
+mlflow.set_experiment("bert")
+arguments = TrainingArguments(
+    "out", report_to="mlflow", max_steps=60, logging_steps=5, learning_rate=1e-2, seed=7,
+    save_strategy="no", use_cpu=True,
+)
+with mlflow.start_run():
+    trainer = Trainer(model, arguments, train_dataset=rows, eval_dataset=rows)
+    trainer.train()
+    trainer.evaluate()
+    classifier = pipeline("text-classification", model=model, tokenizer=tokenizer)
+    mlflow.transformers.log_model(classifier, name="model", registered_model_name="mood")
+"""
+
+
+@pytest.mark.peers
+@pytest.mark.timeout(1800)
+def test_a_hugging_face_trainer_ends_in_a_served_model(ground):
+    requires = ["mlflow-skinny", "pandas", "transformers", "accelerate", "torch", "torchvision"]
+    train(ground, "trainer", TRAINER, requires=requires, env={"HF_HUB_OFFLINE": "1"})
+    (run,) = search(ground, "bert", "--sort", "params.seed", "--filter", "metrics.eval_loss < 0.5")
+    assert run["params"]["seed"] == "7"
+    assert len(run["params"]) > 100
+    answers = serve(ground, "mood", "mood", ["good", "bad"])
+    assert [each["label"] for each in answers] == ["LABEL_1", "LABEL_0"]
+
+
+def search(ground, *options):
+    return json.loads(cli(ground, "experiment", "runs", *options, "-o", "json"))
+
+
+def test_what_is_not_supported_is_refused_by_name(ground):
+    post(ground, "registered-models/create", name="far")
+    run = post(ground, "runs/create", experiment_id="0").json()["run"]["info"]["run_id"]
+    for named, route, fields in [
+        ("tracing", "traces", {}),
+        ("registered-models/rename", "registered-models/rename", {"name": "a", "new_name": "b"}),
+        ("the name of a model", "registered-models/create", {"name": "a b"}),
+        (
+            "no files at",
+            "model-versions/create",
+            {"name": "far", "source": f"runs:/{run}/x", "run_id": run},
+        ),
+        ("run_id", "runs/log-metric", {"run_id": [1], "key": {}}),
+    ]:
+        assert named in post(ground, route, **fields).json()["message"]
+
+
+def test_a_repeated_write_happens_once(ground):
+    first, again, other = (
+        post(ground, "runs/create", experiment_id="0", once=key).json() for key in "aab"
+    )
+    assert first == again != other
+
+
+def test_a_model_cannot_include_files_of_the_server(ground, laptop):
+    from mlflow.exceptions import MlflowException
+
+    from tests.acceptance.mlflow_calls import MLMODEL
+
+    run = laptop.create_run("0").info.run_id
+    laptop.log_text(run, MLMODEL, "m/MLmodel")
+    laptop.log_text(run, f"-r {ground.write('outside.txt', 'numpy')}", "m/requirements.txt")
+    laptop.create_registered_model("including")
+    with pytest.raises(MlflowException, match="outside of the model's folder"):
+        laptop.create_model_version("including", f"runs:/{run}/m", run)
+    assert not laptop.search_model_versions("name = 'including'")
+
+
+def test_both_registries_are_one(ground, laptop, tmp_path):
+    from tests.acceptance.mlflow_calls import MLMODEL
+
+    (tmp_path / "MLmodel").write_text(MLMODEL)
+    with ground.client() as client:
+        client.models.add("native", tmp_path, alias="prod")
+        assert laptop.get_model_version_by_alias("native", "prod").version == "1"
+        assert laptop.copy_model_version("models:/native@prod", "native").version == "2"
+        laptop.set_registered_model_alias("native", "prod", "2")
+        assert client.models.show("native@prod").version == 2
+        client.models.delete("native@1")
+        assert [each.version for each in laptop.search_model_versions("name = 'native'")] == ["2"]
+        laptop.delete_registered_model("native")
+        assert "native" not in [each.name for each in client.models.list()]
+
+
+PLAIN = """
+workflow: plain
+params: {depth: 1}
+tasks:
+  fit:
+    shell: for n in $(seq 60); do echo "{\\"m$n\\":{{ params.depth }}}"; done >> $GRAMPUS_METRICS
+"""
+
+
+def test_tasks_can_be_searched_by_any_name_after_their_runs_are_deleted(ground):
+    with ground.client() as client:
+        file = ground.write("plain.yaml", PLAIN)
+        runs = [client.start(file, params={"depth": depth}, wait=True) for depth in (9, 100, 10, 2)]
+        assert len(list(client.experiments.runs("plain"))) == 4
+    cli(ground, "run", "delete", runs[0].id, "--yes")
+    found = search(ground, "plain", "--filter", "metrics.m60 > 2", "--sort", "params.depth")
+    assert [run["metrics"]["m60"] for run in found] == [9, 10, 100]
+    table = cli(ground, "experiment", "runs", "plain", "--sort", "metrics.m60", "--desc")
+    assert runs[1].id in table.splitlines()[1]
+    assert (
+        "metrics.m60" in ground.cli("experiment", "runs", "plain", "--sort", "metrics.mm60").stderr
+    )
+
+
+CREATE = """
+import os, httpx
+token = {"Authorization": "Bearer " + os.environ["MLFLOW_TRACKING_TOKEN"]}
+http = httpx.Client(base_url=os.environ["MLFLOW_TRACKING_URI"] + "/api/2.0/mlflow", headers=token)
+run = http.post("runs/create", json={"experiment_id": "0"}, timeout=100).json()["run"]["info"]
+point = {"run_id": run["run_id"], "key": "loss", "value": 0.5, "timestamp": 1}
+http.post("runs/log-metric", json=point).raise_for_status()
+"""
+
+
+def test_jobs_work_on_servers_without_a_usable_mlflow(tmp_path):
+    ground = Ground(tmp_path)
+    (package := tmp_path / "site" / "mlflow_skinny-2.0.dist-info").mkdir(parents=True)
+    (package / "METADATA").write_text("Name: mlflow-skinny\nVersion: 2.0\n")
+    ground.env["PYTHONPATH"] = str(package.parent)
+    with ground.up(), ground.client() as client:
+        assert client.curves(train(ground, "old", CREATE), "fit")["loss"][0].value == 0.5
+        assert "pip install 'grampus[mlflow]'" in ground.cli("experiment", "list").stderr
+        assert not engines(ground)
+
+
+@pytest.mark.parametrize(("end", "reason"), [("exit 3", "3"), ("kill -SEGV $$", "SEGV")])
+def test_a_task_that_crashes_fails_as_usual_and_keeps_its_last_points(ground, end, reason):
+    task = {"shell": f"python {ground.write('create.py', CREATE)}; {end}", "mlflow": True}
+    file = ground.write("crash.yaml", json.dumps({"workflow": "crash", "tasks": {"fit": task}}))
+    with ground.client() as client:
+        run = client.start(file, wait=True)
+        assert run.state == "FAILED"
+        assert reason in client.task(run, "fit").attempts[0].error
+        (found,) = client.experiments.runs("Default", filter=f"tags.grampus.run = '{run.id}'")
+        assert found.metrics == {"loss": 0.5}
+
+
+JOB = """
+import os, mlflow
+
+assert mlflow.get_run(os.environ["EARLIER"]).data.metrics == {"error": 0.93}
+mlflow.set_experiment("of another team")
+mlflow.start_run(run_name="parent")
+mlflow.log_param("password", os.environ["PASSWORD"])
+mlflow.log_text("", "empty.txt")
+for trial in range(3):
+    with mlflow.start_run(nested=True):
+        mlflow.log_metrics({f"m{n}": trial for n in range(80)})
+for step in range(50):
+    mlflow.log_metrics({"bad*name": 0, "best": step}, step=step)
+os._exit(0)
+"""
+
+
+def test_roles_apply_to_laptops_and_tasks(ground, laptop):
+    """This is the last test, because it adds users."""
+    own, other = laptop.create_experiment("etl_a"), laptop.create_experiment("hr_a")
+    earlier, hidden = (laptop.create_run(id).info.run_id for id in (own, other))
+    laptop.log_metric(earlier, "error", 0.93)
+    laptop.log_text(hidden, "salaries", "a.txt")
+    laptop.create_registered_model("hr_model")
+    with ground.client() as client:
+        client.secrets.put("password", "correct-horse-battery")
+        for role in ("author", "viewer"):
+            client.users.add(f"etl-{role}", role, "etl_*", login=False)
+        author, viewer = (
+            client.tokens.create("t", user=f"etl-{role}").token for role in ("author", "viewer")
+        )
+    tag = {"key": "k", "value": "v"}
+    for status, token, route, fields in [
+        (200, author, "runs/set-tag", {"run_id": earlier, **tag}),
+        (403, viewer, "runs/set-tag", {"run_id": earlier, **tag}),
+        (404, author, "runs/set-tag", {"run_id": hidden, **tag}),
+        (404, author, "runs/set-tag", {"runId": hidden, **tag}),
+        (200, viewer, "runs/search", {"experiment_ids": [own]}),
+        (404, author, "runs/search", {"experiment_ids": [own, f"0_{other}"]}),
+        (403, author, "experiments/update", {"experiment_id": own, "new_name": "hr_b"}),
+        (403, author, "registered-models/set-tag", {"name": "hr_model", **tag}),
+        (401, "wrong", "runs/search", {"experiment_ids": [own]}),
+    ]:
+        assert post(ground, route, token, **fields).status_code == status, (route, fields)
+    listed = post(ground, "experiments/search", viewer, max_results=1, view_type="ALL").json()
+    assert [each["name"] for each in listed["experiments"]] == ["etl_a"]
+    with httpx.Client(
+        base_url=f"{ground.uri}/api/2.0",
+        headers={"Authorization": f"Bearer {viewer}"},
+        trust_env=False,
+    ) as http:
+        assert http.get("mlflow/registered-models/search").json() == {}
+        assert (
+            http.get(f"mlflow-artifacts/artifacts/{other}/{hidden}/artifacts/a.txt").status_code
+            == 404
+        )
+        assert http.put(f"mlflow-artifacts/artifacts/{own}/a.txt").status_code == 403
+
+    ground.env["GRAMPUS_TOKEN"] = author
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("GRAMPUS_TOKEN", author)
+        run = train(
+            ground, "etl_fit", JOB, env={"EARLIER": earlier, "PASSWORD": "{{ secrets.password }}"}
+        )
+    *trials, parent, task = search(ground, "etl_fit")
+    assert task["metrics"] == {"bad*name": 0}
+    assert [len(each["metrics"]) for each in trials] == [80] * 3
+    assert parent["metrics"] == {"best": 49}
+    assert "horse" not in parent["params"]["password"]
+    assert len(laptop.get_metric_history(parent["id"], "best")) == 50
+    assert [each.path for each in laptop.list_artifacts(parent["id"])] == ["empty.txt"]
+    shown = cli(ground, "run", "show", run, "-o", "json")
+    assert "logs to the experiment etl_fit instead" in shown
+    assert "which MLflow refused" in shown
+    assert "49" in cli(ground, "run", "metrics", run, "--metric", "best")
+    del ground.env["GRAMPUS_TOKEN"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sqlite3
 from pathlib import Path
 from typing import Any
 
@@ -14,7 +15,6 @@ from mlflow.server import handlers
 from mlflow.store.model_registry.sqlalchemy_store import SqlAlchemyStore as RegistryStore
 from mlflow.store.tracking.dbmodels.models import SqlExperiment
 from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore as TrackingStore
-from werkzeug.exceptions import HTTPException
 
 from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
@@ -73,8 +73,10 @@ class Answers:
                 return self._handle(call)
         except MlflowException as error:
             return _refusal(error)
-        except (HTTPException, ValueError, TypeError, AttributeError, RecursionError) as error:
-            return _refusal(MlflowException.invalid_parameter_value(f"bad request: {error}"))
+        except sqlite3.DatabaseError:
+            raise
+        except Exception as error:  # MLflow's handlers raise all kinds for malformed input.
+            return _refusal(MlflowException.invalid_parameter_value(f"bad request: {error!r}"))
         finally:
             self._caller = node_caller()
 

@@ -82,10 +82,11 @@ def _add_run(db: Database, store: Any, attempt: Curves, id: str, name: str) -> N
 
 
 def _relayed_names(db: Database, attempt: Curves, id: str) -> set[str] | None:
-    """Returns the metrics of the runs that the task has created with MLflow's client, if any."""
+    """Returns the names in the stream that the task's MLflow runs already have, if it has runs."""
     names = db.column(
-        "SELECT DISTINCT m.key FROM tags r INDEXED BY grampus_tags_by_job"
+        "SELECT coalesce(p.value, '') || m.key FROM tags r INDEXED BY grampus_tags_by_job"
         " CROSS JOIN tags t USING (run_uuid) LEFT JOIN latest_metrics m USING (run_uuid)"
+        " LEFT JOIN tags p ON p.run_uuid = r.run_uuid AND p.key = 'grampus.prefix'"
         " WHERE r.key = 'grampus.run' AND r.value = ? AND t.key = 'grampus.task' AND t.value = ?"
         " AND r.run_uuid != ?",
         attempt.run, attempt.task, id,
@@ -94,10 +95,8 @@ def _relayed_names(db: Database, attempt: Curves, id: str) -> set[str] | None:
 
 
 def _is_new(name: str, relayed: set[str]) -> bool:
-    """In the stream, the metrics of a nested run have its name as a prefix."""
-    parts = name.split("/")
-    endings = ("/".join(parts[start:]) for start in range(len(parts)))
-    return not name.startswith(SYSTEM) and relayed.isdisjoint(endings)
+    # The stream calls the metrics `step` and `at` `step_` and `at_`.
+    return not name.startswith(SYSTEM) and relayed.isdisjoint((name, name.removesuffix("_")))
 
 
 def _text(value: object) -> str:
