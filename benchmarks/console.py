@@ -64,7 +64,7 @@ def main() -> None:
             add(rounds, "Now: first paint", page.evaluate(PAINT) / 1000)
             page.close()
             page = context.new_page()
-            line = page.get_by_role("region", name="stderr").get_by_text(CAUSE).last
+            line = page.get_by_role("region", name="Log", exact=True).get_by_text(CAUSE).last
             route = f"/#/runs/{site.runs['orders']}"
             add(rounds, "failed run: the exception in its log", shown(page, route, line))
             page.close()

@@ -152,7 +152,7 @@ class Tabs:
 
 def last_step(page: Page) -> int:
     """Returns the number in the last line of the log of `training` that the page has."""
-    text = page.get_by_role("region", name="stdout").inner_text()
+    text = page.get_by_role("region", name="Log", exact=True).inner_text()
     return int(re.findall(r"step (\d+)", text)[-1])
 
 

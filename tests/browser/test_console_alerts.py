@@ -118,6 +118,6 @@ def test_alert_leads_to_its_run(
     page = tabs.open("/alerts")
     page.get_by_role("button", name="broken failed at load").click()
     page.get_by_role("link", name="broken failed at load").click()
-    expect(page.get_by_role("region", name="stderr")).to_contain_text("no such table")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("no such table")
     assert run in page.url
     assert receiver.received

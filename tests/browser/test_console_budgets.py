@@ -55,7 +55,7 @@ def test_requests_and_layout_of_a_new_page(
     page.goto(f"/#/runs/{site.runs[workflow]}" if workflow else "/")
     expect(page.get_by_role("button", name="Run check_lisbon again")).to_be_visible()
     if workflow:
-        expect(page.get_by_role("region", name="stderr")).to_contain_text("Traceback")
+        expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("Traceback")
     page.wait_for_timeout(1_500)
     assert len(asked) <= most, asked
     assert page.evaluate("window.shift") < MAX_LAYOUT_SHIFT

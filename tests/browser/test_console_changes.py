@@ -24,7 +24,7 @@ def test_ten_tabs_show_the_newest_line_of_a_log(site: Site, tabs: Tabs) -> None:
     for page in pages[1:]:
         page.goto(first.url)
     for page in pages:
-        expect(page.get_by_role("region", name="stdout")).to_contain_text("step")
+        expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("step")
     now = last_step(first)
     for page in pages:
         wait_for_step(page, now + 10)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -72,10 +73,10 @@ def test_shows_the_log_of_the_element_that_failed(tabs: Tabs, runs: dict[str, st
     page = tabs.open(f"/runs/{runs['rows']}/load")
     elements = page.get_by_role("region", name="Elements of load")
     expect(elements).to_contain_text("19 of 20 done, 1 failed")
-    expect(page.get_by_role("region", name="stderr")).to_contain_text("no header")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("no header")
     elements.get_by_role("tab", name="All").click()
     elements.get_by_role("button", name="load.3").click()
-    expect(page.get_by_role("region", name="stdout")).to_contain_text("file 3")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("file 3")
     expect(page).to_have_url(f"{page.url.partition('#')[0]}#/runs/{runs['rows']}/load.3")
 
 
@@ -120,7 +121,42 @@ def test_goes_on_with_a_corrected_workflow(site: Site, tabs: Tabs, tmp_path: Pat
         file.write_text(text.replace("exit 4", "echo loaded"))
         client.apply(file)
     page = tabs.open(f"/runs/{run}/load")
-    page.get_by_role("button", name="Run version 2 from here").click()
+    page.get_by_role("button", name="Run version 2 from load").click()
     page.get_by_role("button", name="Start", exact=True).click()
-    expect(page.get_by_role("region", name="stdout")).to_contain_text("loaded")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("loaded")
     assert run not in page.url
+
+
+def test_the_log_has_prints_and_log_messages_in_order(site, tabs, tmp_path) -> None:
+    file = tmp_path / "chatty.py"
+    file.write_text(
+        "import logging\nfrom grampus import task, workflow\n"
+        "@task\ndef talk():\n"
+        "    for n in (1, 3):\n        print('step', n); logging.warning('step %d', n + 1)\n"
+        "@workflow\ndef chatty():\n    talk()\n"
+    )
+    with site.client() as client:
+        client.apply(file)
+        run = client.start("chatty", wait=True).id
+    log = tabs.open(f"/runs/{run}").get_by_role("region", name="Log", exact=True)
+    expect(log.locator("code")).to_contain_text([f"step {n}" for n in (1, 2, 3, 4)])
+
+
+def test_the_graph_shows_the_failed_elements_of_a_map(tabs, runs) -> None:
+    page = tabs.open(f"/runs/{runs['nightly']}")
+    expect(page.locator(".graph-node", has_text="tables")).to_contain_text("1 of 2 failed")
+
+
+def test_a_long_graph_fits_and_zooms(site, tabs, tmp_path) -> None:
+    file = tmp_path / "long.yaml"
+    steps = "".join(f"  {b}: {{shell: 'true', after: {a}}}\n" for a, b in pairwise("abcdefghijkl"))
+    file.write_text(f"workflow: long\ntasks:\n  a: {{shell: 'true'}}\n{steps}")
+    with site.client() as client:
+        client.apply(file)
+    page = tabs.open("/workflows/long")
+    nodes = page.locator(".graph-node")
+    page.get_by_role("button", name="Fit").click()
+    for node in (nodes.first, nodes.last):
+        expect(node).to_be_in_viewport(ratio=0.99)
+    page.get_by_role("button", name="Zoom in").click()
+    expect(nodes.last).not_to_be_in_viewport()

@@ -41,7 +41,7 @@ def test_page_goes_on_when_its_server_is_back(tabs: Tabs, tmp_path: Path) -> Non
             example_runs.wait_until_started(client, run)
         page = tabs.new(site=site)
         page.goto(f"/#/runs/{run}")
-        log = page.get_by_role("region", name="stdout")
+        log = page.get_by_role("region", name="Log", exact=True)
         expect(log).to_contain_text("step")
 
         node.kill()

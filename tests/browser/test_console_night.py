@@ -50,7 +50,7 @@ def test_run_again_mends_the_run(site: Site, tabs: Tabs, tmp_path: Path) -> None
 
 def test_log_follows_until_the_person_scrolls(site: Site, tabs: Tabs) -> None:
     page = tabs.open(f"/runs/{site.runs['training']}")
-    log = page.get_by_role("region", name="stdout")
+    log = page.get_by_role("region", name="Log", exact=True)
     expect(log).to_contain_text("step")
 
     def is_at_end() -> bool:

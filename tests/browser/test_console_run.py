@@ -40,7 +40,7 @@ def failed(site: Site, tmp_path: Path) -> str:
 
 def test_deleted_run_stays_in_the_page(site: Site, tabs: Tabs, failed: str) -> None:
     page = tabs.open(f"/runs/{failed}")
-    log = page.get_by_role("region", name="stderr")
+    log = page.get_by_role("region", name="Log", exact=True)
     expect(log).to_contain_text("no refunds yet")
     with site.client() as client:
         client.delete(failed)
@@ -147,7 +147,7 @@ def test_long_log_begins_with_its_end(site: Site, tabs: Tabs, tmp_path: Path) ->
         client.apply(file)
         run = client.start("counting", wait=True).id
     page = tabs.open(f"/runs/{run}")
-    log = page.get_by_role("region", name="stdout")
+    log = page.get_by_role("region", name="Log", exact=True)
     expect(log.get_by_text(str(LINES), exact=True)).to_be_in_viewport()
     log.evaluate("log => log.scrollTop = 0")
     log.get_by_role("button", name="Show older lines").click()
@@ -161,7 +161,7 @@ def test_long_log_begins_with_its_end(site: Site, tabs: Tabs, tmp_path: Path) ->
 
 def test_log_shows_only_lines_with_a_text_and_their_times(site: Site, tabs: Tabs) -> None:
     page = tabs.open(f"/runs/{site.runs['orders']}/check_lisbon")
-    errors = page.get_by_role("region", name="stderr")
+    errors = page.get_by_role("region", name="Log", exact=True)
     expect(errors).to_contain_text("Traceback")
     page.get_by_role("textbox", name="Search the log").fill("ValueError:")
     page.get_by_role("button", name="Filter").click()

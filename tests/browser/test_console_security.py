@@ -38,7 +38,7 @@ def test_markup_of_users_is_text(site: Site, tabs: Tabs) -> None:
     expect(page.get_by_text(f"error {MARKUP}")).to_be_visible()
     page.goto(f"/#/runs/{site.runs['markup']}")
     expect(page.get_by_text(f"error {MARKUP}", exact=False).first).to_be_visible()
-    log = page.get_by_role("region", name="stdout")
+    log = page.get_by_role("region", name="Log", exact=True)
     expect(log).to_contain_text(f"log {MARKUP}")
     # Of the escape sequences only the colour has an effect; the others are not shown.
     expect(log).to_contain_text("red link after")

@@ -101,7 +101,7 @@ def test_now_says_why_a_service_does_not_answer(site: Site, tabs: Tabs, services
     expect(trouble).to_contain_text("service, not responding: 0 of 1 ready")
     expect(trouble).to_contain_text(f"exit code 3: {MARKUP} is not a model")
     trouble.get_by_role("link", name="View log").click()
-    expect(page.get_by_role("region", name="stderr")).to_contain_text("is not a model")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("is not a model")
     # The API refuses to pause a replica.
     expect(page.get_by_role("button", name="Cancel run")).to_be_visible()
     expect(page.get_by_role("button", name="Pause")).to_have_count(0)

@@ -63,7 +63,7 @@ def test_grid_leads_to_the_log_of_a_task(site: Site, tabs: Tabs) -> None:
     expect(failed).to_be_focused()
     page.keyboard.press("Enter")
     expect(page).to_have_url(re.compile(f"/runs/{run}/check_lisbon"))
-    expect(page.get_by_role("region", name="stderr")).to_contain_text("Traceback")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("Traceback")
 
 
 def test_changes_between_two_versions(site: Site, tabs: Tabs, tmp_path: Path) -> None:
@@ -127,6 +127,6 @@ def test_from_the_search_to_a_task_its_code_and_a_backfill(
     succeeded.first.click()
     page.get_by_role("link", name="Expand").click()
     expect(page).to_have_url(re.compile("/count_shelves/log"))
-    expect(page.get_by_role("region", name="stdout")).to_contain_text("<b>shelves</b>")
+    expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("<b>shelves</b>")
     with site.client() as client:
         client.delete_workflow("stock")

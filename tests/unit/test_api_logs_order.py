@@ -41,7 +41,7 @@ def test_whole_lines_come_in_the_order_of_the_points(tmp_path, points, expected)
         for name, data, at in ("stdout", b"o1\no2\n", 2), ("stderr", b"e1\ne2\n", 1):
             order = read_order(str(path), name, 0, 6)
             chunk = LogChunk(0, data, True, times=[(6, at)], order=order)
-            streams.append((pieces(chunk), lambda piece: piece.rank))
+            streams.append(pieces(chunk))
         return "".join([piece.text async for piece in in_order(streams)])
 
     assert asyncio.run(merge()).split() == expected.split()

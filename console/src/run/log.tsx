@@ -14,16 +14,12 @@ import { ProblemText } from "../parts/problem_text"
 import { bytes, count, number } from "../parts/text"
 import { href, outputPath } from "../routes/hash"
 import { downloadLog } from "./download"
+import { merge } from "./log_order"
 import { LogPane } from "./log_pane"
 import { causeLine, findLines } from "./log_text"
 import { FILTERED_BYTES, useFilteredLog } from "./use_filtered_log"
-import { forgetOlder, readOlder, STREAMS, type StreamName, useLog } from "./use_log"
+import { forgetOlder, readOlder, STREAMS, useLog } from "./use_log"
 import "./log.css"
-
-interface Hit {
-  stream: StreamName
-  index: number
-}
 
 /** The API says so when a server had to answer for the worker. */
 const UNANSWERED = /^(.+) does not respond: its/
@@ -38,15 +34,15 @@ interface LogProps {
   isPage?: boolean
 }
 
-/** What an attempt has written: stdout above stderr, for their common order is not known. */
+/** What an attempt has written to stdout and stderr. */
 export const Log = memo(function Log({ run, attempt, isLook = false, isPage = false }: LogProps) {
   const failure = isLook ? "" : attempt.error
   const [isTimed, setTimed] = useState(false)
   const [isFilter, setFilter] = useState(false)
   const [find, setFind] = useState("")
   const wanted = useDeferredValue(find)
-  const whole = useLog(run, attempt, isTimed)
-  const filtered = useFilteredLog(run, attempt, isFilter ? wanted : "", isTimed)
+  const whole = useLog(run, attempt)
+  const filtered = useFilteredLog(run, attempt, isFilter ? wanted : "")
   const isFiltered = isFilter && wanted !== "" && filtered.data !== undefined
   const log = isFiltered ? filtered.data : whole.data
   const error = whole.error ?? filtered.error
@@ -55,9 +51,9 @@ export const Log = memo(function Log({ run, attempt, isLook = false, isPage = fa
   const [wraps, setWraps] = useState(!isLive)
   const [at, setAt] = useState(0)
   const box = useRef<HTMLDivElement>(null)
-  const place = { run, task: attempt.task, attempt: attempt.attempt, isTimed }
+  const place = { run, task: attempt.task, attempt: attempt.attempt }
   const older = useMutation({
-    mutationFn: (stream: StreamName) => readOlder(place, stream),
+    mutationFn: () => Promise.all(STREAMS.map((stream) => readOlder(place, stream))),
   })
   // biome-ignore lint/correctness/useExhaustiveDependencies: each time that the log has grown
   useEffect(() => {
@@ -66,30 +62,23 @@ export const Log = memo(function Log({ run, attempt, isLook = false, isPage = fa
   const [saved, setSaved] = useState(0)
   const download = useMutation({ mutationFn: () => downloadLog(run, attempt, setSaved) })
 
-  const hits = useMemo<Hit[]>(() => {
-    if (!wanted || !log) return []
-    return STREAMS.flatMap((stream) =>
-      findLines(log[stream].lines, wanted).map((index) => ({ stream, index })),
-    )
-  }, [wanted, log])
-  const hit = hits[at % Math.max(1, hits.length)]
-  const cause = useMemo(
-    () => (log && failure && !isFiltered ? causeLine(log.stderr.lines, failure) : -1),
-    [log, failure, isFiltered],
+  const merged = useMemo(() => log && merge(log.stdout, log.stderr), [log])
+  const hits = useMemo(
+    () => (wanted && merged ? findLines(merged.lines, wanted) : []),
+    [wanted, merged],
   )
+  const hit = hits[at % Math.max(1, hits.length)]
+  const cause = useMemo(() => {
+    if (!log || !merged || !failure || isFiltered) return -1
+    const line = log.stderr.lines[causeLine(log.stderr.lines, failure)]
+    return line ? merged.lines.lastIndexOf(line) : -1
+  }, [log, merged, failure, isFiltered])
   // An error can have many lines: the one that says why is of more use than the last one.
   useEffect(() => {
     if (cause >= 0 && !isLive) setFollows(false)
   }, [cause, isLive])
-  // Meanwhile stdout stays at its end, which tells how far the attempt got.
-  const [isAtEnd, setAtEnd] = useState(true)
-  const isApart = (stream: StreamName) => stream === "stdout" && cause >= 0 && !isLive && !find
-  function followApart(isFollowing: boolean) {
-    setAtEnd(isFollowing)
-    if (!isFollowing) setFollows(false)
-  }
   useKeys({
-    l: () => box.current?.querySelector<HTMLElement>(".log-pane:last-of-type")?.focus(),
+    l: () => box.current?.querySelector<HTMLElement>(".log-pane")?.focus(),
     f: () => setFollows(!follows),
     w: () => setWraps(!wraps),
   })
@@ -100,9 +89,8 @@ export const Log = memo(function Log({ run, attempt, isLook = false, isPage = fa
     setFollows(false)
     setAt((at + (event.shiftKey ? hits.length - 1 : 1)) % hits.length)
   }
-  const shown = log ? STREAMS.filter((stream) => log[stream].lines.length > 0) : []
-  const lines = shown.reduce((sum, stream) => sum + (log?.[stream].lines.length ?? 0), 0)
-  const isPart = !isFiltered && shown.some((stream) => (log?.[stream].start ?? 0) > 0)
+  const lines = merged?.lines.length ?? 0
+  const isPart = !isFiltered && (merged?.start ?? 0) > 0
   const isLong = Math.max(attempt.stdout, attempt.stderr) > FILTERED_BYTES
   const note = log?.stderr.note || log?.stdout.note
   return (
@@ -187,25 +175,24 @@ export const Log = memo(function Log({ run, attempt, isLook = false, isPage = fa
       <ProblemText error={error ?? older.error ?? download.error} />
       {log && failure && cause < 0 && !isFiltered && <p className="log-error">{failure}</p>}
       <div className="log-panes">
-        {shown.map((stream) => (
+        {merged && lines > 0 && (
           <LogPane
-            key={stream}
-            name={stream}
-            log={log?.[stream] as NonNullable<typeof log>[StreamName]}
-            cause={stream === "stderr" ? cause : -1}
+            log={merged}
+            isTimed={isTimed}
+            cause={cause}
             find={wanted}
-            hit={hit?.stream === stream ? hit.index : null}
+            hit={hit ?? null}
             wraps={wraps}
             isFiltered={isFiltered}
-            follows={follows || (isApart(stream) && isAtEnd)}
-            onFollow={isApart(stream) ? followApart : setFollows}
+            follows={follows}
+            onFollow={setFollows}
             onOlder={() => {
               setFollows(false)
-              older.mutate(stream)
+              older.mutate()
             }}
             isReadingOlder={older.isPending}
           />
-        ))}
+        )}
         {log && lines === 0 && !note && (
           <p className="log-empty">
             {isFiltered

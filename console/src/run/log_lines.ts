@@ -18,6 +18,8 @@ export interface LogPiece {
   note: string
   /** When it was written, if that was asked for and is known. */
   at?: string | null
+  /** Its place among the pieces of both streams, if that is known. */
+  rank?: number | null
 }
 
 export interface LogLine {
@@ -29,6 +31,7 @@ export interface LogLine {
   offset?: number
   /** When its beginning was written, if that was asked for and is known. */
   at?: string
+  rank?: number
   /** True if it says that something is missing, and is no output. */
   isGap?: boolean
 }
@@ -69,7 +72,7 @@ function addText(
   lines: LogLine[],
   isOpen: boolean,
   after: Style,
-  { text, at }: Pick<LogPiece, "text" | "at">,
+  { text, at, rank }: Pick<LogPiece, "text" | "at" | "rank">,
 ): Style {
   const open = isOpen ? lines.pop() : undefined
   const parts = ((open?.text ?? "") + text).split("\n")
@@ -81,6 +84,8 @@ function addText(
     if (index === 0 && open?.offset !== undefined) line.offset = open.offset
     const written = index === 0 && open ? open.at : at
     if (written) line.at = written
+    const place = index === 0 && open ? open.rank : rank
+    if (place != null) line.rank = place
     lines.push(line)
     style = styleAfter(line.text, line.style)
   })

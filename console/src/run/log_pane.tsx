@@ -3,9 +3,9 @@ import { memo, useCallback, useEffect, useLayoutEffect, useMemo, useRef, useStat
 import { bytes, number } from "../parts/text"
 import { clock } from "../parts/time"
 import { useWidth } from "../parts/width"
-import type { LogLine, StreamLog } from "./log_lines"
+import type { LogLine } from "./log_lines"
+import type { MergedLog } from "./log_order"
 import { MAX_LINE, type Part, toParts } from "./log_text"
-import type { StreamName } from "./use_log"
 
 const LINE_PX = 20
 /** Width of a character, and of what stands beside the text. Only the first guess of heights uses it. */
@@ -20,8 +20,8 @@ const MAX_LINES = 2 ** 32
 const END_PX = 24
 
 interface PaneProps {
-  name: StreamName
-  log: StreamLog
+  log: MergedLog
+  isTimed: boolean
   /** Index of the line that says why the attempt has failed, or -1. */
   cause: number
   find: string
@@ -36,9 +36,9 @@ interface PaneProps {
   isReadingOlder: boolean
 }
 
-/** The lines of stdout or stderr. Only those in view are in the page. */
+/** The lines of a log. Only those in view are in the page. */
 export function LogPane(props: PaneProps) {
-  const { name, log, cause, find, hit, wraps, isFiltered, follows, onFollow } = props
+  const { log, isTimed, cause, find, hit, wraps, isFiltered, follows, onFollow } = props
   const box = useRef<HTMLElement>(null)
   const top = useRef(0)
   const [widthRef, width] = useWidth()
@@ -102,11 +102,10 @@ export function LogPane(props: PaneProps) {
   return (
     <section
       ref={box}
-      aria-label={name}
-      className={`log-pane log-${name}`}
+      aria-label="Log"
+      className="log-pane"
       // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard scrolls it
       tabIndex={0}
-      style={{ minHeight: `min(50%, ${height + 12}px)` }}
       onScroll={onScroll}
     >
       {log.start > 0 && !isFiltered && (
@@ -116,7 +115,7 @@ export function LogPane(props: PaneProps) {
           disabled={props.isReadingOlder}
           onClick={props.onOlder}
         >
-          Show older lines of {name} ({bytes(log.start)})
+          Show older lines ({bytes(log.start)})
         </button>
       )}
       <div ref={widthRef} className={wraps ? "log-lines log-wraps" : "log-lines"} style={style}>
@@ -134,6 +133,8 @@ export function LogPane(props: PaneProps) {
                 <Line
                   line={line}
                   number={log.start === 0 && !isFiltered ? index + 1 : null}
+                  isTimed={isTimed}
+                  isError={log.errors.has(line)}
                   isCause={index === cause}
                   isHit={index === hit}
                   find={find}
@@ -150,7 +151,7 @@ export function LogPane(props: PaneProps) {
 const lengthOf = (line: LogLine | undefined) => Math.min(line?.text.length ?? 0, MAX_LINE)
 
 /** Calls `onOlder` with the number of lines that were put before the log. */
-function useStayAtLine(log: StreamLog, onOlder: (added: number) => void): void {
+function useStayAtLine(log: MergedLog, onOlder: (added: number) => void): void {
   const before = useRef(log)
   useLayoutEffect(() => {
     const added = log.lines.length - before.current.lines.length
@@ -163,16 +164,20 @@ interface LineProps {
   line: LogLine
   /** Null while the beginning of the log has not been read. */
   number: number | null
+  isTimed: boolean
+  isError: boolean
   isCause: boolean
   isHit: boolean
   find: string
 }
 
-const Line = memo(function Line({ line, number: place, isCause, isHit, find }: LineProps) {
+const Line = memo(function Line(props: LineProps) {
+  const { line, number: place, isTimed, isError, isCause, isHit, find } = props
   const [limit, setLimit] = useState(MAX_LINE)
   const rest = line.text.length - limit
   const looks = [
     "log-line",
+    isError && "log-stderr",
     isCause && "log-cause",
     isHit && "log-hit",
     line.isGap && "log-gap",
@@ -182,7 +187,7 @@ const Line = memo(function Line({ line, number: place, isCause, isHit, find }: L
       <span className="log-number" aria-hidden="true">
         {place}
       </span>
-      {line.at && (
+      {isTimed && line.at && (
         <time className="log-time" dateTime={line.at}>
           {clock(line.at)}
         </time>

@@ -14,11 +14,10 @@ export function useFilteredLog(
   run: string,
   { task, attempt, ended }: Attempt,
   text: string,
-  isTimed: boolean,
 ): UseQueryResult<Record<StreamName, StreamLog>, Problem> {
-  const place = { run, task, attempt, isTimed }
+  const place = { run, task, attempt }
   return useQuery<Record<StreamName, StreamLog>, Problem>({
-    queryKey: ["filtered log", run, task, attempt, isTimed, text],
+    queryKey: ["filtered log", run, task, attempt, text],
     queryFn: async ({ signal }) => {
       const pieces = await readPieces(place, { tail: FILTERED_BYTES, grep: text }, signal)
       const of = (stream: StreamName) => {

@@ -1,4 +1,4 @@
-import { keepPreviousData, type UseQueryResult, useQuery } from "@tanstack/react-query"
+import { type UseQueryResult, useQuery } from "@tanstack/react-query"
 import { connection } from "../api/connection"
 import { address, type Problem, readLines } from "../api/http"
 import { LIVE_MS, queries } from "../api/queries"
@@ -27,18 +27,16 @@ export interface Place {
   run: string
   task: string
   attempt: number
-  /** True if each line says when it was written. */
-  isTimed: boolean
 }
 
-const keyOf = ({ run, task, attempt, isTimed }: Place) => ["log", run, task, attempt, isTimed]
+const keyOf = ({ run, task, attempt }: Place) => ["log", run, task, attempt]
 
 export function readPieces(
-  { run, task, attempt, isTimed }: Place,
+  { run, task, attempt }: Place,
   query: { stream?: StreamName; offset?: number; tail?: number; limit?: number; grep?: string },
   signal?: AbortSignal,
 ): Promise<LogPiece[]> {
-  const all = { task, attempt, ...(isTimed && { timestamps: true }), ...query }
+  const all = { task, attempt, timestamps: true, ...query }
   return readLines(address(["runs", run, "logs"], all), signal)
 }
 
@@ -91,23 +89,17 @@ function logQuery(place: Place) {
 /** Begins to read a log that will be shown soon. */
 export function prefetchLog(run: string, task: string, attempt: number): void {
   void queries.prefetchQuery({
-    ...logQuery({ run, task, attempt, isTimed: false }),
+    ...logQuery({ run, task, attempt }),
     staleTime: Infinity,
   })
 }
 
 /** Reads the log of an attempt, and each second what has been written since. */
-export function useLog(
-  run: string,
-  attempt: Attempt,
-  isTimed: boolean,
-): UseQueryResult<AttemptLog, Problem> {
+export function useLog(run: string, attempt: Attempt): UseQueryResult<AttemptLog, Problem> {
   const wroteNothing =
     attempt.ended && attempt.state !== "LOST" && !attempt.stdout && !attempt.stderr
   return useQuery<AttemptLog, Problem>({
-    ...logQuery({ run, task: attempt.task, attempt: attempt.attempt, isTimed }),
-    // Only the times are added.
-    placeholderData: keepPreviousData,
+    ...logQuery({ run, task: attempt.task, attempt: attempt.attempt }),
     ...(wroteNothing && { initialData: NOTHING }),
     staleTime: attempt.ended ? Infinity : LIVE_MS,
     refetchInterval: ({ state }) =>
@@ -131,6 +123,7 @@ export function forgetOlder(place: Place): void {
 /** Reads the piece before the present start of a stream. Throws a Problem. */
 export async function readOlder(place: Place, stream: StreamName): Promise<void> {
   const start = queries.getQueryData<AttemptLog>(keyOf(place))?.[stream].start ?? 0
+  if (start === 0) return
   const offset = Math.max(0, start - PIECE_BYTES)
   const pieces = await readPieces(place, { stream, offset, limit: start - offset })
   const older = append(emptyLog(offset), pieces)

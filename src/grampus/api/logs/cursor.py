@@ -113,8 +113,8 @@ class Cursor:
     _last: LogChunk = field(default_factory=lambda: LogChunk(0, b"", False))
     #: Wall time in ms when the last bytes were written.
     _at: int | None = None
-    #: Ranks of the pieces of the last chunk, by the position of their end.
-    _ranks: dict[int, int | None] = field(default_factory=dict)
+    #: The rank of those bytes among both streams.
+    _rank: int | None = None
 
     async def read(
         self, run: str, read_log: LogReading, unreachable: dict[int, Cursor]
@@ -170,13 +170,12 @@ class Cursor:
         # An incomplete character or line belongs to the bytes before the gap, so it is returned
         # first.
         entries = self.flush() if skipped else []
-        self.offset, self._ranks = chunk.offset, {}
+        self.offset = chunk.offset
         for end, at, rank in sections(chunk):
             data = chunk.data[self.offset - chunk.offset : end - chunk.offset]
-            self._at = at
+            self._at, self._rank = at, rank
             for part in self.reader.add(self.offset, data):
                 entries.append(self._entry(part, skipped))
-                self._ranks[part.end] = rank
                 skipped = 0
             self.offset = end
         if skipped:
@@ -184,10 +183,6 @@ class Cursor:
         if self.ended:
             entries += self.flush()
         return entries
-
-    def rank_of(self, entry: LogEntry) -> int | None:
-        """Returns the rank of a piece of the last `read` among both streams, if it is known."""
-        return self._ranks.get(entry.next)
 
     @property
     def continues(self) -> bool:
@@ -274,6 +269,7 @@ class Cursor:
             skipped=skipped,
             note=note,
             at=time_text(self._at),
+            rank=self._rank,
             silent_servers=list(servers),
             missing=missing,
         )

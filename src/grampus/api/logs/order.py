@@ -7,14 +7,11 @@ servers and older workers know only times, to about a second.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import NamedTuple
 
 from grampus.api.schemas.runs.story import LogEntry
 from grampus.protocol import LogChunk
-
-#: The pieces of a stream, and the function that returns the rank of the newest of them.
-RankedStream = tuple[AsyncIterator[LogEntry], Callable[[LogEntry], int | None]]
 
 
 def sections(chunk: LogChunk) -> Iterator[tuple[int, int | None, int | None]]:
@@ -40,20 +37,19 @@ def _section_at(found: list[tuple[int, int]], position: int, stop: int) -> tuple
 
 class _Head(NamedTuple):
     entry: LogEntry
-    rank: int | None
-    stream: RankedStream
+    stream: AsyncIterator[LogEntry]
 
 
-async def in_order(streams: Sequence[RankedStream]) -> AsyncIterator[LogEntry]:
+async def in_order(streams: Sequence[AsyncIterator[LogEntry]]) -> AsyncIterator[LogEntry]:
     """Merges streams by rank, else by time. If both are equal, the first stream comes first."""
     heads = [head for stream in streams if (head := await _next_head(stream))]
     place = None
     while heads:
         if place is None:
-            is_ranked = all(head.rank is not None for head in heads)
-            keys = [(head.rank if is_ranked else 0, head.entry.at or "") for head in heads]
+            is_ranked = all(head.entry.rank is not None for head in heads)
+            keys = [(head.entry.rank if is_ranked else 0, head.entry.at or "") for head in heads]
             place = keys.index(min(keys))
-        entry, _, stream = heads[place]
+        entry, stream = heads[place]
         yield entry
         following = await _next_head(stream)
         heads[place : place + 1] = [] if following is None else [following]
@@ -62,7 +58,6 @@ async def in_order(streams: Sequence[RankedStream]) -> AsyncIterator[LogEntry]:
             place = None
 
 
-async def _next_head(stream: RankedStream) -> _Head | None:
-    entries, rank_of = stream
-    entry = await anext(entries, None)
-    return None if entry is None else _Head(entry, rank_of(entry), stream)
+async def _next_head(stream: AsyncIterator[LogEntry]) -> _Head | None:
+    entry = await anext(stream, None)
+    return None if entry is None else _Head(entry, stream)

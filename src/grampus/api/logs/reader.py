@@ -59,7 +59,7 @@ async def stored_log(backend: Backend, run: str, selection: Selection) -> AsyncI
         ]
         streams = [_stored_stream(backend, run, cursor, unreachable) for cursor in cursors]
         if selection.timestamps:
-            streams = [in_order(list(zip(streams, (c.rank_of for c in cursors), strict=True)))]
+            streams = [in_order(streams)]
         for entries in streams:
             async for entry in entries:
                 yield entry
@@ -180,7 +180,7 @@ class Follower:
             return
         attempts = []
         for _, both in groupby(cursors, lambda cursor: (cursor.attempt.session, cursor.attempt.n)):
-            streams = [(self._read_piece(cursor), cursor.rank_of) for cursor in both]
+            streams = [self._read_piece(cursor) for cursor in both]
             attempts.append([entry async for entry in in_order(streams)])
         for entry in heapq.merge(*attempts, key=lambda entry: entry.at or ""):
             yield entry

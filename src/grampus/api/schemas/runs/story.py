@@ -30,6 +30,11 @@ class LogEntry(Answer):
         description="When the piece was written, to about a second. Only with `timestamps`, and"
         " null if it is not known."
     )
+    rank: int | None = Field(
+        default=None,
+        description="Sorts the pieces of an attempt's stdout and stderr in the order of writing."
+        " Only with `timestamps`, and null if it is not known.",
+    )
     silent_servers: list[str] = Field(
         default=[],
         description="Names of the unreachable servers that may have the output that `note` says is"
