@@ -19,7 +19,9 @@ import "./graph.css"
 /** Space around the graph in its box, on both sides. */
 const PADDING_PX = 42
 /** A wide graph is drawn smaller, but not so small that nobody can read it. */
-const MIN_SCALE = 0.72
+const MIN_SCALE = 0.6
+const MAX_SCALE = 2
+const ZOOM_STEP = 1.3
 /** A wider graph needs the whole width of a run's page. */
 const WIDE_PX = 840
 
@@ -43,7 +45,14 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
   const picked = layout?.nodes.findIndex((node) =>
     node.tasks.some((index) => tasks[index]?.name === selected),
   )
-  const scale = layout ? Math.min(1, Math.max(MIN_SCALE, (width - PADDING_PX) / layout.width)) : 1
+  const [zoom, setZoom] = useState<number | null>(null)
+  const fitted = layout ? Math.min(1, (width - PADDING_PX) / layout.width) : 1
+  const scale = zoom ?? Math.max(MIN_SCALE, fitted)
+  function fit() {
+    if (!layout || !box.current) return
+    const room = Number.parseFloat(getComputedStyle(box.current).maxHeight) - PADDING_PX
+    setZoom(Math.min(fitted, room / layout.height))
+  }
   useEffect(() => {
     const node = picked === undefined ? undefined : layout?.nodes[picked]
     const element = box.current
@@ -73,6 +82,21 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
   const stop = focused ?? (picked === undefined || picked < 0 ? 0 : picked)
   return (
     <div ref={outside} className={layout.width > WIDE_PX ? "graph graph-wide" : "graph"}>
+      <div className="graph-zoom">
+        <button type="button" aria-label="Zoom out" onClick={() => setZoom(scale / ZOOM_STEP)}>
+          −
+        </button>
+        <button
+          type="button"
+          aria-label="Zoom in"
+          onClick={() => setZoom(Math.min(MAX_SCALE, scale * ZOOM_STEP))}
+        >
+          +
+        </button>
+        <button type="button" onClick={fit}>
+          Fit
+        </button>
+      </div>
       <div ref={box} className="graph-scroll">
         <div
           className="graph-size"
@@ -137,6 +161,12 @@ interface NodeProps {
   onKeyDown: (event: KeyboardEvent) => void
 }
 
+function elementsText({ elements }: TaskRow): string {
+  if (!elements) return ""
+  const total = number(elements.total)
+  return elements.failed > 0 ? `${number(elements.failed)} of ${total} failed` : `× ${total}`
+}
+
 function Node(props: NodeProps) {
   const { node, width, content, isPicked, isStop, now, onSelect, onFocus, onKeyDown } = props
   if (!content?.lead) return null
@@ -144,11 +174,12 @@ function Node(props: NodeProps) {
   const failed = tasks.filter((one) => tone(one.state) === "bad").length
   const several =
     failed > 0 ? `${number(failed)} of ${number(tasks.length)}` : `× ${number(tasks.length)}`
-  const rules = rulesText(task.rules)
+  const rules = [rulesText(task.rules), elementsText(task)].filter(Boolean).join(", ")
   const looks = [
     "graph-node",
     task.state && `graph-is-${tone(task.state)}`,
-    tasks.length > 1 && "graph-many",
+    (tasks.length > 1 || task.elements || task.rules?.includes("map")) && "graph-many",
+    task.elements?.failed && "graph-has-failures",
   ].filter(Boolean)
   return (
     <button

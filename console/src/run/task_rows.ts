@@ -25,6 +25,8 @@ export interface TaskRow {
   ended: number | null
   /** What the time chart shows: all attempts, or the time from the first to the last. */
   bars: Bar[]
+  /** The progress of a `map`. Large runs are read without it. */
+  elements?: Task["elements"]
 }
 
 const msOrNull = (time: string | null) => (time === null ? null : ms(time))
@@ -64,6 +66,7 @@ export function rowsOfTasks(tasks: Task[]): TaskRow[] {
     started: msOrNull(task.started),
     ended: msOrNull(task.ended),
     bars: barsOf(task),
+    elements: task.elements,
   }))
 }
 

@@ -33,8 +33,14 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
     grid.runs.length > 0 ? address(["runs"], { workflow: name, limit: 60 }) : null,
     { every: grid.runs.some(({ ended }) => !ended) ? LIVE_MS : CALM_MS },
   )
-  const rows = useMemo(() => graph.data && rowsOfGraph(graph.data), [graph.data])
   const definition = workflow?.definition as Definition | undefined
+  const rows = useMemo(() => {
+    if (!graph.data) return undefined
+    const mapped = new Set(definition?.tasks.filter((each) => each.map).map((each) => each.name))
+    return rowsOfGraph(graph.data).map((row) =>
+      mapped.has(row.name) ? { ...row, rules: [...row.rules, "map"] } : row,
+    )
+  }, [graph.data, definition])
   const task = definition?.tasks.find((each) => each.name === asked) ?? definition?.tasks[0]
   const select = (chosen: string) =>
     go(`${workflowPath(name)}?task=${encodeURIComponent(chosen)}`, { replace: true })
@@ -42,9 +48,9 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
   if (workflow && graph.isPending) return <div aria-busy />
   return (
     <div className="overview-tab">
+      {rows && <Graph key={version} tasks={rows} selected={task?.name} onSelect={select} />}
       <div>
         <ProblemText error={graph.error ?? runs.error} />
-        {rows && <Graph key={version} tasks={rows} selected={task?.name} onSelect={select} />}
         <RunsTab name={name} grid={grid} runs={runs.data?.items ?? []} />
         {runs.data && <RecentRuns runs={runs.data.items} />}
       </div>
