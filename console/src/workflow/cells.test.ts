@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { Grid } from "../api/types"
-import { move, readCell, toRows, withoutGoodTasks } from "./cells"
+import { byDate, move, readCell, toRows, withoutGoodTasks } from "./cells"
 
 const grid: Grid = {
   tasks: ["extract", "check"],
@@ -35,4 +35,14 @@ test.each([
 
 test("tasks that have never failed can be left out", () => {
   expect(withoutGoodTasks(grid)).toMatchObject({ tasks: ["check"], cells: ["F", "-", "S"] })
+})
+
+test("a backfill's runs stand before a later date that started earlier", () => {
+  const details = [
+    { id: "backfill", tick: "2026-12-03T00:00:00.000Z" },
+    { id: "nightly", tick: "2026-12-27T00:00:00.000Z" },
+  ]
+  const sorted = byDate({ runs: details, cells: ["S", "F"] } as unknown as Grid, details)
+  expect(sorted.runs.map(({ id }) => id)).toEqual(["nightly", "backfill"])
+  expect(sorted.cells).toEqual(["F", "S"])
 })

@@ -1,6 +1,6 @@
 /** Rows of the grid, and the way from one of its cells to the next. */
 
-import type { Grid } from "../api/types"
+import type { Grid, Run } from "../api/types"
 import { tone } from "../states/states"
 
 export interface Cell {
@@ -13,6 +13,19 @@ export interface Cell {
 export function toRows({ tasks, cells }: Grid, count: number): string[] {
   const columns = cells.slice(0, count).reverse()
   return tasks.map((_, index) => columns.map((column) => column[index] ?? "-").join(""))
+}
+
+/** Sorts the runs by the date that they are for, latest first, as their labels say. */
+export function byDate(grid: Grid, details: Pick<Run, "id" | "tick">[]): Grid {
+  const ticks = new Map(details.map(({ id, tick }) => [id, tick]))
+  const columns = grid.runs
+    .map((run, index) => ({
+      run,
+      cells: grid.cells[index] ?? "",
+      date: ticks.get(run.id) ?? run.created,
+    }))
+    .sort((first, second) => second.date.localeCompare(first.date))
+  return { ...grid, runs: columns.map(({ run }) => run), cells: columns.map(({ cells }) => cells) }
 }
 
 /** Leaves only the tasks that have failed in one of these runs. */

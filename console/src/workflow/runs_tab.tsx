@@ -2,7 +2,7 @@ import { useMemo, useState } from "react"
 import type { Grid as GridData, Run } from "../api/types"
 import { useWidth } from "../parts/width"
 import { href } from "../routes/hash"
-import { withoutGoodTasks } from "./cells"
+import { byDate, withoutGoodTasks } from "./cells"
 import { Grid, GridKey } from "./grid"
 
 /** From this number on, failed tasks are hard to find. */
@@ -12,7 +12,10 @@ const MANY_TASKS = 20
 export function RunsTab({ name, grid, runs }: { name: string; grid: GridData; runs: Run[] }) {
   const [box, width] = useWidth()
   const [isShort, setShort] = useState(false)
-  const shown = useMemo(() => (isShort ? withoutGoodTasks(grid) : grid), [isShort, grid])
+  const shown = useMemo(
+    () => byDate(isShort ? withoutGoodTasks(grid) : grid, runs),
+    [isShort, grid, runs],
+  )
   if (grid.runs.length === 0) return <p className="empty">This workflow hasn't run yet.</p>
   return (
     <div ref={box}>
