@@ -1,19 +1,13 @@
-import { useMutation } from "@tanstack/react-query"
-import { type ReactNode, useRef, useState } from "react"
-import { cancelTask, changeRun, declareLost, startLike } from "../api/changes"
-import { address } from "../api/http"
-import { useMayAs } from "../api/me"
-import { useRead } from "../api/queries"
-import { newRunId } from "../api/run_id"
-import type { Attempt, Run, Task, Workflow } from "../api/types"
-import { Confirm } from "../parts/dialog"
-import { ProblemText } from "../parts/problem_text"
+import { useState } from "react"
+import { cancelTask, changeRun, declareLost } from "../api/changes"
+import type { Attempt, Run, Task } from "../api/types"
 import { count } from "../parts/text"
 import { took } from "../parts/time"
-import { go, href, outputPath, runPath } from "../routes/hash"
+import { href, outputPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, tone, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
+import { Again, WithNewest } from "./again"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
 import { ElementDetail } from "./element"
@@ -83,7 +77,9 @@ export function Inspector(props: InspectorProps) {
                 again.
               </Again>
             )}
-            {mayRunAgain && <WithNewest run={run} task={task.name} />}
+            {mayRunAgain && !(run.state === "FAILED" && run.failure?.task === task.name) && (
+              <WithNewest run={run} task={task.name} />
+            )}
             {maySet(run, task) && <SetTask key={task.name} run={run} task={task} />}
             {!isFinal(run.state) && !isFinal(task.state) && (
               <Again
@@ -195,27 +191,6 @@ function withoutLog({ started, reason, kind, state }: Task): string {
   return `This task hasn't run${reason && `: ${reason}`}.`
 }
 
-/** Goes on with a corrected workflow, in a new run: running again keeps the version of the run. */
-function WithNewest({ run, task }: { run: Run; task: string }) {
-  const id = useRef(newRunId())
-  const { data } = useRead<Workflow>(run.trial ? null : address(["workflows", run.workflow]))
-  if (!data || data.version <= run.version) return null
-  return (
-    <Again
-      workflow={run.workflow}
-      text={`Run version ${data.version} from here`}
-      title={`Run version ${data.version}, starting at ${task}?`}
-      action="Start"
-      change={async () => {
-        await startLike(id.current, run, task)
-        go(runPath(id.current))
-      }}
-    >
-      Tasks upstream of {task} don't run again. The new run reuses their results from this one.
-    </Again>
-  )
-}
-
 /** The log of an attempt. The last one of a notebook task also has the executed notebook. */
 function Written({ run, task, attempt }: { run: string; task: Task; attempt: Attempt }) {
   const hasNotebook = task.kind === "notebook" && task.output && attempt === task.attempts.at(-1)
@@ -245,46 +220,6 @@ function Written({ run, task, attempt }: { run: string; task: Task; attempt: Att
             Open as report
           </a>
         </Notebook>
-      )}
-    </>
-  )
-}
-
-interface AgainProps {
-  workflow: string
-  text: string
-  /** Question, and the button that answers it. */
-  title: string
-  action: string
-  change: () => Promise<unknown>
-  children: ReactNode
-}
-
-/** A button that starts tasks again, after a question. */
-function Again({ workflow, text, title, action, change, children }: AgainProps) {
-  const [isAsking, setAsking] = useState(false)
-  const again = useMutation({ mutationFn: change })
-  const mayChange = useMayAs("operator", workflow)
-  return (
-    <>
-      <button
-        type="button"
-        className="button plain"
-        disabled={again.isPending || !mayChange}
-        onClick={() => setAsking(true)}
-      >
-        {again.isPending ? "Starting…" : text}
-      </button>
-      <ProblemText error={again.error} />
-      {isAsking && (
-        <Confirm
-          title={title}
-          action={action}
-          onClose={() => setAsking(false)}
-          onConfirm={() => again.mutate()}
-        >
-          <p>{children}</p>
-        </Confirm>
       )}
     </>
   )

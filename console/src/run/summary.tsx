@@ -9,17 +9,18 @@ import type { Explanation, Run, Workflow } from "../api/types"
 import { useKeys } from "../frame/keyboard"
 import { Confirm } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
-import { againText, RunAgain } from "../parts/run_again"
+import { againText } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
 import { go, href, runPath, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
 import type { Definition } from "../workflow/definition"
+import { NextAction } from "./again"
 import { whyStopped } from "./stopped_replica"
 import type { TaskRow } from "./task_rows"
 import { sameTick, tickText } from "./tick"
-import { EXPLAIN_MS } from "./waits"
+import { EXPLAIN_MS, reasonText } from "./waits"
 import "./summary.css"
 
 interface SummaryProps {
@@ -119,7 +120,7 @@ function Waiting({ run, state }: { run: Run; state: string }) {
       <h2>
         {task && !data?.reasons.length ? `${task.task} is waiting` : `The run is ${word(state)}`}
       </h2>
-      <p>{reason?.text || run.reason || "\u00a0"}</p>
+      <p>{(reason && reasonText(reason)) || run.reason || "\u00a0"}</p>
     </>
   )
 }
@@ -179,7 +180,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
             {mayRepeat && (
               <button
                 type="button"
-                className="button"
+                className={hasFailed ? "button plain" : "button"}
                 disabled={action.isPending || !mayChange}
                 onClick={() => action.mutate("start")}
               >
@@ -217,7 +218,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
             </button>
           </>
         )}
-        {hasFailed && <RunAgain key={run.ended} run={run} />}
+        {hasFailed && <NextAction run={run} />}
       </div>
       <ProblemText error={action.error} />
       {question && (

@@ -7,6 +7,10 @@ import "./waits.css"
 /** How often the reasons are read, in ms. */
 export const EXPLAIN_MS = 3_000
 
+/** The page has a form for an approval, so it doesn't repeat the question or name a command. */
+export const reasonText = ({ code, text }: { code: string; text: string }): string =>
+  code === "approval" ? "Someone needs to approve or decline it." : text
+
 /** Why a task does not run yet. The first reason is the decisive one. */
 export function Waits({ run, task }: { run: string; task: string }) {
   const { data, error } = useRead<Explanation>(address(["runs", run, "explain"], { task }), {
@@ -20,7 +24,7 @@ export function Waits({ run, task }: { run: string; task: string }) {
       {data && reasons.length === 0 && <p>Nothing is blocking it. It's about to start.</p>}
       <ul>
         {reasons.map(({ code, text }, index) => (
-          <li key={`${code}${index}`}>{text}</li>
+          <li key={`${code}${index}`}>{reasonText({ code, text })}</li>
         ))}
       </ul>
     </section>
