@@ -34,3 +34,12 @@ def test_time_of_the_oldest_run_is_below_it(site: Site, tabs: Tabs) -> None:
     assert time
     assert chart
     assert time["x"] > chart["x"] + chart["width"] - 150
+
+
+def test_a_phone_shows_every_section_and_the_date_of_a_run(tabs: Tabs) -> None:
+    page = tabs.open("/runs", (375, 700))
+    expect(page.locator(".run-list-date").first).to_be_visible()
+    links = page.get_by_role("navigation", name="Pages").get_by_role("link")
+    expect(links.nth(8)).to_be_attached()
+    for link in links.all():
+        expect(link).to_be_in_viewport(ratio=0.99)

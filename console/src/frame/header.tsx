@@ -1,4 +1,3 @@
-import { useEffect, useRef } from "react"
 import { useLocation } from "wouter"
 import { useMay, useMe } from "../api/me"
 import { changeTheme, useTheme } from "../look/theme"
@@ -14,12 +13,6 @@ export function Header() {
   const me = useMe()
   const isViewer = useMay("viewer")
   const isInCluster = isOfCluster(location)
-  const nav = useRef<HTMLElement>(null)
-  // On a phone the links are wider than the window.
-  // biome-ignore lint/correctness/useExhaustiveDependencies: the link changes with the location
-  useEffect(() => {
-    nav.current?.querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" })
-  }, [location])
   return (
     <header className="header">
       <a className="header-name" href="#/" aria-label="Grampus">
@@ -34,7 +27,7 @@ export function Header() {
         </svg>
         <span>Grampus</span>
       </a>
-      <nav ref={nav} aria-label="Pages">
+      <nav aria-label="Pages">
         {(isViewer ? MAIN_PAGES : []).map(([path, title]) => (
           <a
             key={path}

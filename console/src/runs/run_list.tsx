@@ -31,11 +31,11 @@ export function RunList({ runs, onMore }: RunListProps) {
   const rows = useVirtualizer({
     count: runs.length,
     getScrollElement: () => box.current,
-    estimateSize: (index) => (isNarrow && why(runs[index]) ? TWO_LINES_PX : ROW_PX),
+    estimateSize: () => (isNarrow ? TWO_LINES_PX : ROW_PX),
     overscan: 12,
   })
-  // biome-ignore lint/correctness/useExhaustiveDependencies: these change the height of rows
-  useLayoutEffect(() => rows.measure(), [isNarrow, isNarrow && runs])
+  // biome-ignore lint/correctness/useExhaustiveDependencies: it changes the height of rows
+  useLayoutEffect(() => rows.measure(), [isNarrow])
 
   // Not the focus, as in lists that are drawn completely: it would be lost with its row.
   const [chosen, setChosen] = useState<string | null>(null)
@@ -122,9 +122,6 @@ function useStay(box: RefObject<HTMLElement | null>, runs: Run[], topOf: (row: n
   }
 }
 
-/** True if the row has something to explain. */
-const why = (run: Run | undefined) => Boolean(run?.failure || run?.reason)
-
 /** Says of a run that neither a schedule nor a user has started what it is for. */
 function kind(run: Run): string {
   if (run.parent) return run.parent_task ? `for ${run.parent_task}` : "for a run"
@@ -150,7 +147,11 @@ const Row = memo(function Row({ run, top, isChosen }: RowProps) {
         <b>{run.workflow}</b> <span className="quiet">{kind(run)}</span>
       </span>
       <State state={shownState(run)} />
-      <time className="wide cut-text" dateTime={run.tick} title={run.tick_local ?? undefined}>
+      <time
+        className="run-list-date cut-text"
+        dateTime={run.tick}
+        title={run.tick_local ?? undefined}
+      >
         {runDate(run)}
       </time>
       <code className="wide widest cut-text quiet" title={paramsText(run)}>
