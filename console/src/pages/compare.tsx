@@ -86,7 +86,7 @@ export function ComparePage({ runs, task }: { runs: string[]; task: string | und
         {only && <span className="id">{only}</span>}
         <Choice
           label="Value of each metric"
-          choices={{ last: "Last", least: "Least", greatest: "Greatest" }}
+          choices={{ last: "Last", least: "Min", greatest: "Max" }}
           chosen={which}
           onChoose={(value) => change({ value: value === "last" ? "" : value })}
         />

@@ -21,6 +21,15 @@ export function ModelsPage() {
       <h1>Models</h1>
       <ProblemText error={models.error} />
       <div ref={list} className="models-list">
+        {Boolean(models.items?.length) && (
+          <div className="models-row column-headings" aria-hidden="true">
+            <span>Model</span>
+            <span>Aliases</span>
+            <span className="models-metrics">Latest metrics</span>
+            <span className="models-services">Services</span>
+            <span className="right">Versions</span>
+          </div>
+        )}
         {models.items?.map((model) => (
           <Row key={model.name} model={model} />
         ))}

@@ -25,6 +25,14 @@ export function ServicesPage() {
         {services.data && <p role="status">{sentence(own, now)}</p>}
       </header>
       <ProblemText error={services.error} />
+      {own.length > 0 && (
+        <div className="service-headings column-headings" aria-hidden="true">
+          <span />
+          <span>Service</span>
+          <span>Replicas</span>
+          <span>Workers</span>
+        </div>
+      )}
       <ul ref={list} className="services-list">
         {order(own, now).map((service) => (
           <ServiceRow key={service.name} service={service} why={why} now={now} />

@@ -11,6 +11,7 @@ import { count } from "../parts/text"
 import { duration } from "../parts/time"
 import { useTitle } from "../parts/title"
 import { go, href, servicePath, useHashSearch, workflowPath } from "../routes/hash"
+import { MarkdownText } from "../run/markdown_text"
 import { State } from "../states/mark"
 import { CodeTab, DefinitionTab } from "../workflow/code_tab"
 import type { Definition } from "../workflow/definition"
@@ -88,7 +89,7 @@ export function WorkflowPage({ name }: { name: string }) {
             <h1 className="cut-text">{name}</h1>
             <Labels tags={definition?.tags} owners={definition?.owners} />
           </div>
-          {definition?.description && <p>{definition.description}</p>}
+          {definition?.description && <MarkdownText source={definition.description} />}
           <Facts
             isPaused={workflow.data?.paused ?? false}
             plan={definition && plan}

@@ -32,10 +32,16 @@ export function columnsOf(items: Item[], side: Side): Column[] {
 export const cellText = (value: unknown): string =>
   value == null ? "" : typeof value === "string" ? value : writeJson(value)
 
+/** Like `cellText`, with six significant digits for a fraction. */
+export function roundedText(value: unknown): string {
+  if (typeof value !== "number" || Number.isInteger(value)) return cellText(value)
+  return String(Number(Math.abs(value) < 1e4 ? value.toPrecision(6) : value.toFixed(2)))
+}
+
 function shortText(value: unknown): string {
-  if (!isObject(value)) return cellText(value)
+  if (!isObject(value)) return roundedText(value)
   return Object.entries(value)
-    .map(([name, field]) => `${name}=${field === null ? "null" : cellText(field)}`)
+    .map(([name, field]) => `${name}=${field === null ? "null" : roundedText(field)}`)
     .join(" ")
 }
 

@@ -9,7 +9,7 @@ import { duration, ms } from "../parts/time"
 import { href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
 import { isFinal } from "../states/states"
-import { type Column, cellText, columnsOf, sortBy } from "./item_columns"
+import { type Column, cellText, columnsOf, roundedText, sortBy } from "./item_columns"
 import "./item_table.css"
 
 const PAGE_ITEMS = 500
@@ -73,7 +73,7 @@ export function ItemTable({ run, task }: { run: string; task: Task }) {
               <td className="number">{item.ended && duration(lengthOf(item) ?? 0)}</td>
               {values.map(({ title, value }) => (
                 <td key={title} className="mono cut-text" title={cellText(value(item))}>
-                  {cellText(value(item))}
+                  {roundedText(value(item))}
                 </td>
               ))}
             </tr>

@@ -1,5 +1,6 @@
 import type { ReactNode } from "react"
 import { Highlighted } from "../code/code"
+import { MarkdownText } from "../run/markdown_text"
 import type { TaskDefinition } from "./definition"
 import { taskFields } from "./task_fields"
 import "./task_details.css"
@@ -22,7 +23,7 @@ export function TaskDetails({ task, children }: { task: TaskDefinition; children
   const { command, language, inputs, options } = taskFields(task)
   return (
     <div className="task-details">
-      {typeof task.description === "string" && <p>{task.description}</p>}
+      {typeof task.description === "string" && <MarkdownText source={task.description} />}
       {command && (
         <>
           <h3>{TITLES[task.action.type] ?? "Command"}</h3>

@@ -38,7 +38,10 @@ export function taskFields(task: TaskDefinition): TaskFields {
     command: toText(command),
     language,
     inputs: inputs.map(([name, value]) => [name, toText(value)]),
-    options: [...flatten(settings), ...flatten(options)],
+    options: [...flatten(settings), ...flatten(options)].map(([name, value]) => [
+      name === "pool.pool" ? "pool" : name,
+      value,
+    ]),
   }
 }
 
