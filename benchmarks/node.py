@@ -37,6 +37,7 @@ def running(
     folder: Path | None = None,
     listen: str = "127.0.0.1:0",
     containment: str = "auto",
+    python: str = sys.executable,
 ) -> Iterator[Running]:
     """Runs a node on free ports, and stops it at the end. Its data are in `folder`, which is kept,
     or in a temporary folder."""
@@ -51,7 +52,7 @@ def running(
         }
         began = time.perf_counter()
         process = subprocess.Popen(
-            [sys.executable, "-m", "grampus.cli.main", "up", "--data", f"{folder}/data",
+            [python, "-m", "grampus.cli.main", "up", "--data", f"{folder}/data",
              "--listen", listen, "--slots", str(slots)],
             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True, env=env,
         )  # fmt: skip
