@@ -239,7 +239,7 @@ test-faults: $(VENV)/dev.stamp $(RAFT:raft.stamp=raft-tests.stamp) $(BROWSER) $(
 	@$(call beside,$(or $(LOWEST),true),$(PYTEST) -n $(or $(JOBS),3) -m faults)
 
 # One at a time, because these programs use all cores. ONLY=word selects tests by name.
-test-peers: $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
+test-peers: $(RAFT) $(BROWSER) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) -m peers $(if $(ONLY),-k "$(ONLY)")
 
 lowest: | $(BIN)/python

@@ -15,7 +15,12 @@ from tests.zoo.comparison import compare
 from tests.zoo.served import Served
 from tests.zoo.ways import WAYS
 
-pytestmark = [pytest.mark.serving, pytest.mark.faults, pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.serving,
+    pytest.mark.faults,
+    pytest.mark.peers,
+    pytest.mark.filterwarnings("ignore"),
+]
 
 
 def test_models_of_mlflow_on_a_node(tmp_path: Path) -> None:

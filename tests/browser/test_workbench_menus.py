@@ -15,7 +15,12 @@ from tests.acceptance.node import Ground, until
 from tests.browser.conftest import PICTURES, Site, Tabs
 from tests.fake_gpus import FakeGpus
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults, pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.workbench,
+    pytest.mark.faults,
+    pytest.mark.peers,
+    pytest.mark.timeout(600),
+]
 
 TOKEN = "crm-7Hq2-x91Lk-secret"
 PATH = "churn/weekly report.ipynb"

@@ -16,7 +16,12 @@ from tests.browser.conftest import PICTURES
 from tests.browser.test_workbench import PATIENCE, Notebook, notebook
 
 pytest.importorskip("grampus_raft")
-pytestmark = [pytest.mark.workbench, pytest.mark.faults, pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.workbench,
+    pytest.mark.faults,
+    pytest.mark.peers,
+    pytest.mark.timeout(600),
+]
 
 
 def open_note(cluster: Site, server: str, browser: Browser, path: str) -> Notebook:

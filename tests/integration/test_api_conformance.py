@@ -9,13 +9,11 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.faults, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.faults, pytest.mark.peers, pytest.mark.timeout(900)]
 MODULE = Path(__file__).with_name("api_conformance.py")
 
 
-@pytest.mark.parametrize(
-    "requests", ["random", pytest.param("boundaries", marks=pytest.mark.peers)]
-)
+@pytest.mark.parametrize("requests", ["random", "boundaries"])
 def test_the_application_does_what_its_document_says(requests) -> None:
     plugin = ["-p", "schemathesis.pytest.plugin", "-p", "no:cacheprovider"]
     done = subprocess.run(

@@ -14,7 +14,12 @@ from tests.zoo.entry import Entry
 from tests.zoo.served import add, in_process
 from tests.zoo.ways import Refused, post
 
-pytestmark = [pytest.mark.faults, pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
+pytestmark = [
+    pytest.mark.faults,
+    pytest.mark.peers,
+    pytest.mark.serving,
+    pytest.mark.filterwarnings("ignore"),
+]
 
 MODELS = [
     "list_of_dicts", "dict_of_columns", "frame_with_one_column", "params", "optional_columns",
