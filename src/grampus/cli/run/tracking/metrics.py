@@ -152,7 +152,7 @@ def _print_one(row: MetricRow, names: Sequence[str]) -> None:
         each = row.metrics[name]
         step = "" if each.step is None else str(each.step)
         lines.append((name, _text(each.last), _text(each.least), _text(each.greatest), step))
-    print_table(("METRIC", "LAST", "LEAST", "GREATEST", "STEP"), lines)
+    print_table(("METRIC", "LAST", "MIN", "MAX", "STEP"), lines)
 
 
 def _print_comparison(
