@@ -24,6 +24,7 @@ from grampus.cli.output import (
     print_json,
     to_ms,
 )
+from grampus.cli.run.log_end import log_end
 from grampus.cli.run.progress import FAILED, Watched, change_line
 from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.run.waiting import WaitingTask, WaitWatch
@@ -42,9 +43,8 @@ FRAMES = 8
 #: For runs with more tasks than this, only tasks that do not succeed get a line. Sending every
 #: event of thousands of tasks would slow the run down.
 MAX_TASKS_IN_FULL = 200
-#: Limits of the summary: failed tasks with details, and lines and bytes of each of their streams.
+#: Limits of the summary: failed tasks with details, and bytes of each of their streams.
 MAX_FAILED_SHOWN = 5
-MAX_LOG_LINES = 10
 MAX_LOG_BYTES = 8 * 1024
 
 
@@ -121,6 +121,8 @@ def print_summary(client: Client, run: Run) -> int:
         _print_failure(client, run, task)
     if len(failed) > MAX_FAILED_SHOWN:
         note(f"{len(failed) - MAX_FAILED_SHOWN} more tasks failed: grampus run show {run.id}")
+    if run.state == RunState.FAILED and failed:
+        note(f"  retry:    grampus run retry {run.id}")
     if run.state == RunState.SUCCEEDED:
         results = [task.name for task in tasks if task.output]
         if results:
@@ -217,4 +219,4 @@ def _read_end(
             text = (text + piece.text)[-MAX_LOG_BYTES:]
     except GrampusError as error:
         return [f"(its {stream} cannot be read: {error})"]
-    return visible_lines(text)[-MAX_LOG_LINES:]
+    return log_end(visible_lines(text))
