@@ -15,6 +15,7 @@ import { AuditPage } from "./pages/audit"
 import { CliLoginPage } from "./pages/cli_login"
 import { ClusterPage } from "./pages/cluster"
 import { ComparePage } from "./pages/compare"
+import { ExperimentPage, ExperimentsPage } from "./pages/experiments"
 import { KeysPage } from "./pages/keys"
 import { ModelPage } from "./pages/model"
 import { ModelsPage } from "./pages/models"
@@ -100,6 +101,8 @@ function Pages() {
         <Route path="/reports/:name">{({ name }) => <ReportPage key={name} name={name} />}</Route>
         <Route path="/services" component={ServicesPage} />
         <Route path="/services/:name">{({ name }) => <ServicePage key={name} name={name} />}</Route>
+        <Route path="/experiments" component={ExperimentsPage} />
+        <Route path="/experiments/:id">{({ id }) => <ExperimentPage key={id} id={id} />}</Route>
         <Route path="/models" component={ModelsPage} />
         <Route path="/models/:name">{({ name }) => <ModelPage key={name} name={name} />}</Route>
         <Route path="/workers" component={WorkersPage} />

@@ -9,6 +9,7 @@ export const PAGES = [
   ["/alerts", "Alerts"],
   ["/notebooks", "Notebooks"],
   ["/services", "Services"],
+  ["/experiments", "Experiments"],
   ["/models", "Models"],
   ["/cluster", "Cluster"],
   ["/workers", "Workers"],
