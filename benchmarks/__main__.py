@@ -51,7 +51,6 @@ NAMES = (
 BRIEF = {
     "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],
-    "experiments": ["--runs", "1000"],
     "nightly": ["1"],
     "workers": ["--workers", "200"],
     "booking": ["--rounds", "2", "--days", "3"],

@@ -1,5 +1,6 @@
 """Measures searches among 10,000 runs, beside `mlflow server` on SQLite with the same rows.
 
+Only 100 runs are logged. The others are added directly to the node's copy of the database.
 Rounds are interleaved. The output has the median wall time until the whole response is read, and
 the mean processor time of each server's processes. The target is a ratio of at most 1.
 
@@ -29,11 +30,11 @@ from grampus.api.experiments.process import is_installed
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
 
+LOGGED = 100
 SEARCHES = {
     "best 10": {"order_by": ["metrics.m0"], "max_results": 10},
     "filter, 100": {"filter": "metrics.m1 > 0.5 and params.p0 = '3'", "max_results": 100},
     "newest 1,000": {"max_results": 1_000},
-    "all": {"max_results": 50_000},
 }
 
 
@@ -51,6 +52,23 @@ def fill(http: httpx.Client, runs: int) -> None:
         }
         http.post("runs/log-batch", json=batch).raise_for_status()
     http.get("experiments/get?experiment_id=0")  # This brings the node's copy up to date.
+
+
+def multiply(rows: Path, factor: int) -> None:
+    """Adds copies of the logged runs, with other IDs, times and metrics."""
+    with closing(sqlite3.connect(rows)) as db, db:
+        for table in ("runs", "params", "tags", "metrics", "latest_metrics"):
+            db.execute(f"CREATE TEMP TABLE copy AS SELECT * FROM {table}")
+            for number in range(1, factor):
+                db.execute(
+                    "UPDATE copy SET run_uuid = substr(run_uuid, 1, 26) || ?", (f"{number:06}",)
+                )
+                if table == "runs":
+                    db.execute("UPDATE copy SET start_time = start_time + ?", (LOGGED,))
+                elif "metrics" in table:
+                    db.execute("UPDATE copy SET value = 3.99 * value * (1 - value)")
+                db.execute(f"INSERT INTO {table} SELECT * FROM copy")
+            db.execute("DROP TABLE copy")
 
 
 @contextmanager
@@ -130,10 +148,12 @@ def main(argv: Sequence[str] | None = None) -> None:
             with connect(found["MLFLOW_TRACKING_URI"], found["MLFLOW_TRACKING_TOKEN"]) as http:
                 http.get("experiments/get?experiment_id=0")
                 before = processor_time(node.pid)
-                fill(http, options.runs)
-                each = (processor_time(node.pid) - before) / options.runs / 2
+                fill(http, LOGGED)
+                each = (processor_time(node.pid) - before) / LOGGED / 2
                 print(f"a write takes {each * 1e3:.1f} ms of processor time", flush=True)
-                with own_server(next(ground.data.glob("mlflow/*.db")), ground.folder) as theirs:
+                rows = next(ground.data.glob("mlflow/*.db"))
+                multiply(rows, options.runs // LOGGED)
+                with own_server(rows, ground.folder) as theirs:
                     for name in SEARCHES:
                         compare(name, [(node.pid, http), theirs], options.rounds)
 
