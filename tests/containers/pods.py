@@ -131,6 +131,7 @@ class Pods(Site):
     def kill(self, name: str) -> None:
         os.kill(self._first_process(name), signal.SIGKILL)
         self.servers[name].ended()
+        self.servers[name].kill()
 
     def passes_probes(self, name: str) -> bool:
         (container,) = self.spec("StatefulSet")["containers"]

@@ -44,7 +44,9 @@ def pods(tmp_path, image):
 def start_servers(pods, names=SERVERS):
     for name in names:
         pods.start_pod("StatefulSet", name)
-    until(lambda: all(map(pods.passes_probes, SERVERS)), every=0.5)
+    probe = pods.spec("StatefulSet")["containers"][0]["startupProbe"]
+    within = probe["periodSeconds"] * probe["failureThreshold"]
+    until(lambda: all(map(pods.passes_probes, SERVERS)), within, every=1.0)
     return pods.settled(3)
 
 
@@ -153,7 +155,7 @@ def test_a_snapshot_of_the_cron_job_restores_the_cluster(pods):
     for name in SERVERS:
         pods.kill(name)
         shutil.rmtree(pods.folder / f"{name}-data")
-    restore = "grampus cluster restore /mnt/backup.tar --name grampus-0 --listen"
+    restore = "grampus cluster restore /mnt/backup.tar --yes --name grampus-0 --listen"
     command = [*restore.split(), "grampus-0.grampus.team.svc:8470"]
     mounts = {"/data": pods.volume("grampus-0-data")}
     code, said = pods.start_container("restore", command, {}, mounts, []).ended()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from grampus.server.bootstrap import assembly_rules
-from grampus.testing.cluster.founding import MODULE, run_seed
+from grampus.testing.cluster.founding import MODULE, FoundingCluster, run_seed
+from grampus.testing.world.seed_runner import play
 from tests.simulation.play import Seeds, soaks
 
 pytestmark = [pytest.mark.raft, pytest.mark.faults]
@@ -17,9 +18,20 @@ def test_servers_found_one_cluster_and_replace_emptied_ones():
     assert all(seen[event] for event in ("founded", "replaced", "majority lost"))
 
 
-def test_the_simulation_notices_when_silence_founds_a_cluster(monkeypatch):
+class LonelyFounder(FoundingCluster):
+    """The founder is emptied and cut off, and nothing else goes wrong."""
+
+    def _schedule(self):
+        cuts = {frozenset(("a", other)) for other in "bcde"}
+        self.world.call_after(15, lambda: self.world.partition.update(cuts))
+        self.world.call_after(15, lambda: self._empty_folder("a"))
+
+
+def test_silence_founds_no_cluster_and_the_simulation_would_notice(monkeypatch):
+    outcome = play(LonelyFounder, 1)
+    assert (outcome.error, outcome.counts["replaced"]) == ("", 1)
     monkeypatch.setattr(assembly_rules, "_obstacle", lambda *_: "")
-    assert any("a second cluster" in run_seed(seed).error for seed in range(1, 200))
+    assert "a second cluster" in play(LonelyFounder, 1).error
 
 
 @soaks
