@@ -17,6 +17,7 @@ NAMES = (
         "many",
         "placement",
         "booking",
+        "turns",
         "alerts",
         "overload",
         "big_ledger",

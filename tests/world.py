@@ -29,6 +29,7 @@ from grampus.scheduler.core.inputs import (
 from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.leases import UNREACHABLE_AFTER_MS
 from grampus.scheduler.core.scheduler import Scheduler
+from grampus.scheduler.owner_loader import OwnerLoader
 
 
 class World:
@@ -36,6 +37,7 @@ class World:
 
     def __init__(self, slots: int = 3) -> None:
         self.ledger = Ledger(None)
+        self.owners = OwnerLoader(self.ledger.database)
         self.now = 1_000
         #: By how much the time since boot is ahead of the wall clock.
         self.skew = 0
@@ -81,7 +83,7 @@ class World:
     def turn(self) -> None:
         """Steps until nothing is left to react to; bounded."""
         for _ in range(1_000):
-            events, self.pending = self.pending, []
+            events, self.pending = self.owners.with_owners(self.pending), []
             turn = self.scheduler.step(self.now, events, uptime=self.now + self.skew)
             check(self.scheduler)
             self.carry_out(turn.messages)

@@ -54,7 +54,7 @@ from tests.world import World
 #: Tables that stay small on every node, and parts of `run` with a limit (`candidate`).
 SMALL = (
     "service", "meta", "workflow", "session", "schedule", "alert_rule", "alert_mute",
-    "alert_channel", "pool", "pool_version", "passing", "candidate", "reserved_group",
+    "alert_channel", "pool", "pool_version", "passing", "candidate", "reserved_group", "quota",
 )  # fmt: skip
 #: Run rarely, on a thread of its own: count all runs and notifications for `/metrics`.
 RARE = (

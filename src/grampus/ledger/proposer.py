@@ -26,6 +26,7 @@ from grampus.ledger.notes.commands import NoteCommand
 from grampus.ledger.outputs.commands import OutputCommand
 from grampus.ledger.pools.commands import PoolCommand
 from grampus.ledger.publishing.commands import PublishingCommand
+from grampus.ledger.quotas.commands import QuotaCommand
 from grampus.ledger.reservations.commands import ReservationCommand
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
@@ -56,6 +57,7 @@ AnyCommand = (
     | ModelCommand
     | NoteCommand
     | PoolCommand
+    | QuotaCommand
     | PublishingCommand
     | ReportHeartbeat
     | ReservationCommand

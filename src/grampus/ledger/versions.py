@@ -43,6 +43,7 @@ from grampus.ledger.notes import run_notes
 from grampus.ledger.outputs import handlers as outputs
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
+from grampus.ledger.quotas import handlers as quotas
 from grampus.ledger.reservations import handlers as reservations
 from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
@@ -92,6 +93,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.CHAINS,
     alerts.GPUS,
     bucket.BUCKET,
+    quotas.QUOTAS,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
     publishing.PUBLISHING,
@@ -155,6 +157,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.bucket", "schema_9.sql"),
         ("grampus.ledger.elastic", "schema_9.sql"),
         ("grampus.ledger.experiments", "schema_9.sql"),
+        ("grampus.ledger.quotas", "schema_9.sql"),
     ),
 }
 

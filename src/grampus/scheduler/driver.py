@@ -127,7 +127,7 @@ class SchedulerDriver:
             clock_trusted, uptime = self._clock.is_trusted(), self._clock.ticks()
             decisions = self.scheduler.step(
                 self._clock.now(),
-                inputs,
+                self._state_loader.owners.with_owners(inputs),
                 not clock_trusted,
                 uptime,
                 self._workers.stall_detector.update(uptime),

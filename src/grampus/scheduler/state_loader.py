@@ -26,6 +26,7 @@ from grampus.scheduler.core.inputs import (
     StateLoaded,
     WorkerSession,
 )
+from grampus.scheduler.owner_loader import OwnerLoader
 from grampus.storage.sqlite import Database
 
 _READY = """
@@ -60,6 +61,7 @@ class StateLoader:
     def __init__(self, db: Database, graphs: GraphCache) -> None:
         self._db = db
         self._graphs = graphs
+        self.owners = OwnerLoader(db)
 
     def load_state(self) -> StateLoaded:
         """Reads everything in one transaction."""

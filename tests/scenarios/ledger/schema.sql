@@ -427,6 +427,10 @@ CREATE TABLE pool_version (
     PRIMARY KEY (pool, workflow, version)
 ) WITHOUT ROWID;
 
+CREATE TABLE quota (
+    pattern TEXT PRIMARY KEY, slots INTEGER, gpus INTEGER, priority INTEGER
+) WITHOUT ROWID;
+
 CREATE TABLE replica (
     service TEXT NOT NULL, run TEXT NOT NULL, version INTEGER NOT NULL, outdated INTEGER NOT NULL,
     stopping INTEGER, PRIMARY KEY (service, run)

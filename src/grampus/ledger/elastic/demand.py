@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 
 import msgspec
 
+from grampus.domain.access.roles import covers
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.domain.resources.booking import is_booked
+from grampus.domain.resources.booking import WHOLE_GPU, is_booked
 from grampus.domain.resources.demand import Demand, Work, WorkerSize, estimate_demand
 from grampus.domain.resources.needs import Needs, needs_of
+from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import ELASTIC_VERSION, SERVICE_VERSION
+from grampus.ledger.quotas.queries import list_quotas
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.measures import read_pools, read_ready
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -51,21 +55,53 @@ def _read_sizes(queries: RunQueries) -> dict[str, WorkerSize]:
     return sizes
 
 
+class _QuotaRoom:
+    """The slots and thousandths of GPUs that teams have left."""
+
+    def __init__(self, queries: RunQueries) -> None:
+        self._left: dict[tuple[str, str], int] = {}
+        for quota in list_quotas(queries):
+            if quota.slots is not None:
+                self._left[quota.pattern, "slots"] = quota.slots
+            if quota.gpus is not None:
+                self._left[quota.pattern, "gpus"] = quota.gpus * WHOLE_GPU
+
+    def _amounts(self, workflow: str, task: Task) -> Iterator[tuple[tuple[str, str], int]]:
+        for pattern, kind in self._left:
+            amount = task.slots if kind == "slots" else task.resources.gpu
+            if amount and covers(pattern, workflow):
+                yield (pattern, kind), amount
+
+    def limit(self, workflow: str, task: Task, count: int) -> int:
+        """Returns how many of `count` such tasks can start."""
+        for key, amount in self._amounts(workflow, task):
+            count = min(count, self._left[key] // (amount * task.nodes))
+        return count
+
+    def take(self, workflow: str, task: Task, attempts: int) -> None:
+        for key, amount in self._amounts(workflow, task):
+            self._left[key] -= attempts * amount
+
+
 def _read_work(queries: RunQueries, now: int) -> dict[str, list[Work]]:
     works = defaultdict(list)
+    quotas = _QuotaRoom(queries)
     for workflow, version, index, count in list(queries.database.query(_RUNNING)):
         graph = queries.graph(workflow, version)
         assert graph is not None
+        quotas.take(workflow, graph.task(index), count)
         works[graph.task(index).group].append(_work(graph, index, count, is_running=True))
     free = {name: pool.places - pool.used for name, pool in read_pools(queries).items()}
     for workflow, version, index, ready, _ in read_ready(queries, now):
         graph = queries.graph(workflow, version)
         assert graph is not None
         task = graph.task(index)
-        # More workers would not help the tasks for which a pool has no place.
+        # More workers would not help the tasks for which a pool or a quota has no room.
         count = min([ready, *(free.get(claim.pool, 0) // claim.places for claim in task.claims)])
+        count = quotas.limit(workflow, task, count)
         if count <= 0 or graph.is_member(index):
             continue
+        quotas.take(workflow, task, count * task.nodes)
         for claim in task.claims:
             free[claim.pool] -= count * claim.places
         works[task.group].append(_work(graph, index, count * task.nodes, is_running=False))

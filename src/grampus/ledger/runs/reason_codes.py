@@ -42,6 +42,7 @@ Code = Literal[
     "secrets-locked",  # no server has the key that decrypts its secrets
     "environment",  # its worker makes its environment, or waits for its input
     "pool-full",  # the places that it needs in a pool are in use
+    "quota",  # the quota of its team limits its slots, GPUs or priority
     "no-free-slot",  # all slots of its group are taken, or too few are free
     "drivers-full",  # the workers of its group run as many dynamic workflows as they can
     "call",  # where the workflow function made the call; this is not a reason to wait

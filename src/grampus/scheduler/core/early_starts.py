@@ -20,10 +20,10 @@ from grampus.scheduler.core.scheduler import Scheduler
 
 def may_start_early(scheduler: Scheduler) -> bool:
     """Returns True if no task waits for a slot. Otherwise the order of the queue decides. Tasks
-    that wait for a place in a pool do not count."""
-    queue = scheduler.queue
+    that wait for a place in a pool, or for their quota, do not count."""
+    queue, teams = scheduler.queue, scheduler.teams
     return not scheduler.stopping and not any(
-        queue.peek(line)
+        (task := queue.peek(line)) and all(map(teams.fits, teams.charges(task)))
         for line in queue.slot_lines()
         if isinstance(line, str)
         or (not line.depth and all(map(scheduler.pools.has_room, line.claims)))
@@ -57,6 +57,9 @@ def start_early(
             continue
         if (task.run, task.index, task.attempt) in scheduler.proposed_starts:
             continue  # the report came twice
+        owner = scheduler.teams.owners.get(task.run)
+        if scheduler.teams.quotas and (owner is None or scheduler.teams.limits_slots(owner)):
+            continue  # Only a walk checks quotas.
         line = task.line
         if isinstance(line, BookedLine) or task.environment:
             continue

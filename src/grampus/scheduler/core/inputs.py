@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.flow.elements import task_index
 from grampus.domain.resources.needs import Needs
+from grampus.domain.resources.quota import Quota
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH
 from grampus.domain.training.booking import Booking, Gpu, Restart
@@ -70,6 +71,8 @@ class LiveAttempt(Struct, frozen=True):
     started: int = 0
     #: As in ReadyTask.
     depth: int = 0
+    owner: str = ""
+    excess_priority: int = 0
 
     @property
     def key(self) -> tuple[str, int]:
@@ -84,7 +87,7 @@ class LiveAttempt(Struct, frozen=True):
     @property
     def standing(self) -> Standing:
         booking = self.booking or Booking()
-        return int(self.endpoint is None), -booking.priority, booking.since
+        return int(self.endpoint is None), self.excess_priority - booking.priority, booking.since
 
     @property
     def memory(self) -> int:
@@ -108,7 +111,7 @@ def needs_jupyter(needs: EndpointNeeds) -> bool:
 
 class PartialLine(NamedTuple):
     """Key of the queue for tasks that only some workers of a group can run, or that need the same
-    places in the same pools."""
+    places in the same pools, or that have an owner."""
 
     group: str
     #: The Spark service of which their worker must run a replica, or "".
@@ -122,6 +125,7 @@ class PartialLine(NamedTuple):
     definitions: int = 0
     claims: tuple[PoolClaim, ...] = ()
     depth: int = 0
+    owner: str = ""
 
 
 class BookedLine(NamedTuple):
@@ -181,6 +185,10 @@ class ReadyTask(Struct, frozen=True):
     gpus: tuple[str, ...] = ()
     #: For the driver of a dynamic run, its level of nesting from 1; otherwise 0.
     depth: int = 0
+    #: The team or user whose turn it takes; "" in a cluster that has neither.
+    owner: str = ""
+    #: By how much the quota of its team has lowered `priority`.
+    excess_priority: int = 0
 
     @property
     def books(self) -> bool:
@@ -215,10 +223,10 @@ class ReadyTask(Struct, frozen=True):
         """The queue to which the task belongs: that of its group, or one for tasks that do not fit
         on all of its workers."""
         if self.endpoint is None and self.needs is None:
-            if self.needs_special_worker or self.definitions or self.claims:
+            if self.needs_special_worker or self.definitions or self.claims or self.owner:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
-                    self.definitions, self.claims, self.depth,
+                    self.definitions, self.claims, self.depth, self.owner,
                 )  # fmt: skip
             return self.group
         return self.booked_line
@@ -229,7 +237,7 @@ class ReadyTask(Struct, frozen=True):
         endpoint, needs = self.endpoint, self.needs
         workers = PartialLine(
             self.group, self.spark, needs_jupyter(endpoint) if endpoint else self.notebook,
-            self.environment, self.secrets, self.definitions, self.claims,
+            self.environment, self.secrets, self.definitions, self.claims, owner=self.owner,
         )  # fmt: skip
         if needs is None:
             assert endpoint is not None
@@ -290,6 +298,20 @@ class RunLoaded(Struct, frozen=True):
 
     run: str
     ready: tuple[ReadyTask, ...]
+
+
+class TeamsLoaded(Struct, frozen=True):
+    """The quotas, and the owners of all known runs, after a change of either."""
+
+    quotas: tuple[Quota, ...]
+    owners: dict[str, str]
+
+
+class OwnerLoaded(Struct, frozen=True):
+    """The owner of a run. It comes before the first task of the run."""
+
+    run: str
+    owner: str
 
 
 #: Commands that the scheduler proposes to the ledger.
@@ -418,6 +440,8 @@ SchedulerInput = (
     | PoolChanged
     | StateLoaded
     | RunLoaded
+    | TeamsLoaded
+    | OwnerLoaded
     | CommandRefused
     | WorkerConnected
     | ResultsTaken

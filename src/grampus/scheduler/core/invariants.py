@@ -13,6 +13,7 @@ from grampus.scheduler.core.placement.placement import (
     WorkerCapacity,
     able_workers,
 )
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.scheduler import Scheduler
 
 
@@ -44,6 +45,7 @@ def check(scheduler: Scheduler) -> None:
     for claim in claims:
         used[claim.pool] += claim.places
     assert scheduler.pools.used == used, (scheduler.pools.used, used)
+    _check_quotas(scheduler)
     attempts = {(a.run, a.index): a for by_n in scheduler.live.values() for a in by_n.values()}
     assert len(attempts) == sum(len(by_n) for by_n in scheduler.live.values()), "two live attempts"
     for task in scheduler.queue:
@@ -54,6 +56,17 @@ def check(scheduler: Scheduler) -> None:
     assert indexed == sorted((s, n) for s, by_n in scheduler.live.items() for n in by_n), (
         "by_run and live differ"
     )
+
+
+def _check_quotas(scheduler: Scheduler) -> None:
+    expected = Teams()
+    expected.quotas = scheduler.teams.quotas
+    for _, task in scheduler.proposed_starts.values():
+        expected.count(task)
+    for live in scheduler.live.values():
+        for attempt in live.values():
+            expected.count(attempt)
+    assert scheduler.teams.used == expected.used, (scheduler.teams.used, expected.used)
 
 
 def _check_bookings(worker: WorkerCapacity, works: list[LiveAttempt | ReadyTask]) -> None:

@@ -8,6 +8,7 @@ tasks of a group with the same needs.
 - Tasks that need a Spark service, an environment or Jupyter have lines, because only some workers
   have these.
 - Tasks that need a place in a pool have lines, so that they delay no others while they wait for it.
+- Each owner has its own lines, so that owners can take turns (`turns`).
 
 Retries that are not due yet wait in a heap of their own. Removing or replacing a task leaves its
 old heap entries behind; they are skipped when they reach the top.
@@ -16,17 +17,32 @@ old heap entries behind; they are skipped when they reach the top.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Iterable, Iterator
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
 from grampus.domain.workflow import PoolClaim
 from grampus.scheduler.core.inputs import BookedLine, PartialLine, ReadyTask
+from grampus.scheduler.core.turns import Turns
 
 Key = tuple[str, int]
 #: Priority (negative), age, and the order of arrival: the smallest comes first.
 Position = tuple[int, int, int]
 #: A group of workers, or some of its tasks.
 Line = str | PartialLine | BookedLine
+#: The place of a task among all lines: 0 for endpoints and 1 for tasks, priority (negative), turn,
+#: age, and the order of arrival.
+Rank = tuple[int, int, int, int, int]
+#: After this many starts, the turns that no longer matter are forgotten.
+_TURNS_KEPT = 256
+
+
+def _without_owner(line: Line) -> Line:
+    if isinstance(line, str):
+        return PartialLine(line, "", False)
+    if isinstance(line, BookedLine):
+        return line._replace(workers=line.workers._replace(owner=""))
+    return line._replace(owner="")
 
 
 class ReadyQueue:
@@ -43,6 +59,9 @@ class ReadyQueue:
         self._by_run: dict[str, dict[int, None]] = {}
         self._order = 0
         self._now = 0
+        self._turns = Turns()
+        #: False until a task with an owner is queued.
+        self._has_owners = False
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -67,12 +86,51 @@ class ReadyQueue:
 
     def _push(self, order: int, task: ReadyTask) -> None:
         line = task.line
+        if task.owner:
+            self._has_owners = True
         if isinstance(line, BookedLine):
             self._booked_lines[line] = None
         else:
             self._slot_lines[line] = None
         heap = self._lines.setdefault(line, [])
         heapq.heappush(heap, (-task.priority, task.age, order, (task.run, task.index)))
+
+    def change_all(self, change: Callable[[ReadyTask], ReadyTask]) -> None:
+        """Gives the tasks other owners or priorities. They keep their order of arrival."""
+        due = [
+            key
+            for heap in self._lines.values()
+            for _, _, order, key in heap
+            if self._is_current(key, order)
+        ]
+        self._entries = {key: (order, change(task)) for key, (order, task) in self._entries.items()}
+        self._lines, self._slot_lines, self._booked_lines = {}, {}, {}
+        for key in due:
+            self._push(*self._entries[key])
+        self.slots_changed = self.booked_changed = True
+
+    def first_tasks(self) -> Iterator[ReadyTask]:
+        """Yields the first task of each line."""
+        return (task for line in self._lines if (task := self.peek(line)))
+
+    def is_shared(self) -> bool:
+        """Returns True if tasks of several owners are due."""
+        return self._has_owners and len({task.owner for task in self.first_tasks()}) > 1
+
+    def rank(self, task: ReadyTask, is_shared: bool) -> Rank:
+        """Turns count only while the queue `is_shared`."""
+        order = self._entries.get((task.run, task.index), (0,))[0]
+        turn = self._turns.of(order, task) if is_shared else 0
+        return int(task.endpoint is None), -task.priority, turn, task.age, order
+
+    def take(self, task: ReadyTask) -> None:
+        """Removes a task that starts, which uses the turn of its owner."""
+        order = self._entries[task.run, task.index][0]
+        self.remove(task.run, task.index)
+        if self._has_owners:
+            self._turns.take(order, task)
+            if self._turns.count % _TURNS_KEPT == 0:
+                self._turns.keep_only(self._entries[t.run, t.index] for t in self.first_tasks())
 
     def _on_changed(self, task: ReadyTask) -> None:
         if task.needs is not None or task.endpoint is not None:
@@ -159,7 +217,8 @@ class ReadyQueue:
     def is_before(self, first: Key, second: Key) -> bool:
         """Returns True if both tasks are queued, and `first` has its turn earlier."""
         found = [self._entries[key] for key in (first, second) if key in self._entries]
-        positions = [(-task.priority, task.age, order) for order, task in found]
+        is_shared = self.is_shared()
+        positions = [self.rank(task, is_shared)[1:] for _, task in found]
         return len(positions) == 2 and positions[0] < positions[1]
 
     def booked_lines(self) -> Collection[BookedLine]:
@@ -184,7 +243,19 @@ class ReadyQueue:
             for _, _, order, key in self._lines[line]
             if self._is_current(key, order) and (task := self._entries[key][1])
         ]
+        if self.is_shared():
+            return self._in_turns([each[2] for each in sorted(found)])[:limit], len(found)
         return [each[2] for each in heapq.nsmallest(limit, found)], len(found)
+
+    def _in_turns(self, tasks: list[ReadyTask]) -> list[ReadyTask]:
+        """Returns sorted tasks in the order in which they start if each fits at its turn."""
+        rounds, ranked = Counter[tuple[object, ...]](), []
+        for task in tasks:
+            rank = self.rank(task, True)
+            key = task.owner, task.group, rank[:2]
+            rounds[key] += 1
+            ranked.append((rank[:2], rounds[key], rank, task))
+        return [each[-1] for each in sorted(ranked)]
 
     def first_position(self, line: Line) -> Position | None:
         """Returns the position of the first task of a group or line; None if there is none."""
@@ -196,15 +267,16 @@ class ReadyQueue:
 
     def count_ahead(self, task: ReadyTask) -> tuple[int, int]:
         """Returns how many tasks are before this one in its group or pools, and how many of them
-        have a higher priority."""
+        have a higher priority. Tasks of other owners at its own priority are left out."""
         order = self._entries[(task.run, task.index)][0]
         mine = (-task.priority, task.age, order)
         shared: set[Line] = {line for claim in task.claims for line in self.pool_lines(claim.pool)}
-        lines = shared or {task.line}
+        alike = _without_owner(task.line)
+        lines = shared or {line for line in self._lines if _without_owner(line) == alike}
         before = higher = 0
         for priority, due, other, key in chain(*(self._lines.get(line, ()) for line in lines)):
             if (priority, due, other) < mine and self._is_current(key, other):
-                before += 1
+                before += priority < mine[0] or self._entries[key][1].owner == task.owner
                 higher += priority < mine[0]
         return before, higher
 

@@ -64,6 +64,7 @@ from grampus.scheduler.core.inputs import (
     GpusReported,
     LiveAttempt,
     LoadMeasured,
+    OwnerLoaded,
     ReadyTask,
     ResultsTaken,
     RunLoaded,
@@ -72,6 +73,7 @@ from grampus.scheduler.core.inputs import (
     SecretsLocked,
     StateLoaded,
     Stopping,
+    TeamsLoaded,
     WorkerConnected,
     WorkerGone,
     WorkerSession,
@@ -84,6 +86,7 @@ from grampus.scheduler.core.placement.candidates import CandidateCache
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.placement.pools import Pools, claims_of
 from grampus.scheduler.core.placement.start_commands import start_commands
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.ready_queue import ReadyQueue
 from grampus.scheduler.core.timers import Timers
 
@@ -115,6 +118,7 @@ class Scheduler:
         self.candidates = CandidateCache(self.workers)
         self.queue = ReadyQueue()
         self.pools = Pools()
+        self.teams = Teams()
         #: Attempts that are not final, by session and number.
         self.live: dict[int, dict[int, LiveAttempt]] = {}
         self.live_by_run: dict[str, dict[tuple[int, int], None]] = {}
@@ -244,6 +248,7 @@ class Scheduler:
                 self.run_timeouts.cancel(event.run)
                 self._on_run_cancelling(event.run, event.by, event.hard is True)
             case RunFinished():
+                self.teams.owners.pop(event.run, None)
                 self.cancelling.pop(event.run, None)
                 self.paused.pop(event.run, None)
                 self.run_timeouts.cancel(event.run)
@@ -307,6 +312,10 @@ class Scheduler:
             case PoolChanged():
                 self.pools.set_places(event.pool, event.places)
                 self.booked.walk_again()
+            case OwnerLoaded():
+                self.teams.owners[event.run] = event.owner
+            case TeamsLoaded():
+                self._load_teams(event)
             case SecretsLocked():
                 self.secrets_locked = event.locked
                 self.booked.walk_again()
@@ -337,6 +346,21 @@ class Scheduler:
         for run, expires in loaded.timeouts:
             self.run_timeouts.set(run, expires)
         self.booked.on_loaded(self._uptime)
+
+    def _load_teams(self, loaded: TeamsLoaded) -> None:
+        teams = self.teams
+        teams.load(loaded)
+        self.queue.change_all(teams.mark)
+        for live in self.live.values():
+            for n, attempt in live.items():
+                live[n] = teams.mark(attempt)
+                teams.count(live[n])
+        for key, (session, task) in self.proposed_starts.items():
+            marked = teams.mark(task)
+            self.proposed_starts[key] = session, marked
+            teams.count(marked)
+        for worker in self.workers.values():
+            self.booked.on_changed(worker)
 
     def _on_worker_gone(self, event: WorkerGone) -> None:
         last_heartbeat = self._uptime if event.last_heartbeat is None else event.last_heartbeat
@@ -384,7 +408,7 @@ class Scheduler:
             task.index,
             task.attempt,
         ) not in self.proposed_starts:
-            self.queue.put(now, task)
+            self.queue.put(now, self.teams.mark(task))
 
     def _on_attempt_started(self, event: AttemptStarted) -> None:
         self.queue.remove(event.run, event.index, event.attempt)
@@ -409,6 +433,9 @@ class Scheduler:
         self._send_assign(event.session, event.n)
 
     def _add_live(self, attempt: LiveAttempt) -> None:
+        if self.teams.owners:
+            attempt = self.teams.mark(attempt)
+            self.teams.count(attempt)
         self.live.setdefault(attempt.session, {})[attempt.n] = attempt
         self.live_by_run.setdefault(attempt.run, {})[(attempt.session, attempt.n)] = None
         self.leases.add_attempt(attempt.session, attempt.n, attempt.lease)
@@ -441,6 +468,10 @@ class Scheduler:
                     self._next_sync.set(first.session, self._uptime)
 
     def _release_places(self, work: LiveAttempt | ReadyTask) -> None:
+        if work.owner in self.teams.quotas:
+            self.teams.count(work, -1)
+            if self.teams.kept_for:
+                self.booked.walk_again()
         if work.claims:
             self.pools.release(work.claims)
             self.booked.walk_again()
@@ -567,7 +598,7 @@ class Scheduler:
 
     def _place_tasks(self, now: int) -> tuple[SchedulerCommand, ...]:
         placed, asked = place_tasks(
-            self.queue, self.candidates, self.pools, self.booked, self.secrets_locked,
+            self.queue, self.candidates, self.pools, self.teams, self.booked, self.secrets_locked,
             MAX_STARTS_PER_STEP, now, self._uptime,
         )  # fmt: skip
         for worker, task in asked:

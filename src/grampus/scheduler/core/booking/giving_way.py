@@ -24,11 +24,12 @@ class Yielder(NamedTuple):
 
 def may_preempt(task: ReadyTask, other: ReadyTask | LiveAttempt) -> bool:
     """Returns True if `other` is preemptible, behind `task` in the order, and not an element of the
-    same map."""
+    same map. Among owners only priority counts, or an older task would take back each turn."""
+    compared = 3 if task.owner == other.owner else 2
     return (
         other.needs is not None
         and other.needs.preemptible
-        and task.standing < other.standing
+        and task.standing[:compared] < other.standing[:compared]
         and (task.run, task_index(task.index)) != (other.run, task_index(other.index))
     )
 

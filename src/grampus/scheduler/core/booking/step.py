@@ -1,17 +1,19 @@
 """Selects workers for the tasks in the queue, once in each step of the scheduler. It does no I/O.
 
-Usually each line takes free slots by itself. While tasks wait for pools, and when something has
-changed for endpoints or booked tasks, all lines are walked in their common order instead.
+Usually each line takes free slots by itself. All lines are walked in their common order instead
+while tasks wait for pools, have several owners or count towards a quota, and when something has
+changed for endpoints or booked tasks.
 """
 
 from __future__ import annotations
 
 from grampus.scheduler.core.booking.booked_placement import BookedPlacement
-from grampus.scheduler.core.booking.walk import Placed, Walk
+from grampus.scheduler.core.booking.walk import AbleWorkers, Placed, Walk
 from grampus.scheduler.core.placement.candidates import CandidateCache, place_group
 from grampus.scheduler.core.placement.drivers import place_drivers
 from grampus.scheduler.core.placement.environment_placement import place_with_environment
 from grampus.scheduler.core.placement.pools import Pools
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.ready_queue import ReadyQueue
 
 
@@ -19,6 +21,7 @@ def place_tasks(
     queue: ReadyQueue,
     candidates: CandidateCache,
     pools: Pools,
+    teams: Teams,
     booked: BookedPlacement,
     secrets_locked: bool,
     limit: int,
@@ -43,8 +46,8 @@ def place_tasks(
         started, lacking = place_drivers(queue, drivers, able.pop(drivers).workers, limit, now)
         placed += started
         asked += lacking
-    if needs_walk or any(not isinstance(line, str) and line.claims for line in able):
-        walk = Walk(queue, pools, booked, now)
+    if needs_walk or _must_share(able, teams):
+        walk = Walk(queue, pools, teams, booked, now)
         more, lacking = walk.place(able, booked.lines(secrets_locked), limit)
         return [*placed, *more], [*asked, *lacking]
     if pools.kept:
@@ -58,3 +61,16 @@ def place_tasks(
         elif found.workers:
             placed += place_group(queue, line, found, limit, now)
     return placed, asked
+
+
+def _must_share(lines: AbleWorkers, teams: Teams) -> bool:
+    """Returns True if these lines cannot take free slots each by itself."""
+    owners = set()
+    for line in lines:
+        if isinstance(line, str):
+            owners.add("")
+        elif line.claims or teams.limits_slots(line.owner):
+            return True
+        else:
+            owners.add(line.owner)
+    return len(owners) > 1

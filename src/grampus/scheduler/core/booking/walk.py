@@ -1,4 +1,4 @@
-"""Places the tasks of all lines one by one: endpoints first, then by priority, then by age.
+"""Places the tasks of all lines one by one: endpoints first, then by priority, turn and age.
 
 A task that waits for a slot gets the next one on the workers that can run it. `booking.booked_walk`
 decides for endpoints and booked tasks. Each task that needs a place in a pool is in a line of that
@@ -30,7 +30,8 @@ from grampus.scheduler.core.placement.environment_placement import (
 )
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.placement.pools import Pools
-from grampus.scheduler.core.ready_queue import Key, Line, ReadyQueue
+from grampus.scheduler.core.placement.teams import Account, Teams
+from grampus.scheduler.core.ready_queue import Key, Line, Rank, ReadyQueue
 
 #: Lines with the workers that can run their tasks now.
 AbleWorkers = Mapping[str | PartialLine, Candidates]
@@ -40,11 +41,17 @@ Placed = list[tuple[WorkerCapacity, ReadyTask]]
 class Walk:
     """One walk. It reserves the slots, bookings and places of the tasks that it starts."""
 
-    def __init__(self, queue: ReadyQueue, pools: Pools, booked: BookedPlacement, now: int) -> None:
+    def __init__(
+        self, queue: ReadyQueue, pools: Pools, teams: Teams, booked: BookedPlacement, now: int
+    ) -> None:
         self._queue, self._pools, self._placement, self._now = queue, pools, booked, now
         self._booked = booked.begin_walk(now)
         self._booked.is_blocked = lambda worker: any(worker in each for each in self._held)
         self._placed: Placed = []
+        self._teams, self._is_shared = teams, queue.is_shared()
+        teams.kept_for = {}
+        #: What tasks will use of their quotas as soon as their room is ready.
+        self._promised = Counter[Account]()
         #: Tasks that stay in the queue, but let the next one of their line try.
         self._aside: list[ReadyTask] = []
         #: Workers on which a task waits for slots, and what they leave of the workers of a line.
@@ -88,18 +95,25 @@ class Walk:
     def _walk(self, lines: list[Line], able: AbleWorkers, limit: int) -> None:
         queue, kept = self._queue, self._placement.kept_room.current(self._now)
         # Room is kept only against the tasks behind its owner, so it has a place in the order too.
-        order = [((*task.standing, 0), ~number) for number, (task, _) in enumerate(kept)]
+        order = [
+            ((*queue.rank(task, self._is_shared)[:4], 0), ~number)
+            for number, (task, _) in enumerate(kept)
+        ]
         order += [(at, n) for n, line in enumerate(lines) if (at := self._position(line))]
         heapq.heapify(order)
         while order and len(self._placed) < limit:
-            _, number = heapq.heappop(order)
+            rank, number = heapq.heappop(order)
             if number < 0:
                 self._booked.keep(*kept[~number])
                 continue
             line = lines[number]
             task = queue.peek(line)
             assert task is not None
-            if isinstance(line, BookedLine):
+            if self._is_shared and queue.rank(task, True) > rank:
+                goes_on = True  # Its owner has had a turn in another line.
+            elif task.owner in self._teams.quotas and not self._is_within_quota(line, task):
+                goes_on = self._skip_if_too_large(line, task)
+            elif isinstance(line, BookedLine):
                 goes_on = self._place_booked(line, task)
             else:
                 goes_on = self._place_plain(line, task, able[line])
@@ -112,10 +126,37 @@ class Walk:
         # If the walk has ended early, because of `limit`, places stay kept for all earlier tasks.
         self._pools.kept = (self._pools.kept if order else {}) | self._overtaken
 
-    def _position(self, line: Line) -> tuple[int, int, int, int] | None:
-        position = self._queue.first_position(line)
-        is_endpoint = isinstance(line, BookedLine) and line.kind != "task"
-        return None if position is None else (int(not is_endpoint), *position)
+    def _position(self, line: Line) -> Rank | None:
+        task = self._queue.peek(line)
+        return None if task is None else self._queue.rank(task, self._is_shared)
+
+    def _is_within_quota(self, line: Line, task: ReadyTask) -> bool:
+        """The first task that waits for a quota keeps the rest of it, or smaller tasks of its team
+        could delay it forever. It keeps nothing that other teams could use."""
+        teams = self._teams
+        lacking = [
+            each
+            for each in teams.charges(task)
+            if each.account in teams.kept_for or not teams.fits(each, self._promised[each.account])
+        ]
+        if not lacking:
+            return True
+        is_possible = all(each.amount <= each.limit for each in lacking) and (
+            not isinstance(line, BookedLine)
+            or len(self._placement.index.of(line).lacks) >= line.needs.nodes
+        )
+        if is_possible and not self._lacking(task):
+            for each in lacking:
+                teams.kept_for.setdefault(each.account, task)
+        return False
+
+    def _skip_if_too_large(self, line: Line, task: ReadyTask) -> bool:
+        """Returns True if the task exceeds a whole quota, but the next one of its line may not."""
+        charges = self._teams.charges(task)
+        if isinstance(line, BookedLine) or not any(0 < c.limit < c.amount for c in charges):
+            return False
+        self._aside.append(self._queue.set_aside(line))
+        return True
 
     def _place_plain(self, line: str | PartialLine, task: ReadyTask, workers: Candidates) -> bool:
         """Returns True if the next task of the line may try."""
@@ -145,14 +186,17 @@ class Walk:
         self._keep_places(task, lacking if workers else ())
         if lacking or not self._booked.wait(line, task):
             return False
-        # Otherwise more attempts would be preempted than the pools let start.
+        # Otherwise more attempts would be preempted than the pools and the quota let start.
+        self._promised.update({each.account: each.amount for each in self._teams.charges(task)})
         kept = self._overtaken.get((task.run, task.index), ())
         self._kept.update({c.pool: c.places for c in task.claims if c not in kept})
         self._aside.append(self._queue.set_aside(line))
         return True
 
     def _start(self, task: ReadyTask, members: Placed) -> None:
-        self._queue.remove(task.run, task.index)
+        self._queue.take(task)
+        for _, member in members:
+            self._teams.count(member)
         self._pools.take(task.claims)
         self._placed += members
 

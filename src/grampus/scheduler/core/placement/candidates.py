@@ -116,7 +116,7 @@ class CandidateCache:
         elif line.spark:  # These follow the replicas of a service.
             return Candidates(able_workers(self._workers.values(), line))
         else:
-            line = line._replace(environment="", claims=())
+            line = line._replace(environment="", claims=(), owner="")
         if line not in self.known:
             self.known[line] = Candidates(able_workers(self._workers.values(), line))
         return self.known[line]
@@ -139,7 +139,7 @@ def place_group(
         worker = workers.pick(task.slots, now)
         if worker is None:
             break
-        queue.remove(task.run, task.index)
+        queue.take(task)
         worker.reserve(task)
         placed.append((worker, task))
     for task in too_big:

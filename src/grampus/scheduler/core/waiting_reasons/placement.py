@@ -32,6 +32,7 @@ from grampus.scheduler.core.waiting_reasons.room import (
     no_room,
     with_room,
 )
+from grampus.scheduler.core.waiting_reasons.teams import takes_turns, waits_for_quota
 from grampus.scheduler.core.waiting_reasons.workers import (
     MAX_NAMES,
     all_silent,
@@ -67,7 +68,9 @@ def explain_placement(
     connected = [worker for worker in group if worker.connected]
     available = [worker for worker in connected if not (worker.trouble or worker.draining)]
     entry = scheduler.queue.find(status.run.id, task.index)
-    if not group:
+    if entry and (limits := list(waits_for_quota(scheduler, entry))):
+        yield from limits
+    elif not group:
         yield no_worker(scheduler, task)
     elif not connected:
         yield all_silent(group, task, now)
@@ -234,6 +237,7 @@ def _others_before(
         ahead, higher = scheduler.queue.count_ahead(entry)
         if ahead:
             yield _behind_others(task, entry, ahead, higher)
+        yield from takes_turns(scheduler, entry)
 
 
 def _no_slot(status: RunStatus, connected: list[WorkerCapacity], task: TaskStatus) -> Reason:

@@ -116,9 +116,10 @@ def _holds_ahead(scheduler: Scheduler, worker: WorkerCapacity, task: ReadyTask) 
     """Yields the holds that the task has to respect."""
     for hold in scheduler.booked.holds.on.get(worker, ()):
         other = hold.task
-        is_ahead = other.standing < task.standing or scheduler.queue.is_before(
-            (other.run, other.index), (task.run, task.index)
-        )
+        compared = 3 if other.owner == task.owner or hold.why == "kept" else 2
+        is_ahead = other.standing[:compared] < task.standing[
+            :compared
+        ] or scheduler.queue.is_before((other.run, other.index), (task.run, task.index))
         if is_ahead and not (hold.is_lent and gives_way(task, other)):
             yield hold
 

@@ -1,0 +1,1 @@
+"""Quotas of teams. The ledger stores them, and the scheduler enforces them."""

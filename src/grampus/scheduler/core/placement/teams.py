@@ -1,0 +1,83 @@
+"""Knows the owner of each run, and counts what teams use of their quotas."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import Literal, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from grampus.domain.resources.booking import WHOLE_GPU
+from grampus.domain.resources.quota import Quota
+from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask, TeamsLoaded
+
+_Work = TypeVar("_Work", ReadyTask, LiveAttempt)
+#: An owner, and one thing that its quota can limit. GPUs are counted in thousandths.
+Account = tuple[str, Literal["slots", "gpus"]]
+
+
+class Charge(NamedTuple):
+    """What a task needs of one limit of a quota."""
+
+    account: Account
+    amount: int
+    limit: int
+
+
+class Teams:
+    def __init__(self) -> None:
+        #: By run.
+        self.owners: dict[str, str] = {}
+        #: By owner.
+        self.quotas: dict[str, Quota] = {}
+        #: By live attempts and proposed starts, for owners that have a quota.
+        self.used = Counter[Account]()
+        #: The task for which the last walk has kept the rest of a quota.
+        self.kept_for: dict[Account, ReadyTask] = {}
+
+    def load(self, loaded: TeamsLoaded) -> None:
+        """The caller then marks and counts all work again."""
+        self.owners = dict(loaded.owners)
+        self.quotas = {quota.pattern: quota for quota in loaded.quotas}
+        self.used, self.kept_for = Counter(), {}
+
+    def mark(self, work: _Work) -> _Work:
+        """Returns the work with its owner, and with the priority that its quota allows."""
+        owner = self.owners.get(work.run, "")
+        if not owner and not work.owner:
+            return work
+        if isinstance(work, LiveAttempt):
+            asked = work.booking.priority if work.booking else 0
+            return replace(work, owner=owner, excess_priority=self._excess(owner, asked))
+        asked = work.priority + work.excess_priority
+        excess = self._excess(owner, asked)
+        return replace(work, owner=owner, priority=asked - excess, excess_priority=excess)
+
+    def _excess(self, owner: str, priority: int) -> int:
+        quota = self.quotas.get(owner)
+        return 0 if quota is None or quota.priority is None else max(priority - quota.priority, 0)
+
+    def count(self, work: ReadyTask | LiveAttempt, sign: int = 1) -> None:
+        """Adds an attempt, or with -1 removes it. Each member of a gang is one."""
+        if work.owner in self.quotas:
+            if self.limits_slots(work.owner):
+                self.used[work.owner, "slots"] += sign * work.slots
+            self.used[work.owner, "gpus"] += sign * (work.needs.gpu if work.needs else 0)
+
+    def charges(self, task: ReadyTask) -> Iterator[Charge]:
+        """Yields what a task needs of its quota, with all members of its gang."""
+        quota = self.quotas.get(task.owner)
+        if quota is None:
+            return
+        nodes, gpu = (task.needs.nodes, task.needs.gpu) if task.needs else (1, 0)
+        if task.slots and quota.slots is not None:
+            yield Charge((task.owner, "slots"), nodes * task.slots, quota.slots)
+        if gpu and quota.gpus is not None:
+            yield Charge((task.owner, "gpus"), nodes * gpu, quota.gpus * WHOLE_GPU)
+
+    def fits(self, charge: Charge, promised: int = 0) -> bool:
+        return self.used[charge.account] + promised + charge.amount <= charge.limit
+
+    def limits_slots(self, owner: str) -> bool:
+        return owner in self.quotas and self.quotas[owner].slots is not None

@@ -1,0 +1,74 @@
+"""Tells the scheduler who owns each run. Events do not say that, because the owner changes with
+roles and quotas. Without users and quotas, nothing is read for a run."""
+
+from __future__ import annotations
+
+from grampus.domain.access.caller import NODE_USER
+from grampus.domain.access.roles import EVERYTHING, Grant, Role, patterns_for
+from grampus.domain.resources.quota import TeamRules
+from grampus.ledger.access.events import AccessChanged
+from grampus.ledger.access.rows import has_users
+from grampus.ledger.apply_versions import QUOTA_VERSION
+from grampus.ledger.quotas.events import QuotaChanged
+from grampus.ledger.quotas.queries import read_quotas
+from grampus.ledger.runs.events import RunFinished, TaskReady
+from grampus.scheduler.core.inputs import (
+    OwnerLoaded,
+    RunLoaded,
+    SchedulerInput,
+    StateLoaded,
+    TeamsLoaded,
+)
+from grampus.storage.sqlite import Database
+
+_ORIGIN = """
+SELECT r.workflow, s.user FROM run r
+LEFT JOIN version_scope s ON s.workflow = r.workflow AND s.version = r.version WHERE r.id = ?
+"""
+_CHANGE_RULES = frozenset((AccessChanged, QuotaChanged))
+
+
+class OwnerLoader:
+    def __init__(self, db: Database) -> None:
+        self._db = db
+        self._rules = TeamRules()
+        #: The unfinished runs of which the scheduler has had a task.
+        self._runs: dict[str, None] = {}
+
+    def with_owners(self, inputs: list[SchedulerInput]) -> list[SchedulerInput]:
+        """Returns the inputs of a step, with those about owners in their places."""
+        result: list[SchedulerInput] = []
+        may_differ = False
+        for each in inputs:
+            if type(each) is TaskReady or (type(each) is RunLoaded and each.ready):
+                if each.run not in self._runs:
+                    self._runs[each.run] = None
+                    if self._rules.has_users or self._rules.quotas:
+                        result.append(OwnerLoaded(each.run, self._read_owner(each.run)))
+            elif type(each) is RunFinished:
+                self._runs.pop(each.run, None)
+            elif type(each) is StateLoaded:
+                runs = [task.run for task in each.ready] + [attempt.run for attempt in each.live]
+                self._runs, self._rules, may_differ = dict.fromkeys(runs), TeamRules(), True
+            elif type(each) in _CHANGE_RULES:
+                may_differ = True
+            result.append(each)
+        if may_differ and (rules := self._read_rules()) != self._rules:
+            self._rules = rules
+            owners = {run: self._read_owner(run) for run in self._runs}
+            result.append(TeamsLoaded(rules.quotas, owners))
+        return result
+
+    def _read_owner(self, run: str) -> str:
+        workflow, user = self._db.one(_ORIGIN, (run,)) or ("", None)
+        return self._rules.owner_of(workflow, "" if user in (None, NODE_USER) else user)
+
+    def _read_rules(self) -> TeamRules:
+        db = self._db
+        version = db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+        quotas = read_quotas(db) if version >= QUOTA_VERSION else ()
+        if not has_users(db):
+            return TeamRules(quotas)
+        rows = db.query("SELECT DISTINCT pattern FROM access WHERE role = 'author'")
+        grants = [Grant(Role.AUTHOR, pattern) for (pattern,) in rows if pattern != EVERYTHING]
+        return TeamRules(quotas, patterns_for(grants, Role.AUTHOR), has_users=True)
