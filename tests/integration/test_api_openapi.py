@@ -119,6 +119,7 @@ EXPECTED = {
     "GET /api/v1/topics/{topic}",
     "GET /api/v1/pools", "GET /api/v1/pools/{name}", "PUT /api/v1/pools/{name}",
     "DELETE /api/v1/pools/{name}",
+    "GET /api/v1/quotas", "PUT /api/v1/quotas/{pattern}", "DELETE /api/v1/quotas/{pattern}",
 }  # fmt: skip
 
 

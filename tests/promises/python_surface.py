@@ -28,6 +28,7 @@ _GOTTEN = {
     "grampus.sdk.backfills": ("Backfills",),
     "grampus.sdk.kv": ("Keys", "OpResult", "TxnResult"),
     "grampus.sdk.pools": ("Pools",),
+    "grampus.sdk.quotas": ("Quotas",),
     "grampus.sdk.sessions": ("Lock", "Session"),
     "grampus.sdk.secrets": ("Connections", "Secrets"),
     "grampus.sdk.services": ("Service",),

@@ -33,6 +33,7 @@ GROUPS = {
     "server": Noun("commands.server", "Start a cluster server."),
     "cluster": Noun("commands.cluster", "Check, change, back up and restore a cluster."),
     "user": Noun("access.user", "Manage users and their roles."),
+    "quota": Noun("commands.quota", "Limit the slots, GPUs and priority of a team."),
     "token": Noun("access.token", "Create and revoke API tokens."),
     "audit": Noun("access.audit", "See who changed what."),
     "kv": Noun("kv.commands", "Read, write and watch keys, and hold locks."),
@@ -43,7 +44,7 @@ SECTIONS = {
     "Get started": "init up console login logout whoami import",
     "Workflows": "deploy workflow run schedule backfill event webhook alert secret connection pool",
     "Machine learning": "submit workbench notebook kernel experiment model service",
-    "Operate": "doctor worker server cluster user token audit kv config",
+    "Operate": "doctor worker server cluster user quota token audit kv config",
 }
 #: Other names that work too, by group. The help and the completion leave them out.
 ALIASES = {

@@ -34,6 +34,7 @@ from grampus.sdk.operations.schedules import ScheduleOperations
 from grampus.sdk.operations.starts import StartOperations
 from grampus.sdk.operations.tracking import TrackingOperations
 from grampus.sdk.pools import Pools
+from grampus.sdk.quotas import Quotas
 from grampus.sdk.secrets import Connections, Secrets
 from grampus.sdk.services import Service
 
@@ -127,6 +128,8 @@ class Client(
         self.backfills = Backfills(self._transport)
         #: Limits for the number of tasks that use something at once. See `Pools`.
         self.pools = Pools(self._transport)
+        #: Limits on the slots, GPUs and priority of teams. See `Quotas`.
+        self.quotas = Quotas(self._transport)
         #: The processes that run the cells of notes. See `Interpreters`.
         self.interpreters = Interpreters(self._transport)
         #: People and programs with their roles. See `Users`.

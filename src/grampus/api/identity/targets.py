@@ -8,6 +8,7 @@ from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.keys.join_token_commands import CreateReusableToken
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
+from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -45,6 +46,12 @@ def target_of(command: object) -> str:
             return f"{token.person} {token.kind} {token.label}".strip()
         case ReserveGroups() | UnreserveGroups():
             return f"{', '.join(command.groups)} for {', '.join(command.patterns) or 'anything'}"
+        case SetQuota():
+            limits = {"slots": command.slots, "gpus": command.gpus, "priority": command.priority}
+            changed = [f"{name}={limit}" for name, limit in limits.items() if limit is not None]
+            return " ".join([command.pattern, *changed])
+        case DeleteQuota():
+            return command.pattern
         case CreateReusableToken():
             return f"{command.token.id} reusable {command.group}".strip()
         case MoveNote():

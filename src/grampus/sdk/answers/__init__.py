@@ -47,6 +47,7 @@ from grampus.sdk.answers.models import (
 from grampus.sdk.answers.notes import Note, NoteChange, NoteInfo, NoteVersion, SavedNote
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
+from grampus.sdk.answers.quotas import QuotaInfo
 from grampus.sdk.answers.resources import (
     GpuInfo,
     Holder,
@@ -142,6 +143,7 @@ __all__ = [
     "PoolInfo",
     "Question",
     "QueuedTask",
+    "QuotaInfo",
     "Reason",
     "Replica",
     "Reservation",
