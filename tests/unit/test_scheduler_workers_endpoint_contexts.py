@@ -72,3 +72,10 @@ def test_only_a_spark_service_has_a_token_for_its_clients_and_replicas_share_it(
         contexts.make(Workflow("lake", (server,), service=Service()), "r3", 1).spark_token != first
     )
     assert contexts.make(Workflow("web", (TASK,), service=Service()), "r4", 1).spark_token == ""
+
+
+def test_a_node_that_listens_everywhere_is_reached_on_loopback() -> None:
+    for host, reached in ("0.0.0.0", "127.0.0.1"), ("[::]", "[::1]"), ("10.0.0.0", "10.0.0.0"):
+        keys = KeyQueries(Ledger(None).database)
+        contexts = EndpointContexts("token", keys, lambda host=host: f"https://{host}:1", lambda: 0)
+        assert contexts.make_access("r1", 42).servers == (f"https://{reached}:1",)

@@ -81,7 +81,8 @@ class EndpointContexts:
 
     def _read_servers(self) -> tuple[str, ...]:
         """Reads the list of servers. A lone node has none, so it returns its own URL."""
-        own = self._own_url()
+        # A node that listens on every address has a certificate for loopback, but not for these.
+        own = self._own_url().replace("//0.0.0.0:", "//127.0.0.1:").replace("//[::]:", "//[::1]:")
         scheme = own.partition(":")[0]
         page = self._keys.range(SERVERS, end_of_prefix(SERVERS), MAX_SERVERS)
         urls = api_urls((found.value for found in page.items), scheme)
