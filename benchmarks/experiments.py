@@ -120,7 +120,7 @@ def compare(name: str, servers: list[tuple[int, httpx.Client]], rounds: int) -> 
     assert [run["info"] for run in ours] == [run["info"] for run in theirs]
     times: dict[int, list[float]] = {pid: [] for pid, _ in servers}
     before = {pid: processor_time(pid) for pid in times}
-    for _ in range(rounds if len(ours) > 100 else rounds * 10):
+    for _ in range(rounds * 10 if "filter" in body else rounds):
         for pid, http in servers:
             begin = time.perf_counter()
             http.post("runs/search", json=body).raise_for_status()

@@ -27,6 +27,17 @@ CREATE TABLE IF NOT EXISTS grampus_age (id TEXT PRIMARY KEY, changed INTEGER);
 CREATE INDEX IF NOT EXISTS grampus_tags_by_job ON tags (value) WHERE key = 'grampus.run';
 CREATE TEMP TABLE changed (name TEXT, is_deleted INTEGER, row BLOB);
 """
+#: Without statistics, SQLite assumes that few runs share a key, and sorting by one takes quadratic
+#: time. These fixed ones describe 10,000 runs with 10 keys each.
+_STATISTICS = """
+ANALYZE sqlite_master;
+DELETE FROM sqlite_stat1;
+INSERT INTO sqlite_stat1 VALUES ('runs', 'sqlite_autoindex_runs_1', '10000 1');
+INSERT INTO sqlite_stat1
+SELECT tbl_name, name, CASE WHEN sql IS NULL THEN '100000 10000 1' ELSE '100000 10' END
+FROM sqlite_master WHERE type = 'index' AND tbl_name IN ('latest_metrics', 'params', 'tags');
+ANALYZE sqlite_master;
+"""
 _LOCAL_TABLES = ("alembic_version", "workspaces", "grampus_position")
 _KEPT_ANSWERS, _DUMPED_ROWS = 2_000, 100_000
 
@@ -59,7 +70,7 @@ class Database:
         self.sql = sql = sqlite3.connect(path, isolation_level=None, factory=_Connection)
         for setting in ("journal_mode = WAL", "synchronous = NORMAL", "cache_size = -65536"):
             sql.execute(f"PRAGMA {setting}")
-        sql.executescript(_OWN_TABLES)
+        sql.executescript(_OWN_TABLES + _STATISTICS)
         self._is_trial = False
         sql.create_function("is_trial", 0, lambda: self._is_trial)
         sql.create_function("pack", -1, lambda *values: msgpack.encode(values))
