@@ -1,12 +1,13 @@
 """The cluster's MLflow address on a real node, with MLflow's real client."""
 
 import json
+from contextlib import closing, suppress
 
 import httpx
 import pytest
 
 from grampus.sdk.http.discovery import running_nodes
-from tests.acceptance.node import Ground
+from tests.acceptance.node import Ground, until
 
 pytestmark = [pytest.mark.serving, pytest.mark.faults, pytest.mark.filterwarnings("ignore")]
 
@@ -280,6 +281,33 @@ def test_tasks_can_be_searched_by_any_name_after_their_runs_are_deleted(ground):
     assert (
         "metrics.m60" in ground.cli("experiment", "runs", "plain", "--sort", "metrics.mm60").stderr
     )
+
+
+@pytest.mark.peers
+@pytest.mark.workbench
+def test_a_notebook_is_connected(ground, laptop):
+    import websocket
+
+    from tests.integration.workbench_ground import Page
+
+    run = laptop.create_run("0").info.run_id
+    with ground.client() as client:
+        client.interpreters.start_workbench()
+        service = client.service("grampus.workbench")
+        service.wait(120)
+        api, headers = f"{service.url.rstrip('/')}/api", service.headers()
+    body = {"path": "n.ipynb", "name": "", "type": "notebook", "kernel": {"name": "python3"}}
+    session = httpx.post(f"{api}/sessions", json=body, headers=headers, timeout=120).json()
+
+    def connect():
+        with suppress(websocket.WebSocketBadStatusException):
+            return Page(f"ws{api[4:]}/kernels/{session['kernel']['id']}", headers)
+
+    with closing(until(connect, 120, every=0.5)) as page:
+        page.socket.settimeout(120)
+        page.run(f"import mlflow; mlflow.start_run('{run}'); mlflow.log_text('hi', 'a.txt')")
+        assert page.run("mlflow.artifacts.load_text(mlflow.get_artifact_uri('a.txt'))") == "'hi'"
+    assert [each.path for each in laptop.list_artifacts(run)] == ["a.txt"]
 
 
 CREATE = """

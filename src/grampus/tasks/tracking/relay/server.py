@@ -70,7 +70,7 @@ def connect_notebook(secrets: Mapping[str, str]) -> None:
     """Leads MLflow's client in child processes to the cluster, unless it has another address."""
     servers = Servers(os.environ)
     try:
-        if "MLFLOW_TRACKING_URI" in os.environ or not servers.have_mlflow(patience=2):
+        if "MLFLOW_TRACKING_URI" in os.environ or not servers.have_mlflow():
             return
     except MlflowError as error:
         print(f"MLflow isn't connected to the cluster: {error}", flush=True)

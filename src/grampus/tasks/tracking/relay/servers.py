@@ -29,12 +29,12 @@ class Servers:
         self._authority = environ.get("GRAMPUS_CA")
         self._turn = 0
 
-    def have_mlflow(self, patience: float = _PROBE_S) -> bool:
+    def have_mlflow(self) -> bool:
         """Raises MlflowError only if no server answers."""
         if not self._urls:
             return False
         try:
-            self.open("GET", STATUS_ROUTE, patience=patience).close()
+            self.open("GET", STATUS_ROUTE, patience=_PROBE_S).close()
         except MlflowError as error:
             if error.status == UNAVAILABLE:
                 raise
