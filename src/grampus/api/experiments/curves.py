@@ -79,7 +79,9 @@ async def drop_curves(backend: Backend, before: int) -> None:
 async def read_log_or_blob(backend: Backend, request: ReadLog) -> LogChunk:
     """Reads a log. A metrics stream that its worker can't provide comes from its blob."""
     key = request.session, request.n
-    hash = request.stream == "metrics" and await backend.reads.query(queries.find_stream, key)
+    hash = (
+        await backend.reads.query(queries.find_stream, key) if request.stream == "metrics" else ""
+    )
     if not hash:
         return await backend.read_log(request)
     with suppress(GrampusError):

@@ -8,11 +8,9 @@ import shutil
 import sys
 from asyncio.subprocess import PIPE, Process
 from contextlib import suppress
-from importlib import metadata
 from pathlib import Path
 
 from msgspec import msgpack
-from packaging.specifiers import SpecifierSet
 
 from grampus.errors import ServerUnreachable
 from grampus.experiments.messages import LENGTH, Message, Reply
@@ -30,6 +28,11 @@ _NEEDED = {
 
 
 def is_installed() -> bool:
+    # Imported here, so that they don't slow down a server's start.
+    from importlib import metadata
+
+    from packaging.specifiers import SpecifierSet
+
     try:
         return all(
             metadata.version(name) in SpecifierSet(versions) for name, versions in _NEEDED.items()

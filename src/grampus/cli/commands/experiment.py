@@ -75,7 +75,7 @@ def runs(
     \b
     Examples:
       grampus experiment runs churn --sort metrics.auc --desc
-      grampus experiment runs churn --filter "params.model = 'tree' and metrics.auc > 0.9"
+      grampus experiment runs churn --filter "metrics.auc > 0.9"
     """
     named = [column for column in (sort, *(show or ())) if column]
     for column in named:

@@ -34,8 +34,8 @@ def not_found(what: str) -> MlflowError:
     return MlflowError(
         404,
         "RESOURCE_DOES_NOT_EXIST",
-        f"{what} not found in this task. Grampus can't read or resume what other tasks have logged:"
-        " pass values as results, and models as files or with `models.add`",
+        f"{what} not found in this task. To read or resume what other tasks have logged, install"
+        " 'grampus[mlflow]' on the servers. Or pass values as results, and models as files",
     )
 
 
