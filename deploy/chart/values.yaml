@@ -15,7 +15,8 @@ servers:
     requests: {cpu: 500m, memory: 512Mi}
   nodeSelector: {}
   tolerations: []
-  # Settings, such as GRAMPUS_RETENTION: 90d
+  # Settings, such as GRAMPUS_RETENTION: 90d. To read a value from a Secret, write
+  # NAME: {valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}
   env: {}
   # Starts the pods without their servers, for `grampus cluster recover` and `restore`.
   maintenance: false
@@ -30,10 +31,13 @@ workerDefaults:
   # Above 0, KEDA scales the group between `replicas` and this number. It needs apiSecret.
   maxReplicas: 0
   drainSeconds: 3600
+  # With a limit for nvidia.com/gpu, the worker offers those GPUs to tasks.
   resources:
     limits: {cpu: 2, memory: 4Gi}
   nodeSelector: {}
   tolerations: []
+  # Written like servers.env. Tasks get these variables too, except for GRAMPUS_*. A group's `env`
+  # adds to this one.
   env: {}
   volumes: []
   volumeMounts: []

@@ -45,6 +45,13 @@ securityContext:
 
 {{- define "grampus.env" -}}
 {{- range $name, $value := . }}
+{{- if kindIs "map" $value }}
+- {name: {{ quote $name }}, valueFrom: {{ toJson $value.valueFrom }}}
+{{- else if kindIs "string" $value }}
 - {name: {{ quote $name }}, value: {{ quote $value }}}
+{{- else }}
+{{- /* Without toJson, Helm writes 1000000 as 1e+06. */}}
+- {name: {{ quote $name }}, value: {{ toJson $value | quote }}}
+{{- end }}
 {{- end }}
 {{- end }}

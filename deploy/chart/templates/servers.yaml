@@ -1,7 +1,4 @@
 {{- $servers := .Values.servers }}
-{{- if not (has (int $servers.replicas) (list 1 3 5)) }}
-{{- fail "servers.replicas must be 1, 3 or 5" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

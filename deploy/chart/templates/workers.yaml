@@ -1,10 +1,13 @@
 {{- range $group, $overrides := .Values.workers }}
 {{- $worker := deepCopy $.Values.workerDefaults }}
 {{- range $key, $value := $overrides }}
-{{- if not (hasKey $worker $key) }}
-{{- fail (printf "workers.%s.%s is unknown: see workerDefaults in values.yaml" $group $key) }}
+{{- if and (eq $key "env") $worker.env }}
+{{- range $variable, $content := $value }}
+{{- $_ := set $worker.env $variable $content }}
 {{- end }}
+{{- else }}
 {{- $_ := set $worker $key $value }}
+{{- end }}
 {{- end }}
 {{- $name := printf "%s-worker-%s" $.Release.Name ($group | lower | replace "_" "-") }}
 ---
@@ -42,6 +45,17 @@ spec:
             - --join={{ include "grampus.peers" $ }}
             - --secret-file=/secrets/worker/secret
             - --drain={{ int $worker.drainSeconds }}s
+            {{- $gpus := dig "resources" "limits" "nvidia.com/gpu" 0 $worker | int }}
+            {{- if and $gpus (not (hasKey $worker.env "GRAMPUS_GPUS")) }}
+            - --gpus=all
+            {{- end }}
+            {{- range $variable, $_ := $worker.env }}
+            {{- if eq $variable "GRAMPUS_PASS_ENV" }}
+            - --pass-env=$(GRAMPUS_PASS_ENV)
+            {{- else if not (hasPrefix "GRAMPUS_" $variable) }}
+            - --pass-env={{ $variable }}
+            {{- end }}
+            {{- end }}
           env:
             - {name: TMPDIR, value: /data}
             {{- include "grampus.env" $worker.env | indent 12 }}
