@@ -12,7 +12,9 @@ from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.scheduler.core.early_starts import may_start_early, start_early
 from grampus.scheduler.core.inputs import ReadyTask
 from grampus.scheduler.core.ready_queue import ReadyQueue
-from tests.scenarios.booking.test_booking_scenarios import Stage
+from grampus.scheduler.core.waiting_reasons.explain import explain
+from tests.flow_world import FlowWorld
+from tests.scenarios.booking.test_booking_scenarios import Stage, read, task_file
 
 GPU = "resources: {gpu: 1}"
 
@@ -161,6 +163,15 @@ def test_a_large_task_keeps_the_quota_unless_it_can_never_fit(size):
     for ended, started in (("a1", "a2"), ("a2", "a3")):
         cluster.do(f"end {ended}")
         assert cluster.running == started
+
+
+def test_a_map_keeps_to_its_quota_and_names_it():
+    world = FlowWorld(*read(task_file("w", "map: [1, 2, 3]")).tasks)
+    world.do(SetQuota(world.now, "w", 1, None, None))
+    world.decide(total=3)
+    assert len(world.attempts) == 1
+    (task,) = explain(world.scheduler, world.queries().run_status("r", None), world.now).tasks
+    assert [reason.code for reason in task.reasons] == ["elements", "quota"]
 
 
 def test_services_and_shares_of_gpus_count():

@@ -25,7 +25,6 @@ _ORIGIN = """
 SELECT r.workflow, s.user FROM run r
 LEFT JOIN version_scope s ON s.workflow = r.workflow AND s.version = r.version WHERE r.id = ?
 """
-_CHANGE_RULES = frozenset((AccessChanged, QuotaChanged))
 
 
 class OwnerLoader:
@@ -50,7 +49,7 @@ class OwnerLoader:
             elif type(each) is StateLoaded:
                 runs = [task.run for task in each.ready] + [attempt.run for attempt in each.live]
                 self._runs, self._rules, may_differ = dict.fromkeys(runs), TeamRules(), True
-            elif type(each) in _CHANGE_RULES:
+            elif type(each) is AccessChanged or type(each) is QuotaChanged:
                 may_differ = True
             result.append(each)
         if may_differ and (rules := self._read_rules()) != self._rules:

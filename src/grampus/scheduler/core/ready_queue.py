@@ -265,6 +265,9 @@ class ReadyQueue:
         known = self._entries.get((run, index))
         return None if known is None else known[1]
 
+    def of_run(self, run: str) -> Iterator[ReadyTask]:
+        return (self._entries[run, index][1] for index in self._by_run.get(run, ()))
+
     def count_ahead(self, task: ReadyTask) -> tuple[int, int]:
         """Returns how many tasks are before this one in its group or pools, and how many of them
         have a higher priority. Tasks of other owners at its own priority are left out."""

@@ -23,6 +23,7 @@ from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.booked import describe_members, gives_way, member_name
 from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_again
 from grampus.scheduler.core.waiting_reasons.placement import explain_placement, is_retrying
+from grampus.scheduler.core.waiting_reasons.teams import explain_next_element
 from grampus.scheduler.core.waiting_reasons.workers import MAX_NAMES, cannot_start, plural
 
 #: Maximum number of tasks whose position in the queue is counted.
@@ -163,6 +164,8 @@ def _explain_open_task(
         yield Reason(code="call", text=f"the workflow function hasn't called {task.name} yet")
     elif task.state == TaskState.RUNNING and task.elements is not None:
         yield _elements(task.elements)
+        if scheduler is not None:
+            yield from explain_next_element(scheduler, status.run.id, task.index, now)
     elif task.state == TaskState.RUNNING and task.sub_run is not None:
         yield _waits_for_run(task, task.sub_run)
     elif task.state == TaskState.RUNNING:

@@ -4,11 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.flow.elements import task_index
 from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.ledger.runs.reason_codes import Reason
 from grampus.scheduler.core.inputs import ReadyTask
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.workers import plural
+
+
+def explain_next_element(scheduler: Scheduler, run: str, index: int, now: int) -> Iterator[Reason]:
+    """Explains the first waiting element of a `map`."""
+    for task in scheduler.queue.of_run(run):
+        if task_index(task.index) == index and not task.is_delayed(now):
+            yield from waits_for_quota(scheduler, task)
+            yield from takes_turns(scheduler, task)
+            return
 
 
 def waits_for_quota(scheduler: Scheduler, task: ReadyTask) -> Iterator[Reason]:
