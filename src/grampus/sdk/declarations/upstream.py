@@ -54,6 +54,8 @@ def default(output: Any, value: Any) -> Any:
 
     In templates, use the filter: `{{ tasks.enrich.output | default([]) }}`.
     """
+    from grampus.sdk.tracing.recorder import changes_as_json
+
     trace = _trace("default")
     if isinstance(output, Unknown) or isinstance(value, Unknown):
         return Unknown(trace, UNKNOWN)
@@ -61,11 +63,22 @@ def default(output: Any, value: Any) -> Any:
     if not isinstance(output, Output) or owner_of(output) is not trace:
         allowed = "what a task of this workflow returned, and a value"
         trace.add_problem(None, "default() is for outputs of tasks", output, allowed)
+    elif trace.strictness == "exact" and changes_as_json(value):
+        return _computed_default(trace, output, value)
     elif text is None:
         trace.add_problem(None, "default() needs a JSON-serializable value", value)
     else:
         return Replaced(trace, f"{expression_of(output)} | default({text})")
     return Unknown(trace, UNKNOWN)
+
+
+def _computed_default(trace: Trace, output: Output, value: object) -> Reference:
+    """Returns `default(output, value)` as an expression, which preserves the type of `value`."""
+    or_none = Replaced(trace, f"{expression_of(output)} | default(none)")
+    or_true = Replaced(trace, f"{expression_of(output)} | default(true)")
+    # No result is both None and True.
+    tests = trace.record("is_", or_none, None), trace.record("is_", or_true, True)
+    return trace.record("if", trace.record("and", *tests), value, or_none)
 
 
 def failed(*tasks: Any) -> Any:

@@ -67,18 +67,27 @@ class AddedTasks:
     def before(self, consumer: Task, options: Mapping[str, Any]) -> None:
         """Puts the pending tasks into the graph. They are skipped whenever `consumer` is."""
         for task, field in self._pending:
-            if consumer.cleanup or consumer.failed or consumer.ended:
-                self._trace.add_problem(
-                    field,
-                    "this value needs a task of its own, which wouldn't run after a failure. Pass"
-                    " the original value, or use a {{ template }}",
-                )
+            self._check_failures(task, consumer, field)
             when = None if field == f"tasks.{consumer.name}.when" else consumer.when
             task = replace(task, when=when, after=consumer.after, either=consumer.either)
+            task = replace(task, failed=consumer.failed, ended=consumer.ended)
             self._trace.tasks.append(self._placed(task, consumer))
         self._pending.clear()
         if isinstance(consumer.action, Python):
             self._producers[consumer.name] = consumer, [options.get(name) for name in _ENVIRONMENT]
+
+    def _check_failures(self, task: Task, consumer: Task, field: str) -> None:
+        """Refuses a value that `task` can't compute in every case in which `consumer` runs."""
+        if consumer.cleanup:
+            self._trace.add_problem(
+                field,
+                "this value needs a task of its own, which wouldn't run after a failure. Pass the"
+                " original value and use it inside the cleanup task, or write a {{ template }}",
+            )
+        unsure = {name for group in (*consumer.failed, *consumer.ended) for name in group}
+        for name in sorted(unsure.intersection(references_of(task).needed)):
+            text = f"`{name}` may end without a result. Give it a fallback: default(result, None)"
+            self._trace.add_problem(field, text)
 
     def finish(self) -> None:
         """Puts the tasks that build models in front of all others."""

@@ -44,10 +44,12 @@ def needs_python(operator: str, *operands: object) -> bool:
     if any(isinstance(each, Condition) and each.needs_python for each in used):
         return True
     values = [each for each in used if not isinstance(each, Condition)]
-    if operator in ("and", "or", "not"):
-        # On anything but booleans, `&`, `|` and `~` are bitwise.
+    if operator in ("and", "or", "not", "bool"):
+        # On anything but booleans, `&`, `|` and `~` are bitwise, and a template has no answer.
         values = [each for each in values if isinstance(each, ParamRef) or _is_result(each)]
         return any(_hint(each) is not bool for each in values)
+    if any(_is_result(each) and _reads_attribute(each) for each in values):
+        return True
     if operator not in ("==", "!=") and any(_types(each) <= {int, float} for each in operands):
         return False
     return any(_is_result(each) and not all(map(_is_scalar, _types(each))) for each in values)
@@ -58,6 +60,14 @@ def _is_result(value: Reference) -> bool:
     tasks = references(f"{{{{ {expression_of(value)} }}}}")
     names = {*tasks.outputs, *(name for group in tasks.either for name in group)}
     return any(name in trace_of(value).functions for name in names)
+
+
+def _reads_attribute(value: Reference) -> bool:
+    """Returns True for a value such as `frame.shape[0]`, which the JSON of a result may lack."""
+    tree = value._tree
+    while tree and tree[0] == "getitem":
+        tree = tree[1]
+    return tree is not None and tree[:1] == ["attribute"]
 
 
 def _is_scalar(kind: Any) -> bool:

@@ -109,6 +109,11 @@ def needs_expression(
     return False
 
 
+def changes_as_json(value: object) -> bool:
+    """Returns True if JSON doesn't preserve `value`."""
+    return any(_changed_types(value)) or not all(map(_is_sendable, values_in(value)))
+
+
 def _is_sendable(value: object) -> bool:
     if isinstance(value, Reference):
         return not isinstance(value, Computed | Condition)

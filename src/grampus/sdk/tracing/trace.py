@@ -333,7 +333,7 @@ class Trace:
             if isinstance(items, Computed):
                 items = self.record("list", items)
             raw["map"] = self.encode(items, f"{field}.map", function is None)
-        if isinstance(raw.get("when"), Condition) and raw["when"].needs_python:
+        if self._is_python_condition(raw.get("when"), is_cleanup=cleanup is not None):
             self.conditions[name] = self.template_of(raw["when"], f"{field}.when")
         if name in self.conditions or isinstance(raw.get("when"), Computed):
             raw["when"] = self.record("bool", raw.get("when"))
@@ -372,6 +372,14 @@ class Trace:
             if function is not None:
                 self.functions[name] = function
         return Output(self, f"tasks.{name}.output")
+
+    def _is_python_condition(self, when: object, *, is_cleanup: bool) -> bool:
+        """Returns True if a task has to evaluate `when`, although it has a template."""
+        if isinstance(when, Condition):
+            return when.needs_python
+        if is_cleanup or not isinstance(when, Reference) or isinstance(when, Computed | Unknown):
+            return False
+        return self.needs_python("bool", when)
 
     def _after(self, after: object, field: str) -> dict[str, tuple[Any, ...]]:
         """Returns the fields of `Task` for the option `after`: one or a list of tasks, or what
