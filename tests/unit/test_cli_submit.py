@@ -34,6 +34,7 @@ def test_ignored_hidden_and_linked_files_stay_here(tmp_path):
     sent = sent_files.select(folder, [], [])
     assert sorted(sent.sizes) == ["lib/keep.log", "lib/m.py", "train.py"]
     remarks = list(sent.remarks(["python", "./train.py", "lib", "--config=out/cfg.json"]))
+    assert remarks.pop(0).startswith("git cannot read")
     assert remarks[0].endswith("not sent: data")
     assert remarks[1].endswith("only with --include: .env")
     assert "names out/cfg.json, which" in remarks[2]

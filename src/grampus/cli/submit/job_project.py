@@ -20,6 +20,7 @@ from grampus.domain.definition.project_lines import (
 )
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import UsageError
+from grampus.sdk.checkout.file_rule import FileRule
 from grampus.sdk.checkout.git import read_checkout
 from grampus.sdk.tracing.uv_projects import is_package, local_paths, reader_of, workspace_lock
 from grampus.system.portable import normal_name
@@ -36,6 +37,10 @@ def with_packages(
         if LOCK in sent.sizes:
             requires = [LOCK]
             notes.append(f"installing {LOCK}; to use the worker's packages, add --exclude {LOCK}")
+        elif (sent.folder / LOCK).is_file() and FileRule(sent.folder).is_ignored(
+            sent.folder / LOCK
+        ):
+            notes.append(f"git ignores {LOCK}: to install it, add --include {LOCK}")
         elif lock := workspace_lock(sent.folder):
             notes.append(f"{lock} isn't used: to install it, submit from its folder")
         elif is_package(sent.folder):

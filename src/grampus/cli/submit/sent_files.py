@@ -12,8 +12,8 @@ from pathlib import Path
 
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule, is_hidden, listed, patterns
-from grampus.sdk.checkout.git import absent_paths, find_repository, version_files
-from grampus.sdk.loading.bundle import PROJECT_LIMIT, pack
+from grampus.sdk.checkout.git import absent_paths, check_repository, find_repository, version_files
+from grampus.sdk.loading.bundle import PROJECT_LIMIT, is_lfs_pointer, pack
 from grampus.sdk.loading.project.file import read_project_file
 from grampus.system.portable import normal_name
 from grampus.system.project_root import find_root
@@ -38,6 +38,12 @@ class SentFiles:
         """Yields what the job may miss."""
         if self.folder is None:
             return
+        try:
+            yield from check_repository(self.folder)
+        except UsageError as error:
+            yield str(error)
+        if pointers := [name for name in self.sizes if is_lfs_pointer(self.folder / name)]:
+            yield f"these files are only pointers until you run `git lfs pull`: {listed(pointers)}"
         if self.links:
             yield f"these links are not sent: {listed(self.links)}"
         if hidden := [name for name in self.sizes if is_hidden(name)]:

@@ -167,10 +167,19 @@ class FileRule:
                     path.is_file() and path.resolve().is_relative_to(real_root)
                 ):
                     found.links.append(name)
+                elif self._links_to_private(path, real_root) and not wanted.match_file(name):
+                    found.withheld.append(name)
                 elif path.is_file():
                     found.sizes[name] = path.stat().st_size
         found.is_complete = not todo
         return found
+
+    def _links_to_private(self, path: Path, real_root: Path) -> bool:
+        """A link is sent as a copy of its target, so it must not expose one that stays here."""
+        if not path.is_symlink():
+            return False
+        target = path.resolve().relative_to(real_root)
+        return _CREDENTIALS.match_file(target.as_posix()) or self.is_private(self.root / target)
 
     def _is_generated(self, path: Path) -> bool:
         if path.name in (".git", "__pycache__") or path.suffix in (".pyc", ".pyo"):

@@ -95,7 +95,8 @@ def read_checkout(folder: Path) -> Checkout:
     branch = current_branch(folder) or next(
         filter(None, map(os.environ.get, _BRANCH_VARIABLES)), ""
     )
-    changes = _git(folder, "status", "--porcelain", "-z", "--untracked-files=normal", "--", ".")
+    options = ("--porcelain", "-z", "--untracked-files=normal", "--ignore-submodules=none")
+    changes = _git(folder, "status", *options, "--", ".")
     return Checkout(
         commit=commit, branch=_clean(branch), author=_clean(author), message=_clean(message),
         committed_at=int(seconds) * 1000 if seconds.isdigit() and len(seconds) < 12 else None,

@@ -106,9 +106,17 @@ def pack(
         return None, [Problem(f"the bundle is too large: {_ADVICE}", at)]
     if project and _LFS_POINTER in data:
         text = "is only a Git LFS pointer: run `git lfs pull`, or add it to `exclude`"
-        pointers = [name for name in chosen if chosen[name].read_bytes().startswith(_LFS_POINTER)]
+        pointers = [name for name in chosen if is_lfs_pointer(chosen[name])]
         problems += [Problem(f"{name} {text}", at) for name in pointers]
     return (None, problems) if problems else (data, [])
+
+
+def is_lfs_pointer(path: Path) -> bool:
+    try:
+        with path.open("rb") as file:
+            return file.read(len(_LFS_POINTER)) == _LFS_POINTER
+    except OSError:
+        return False  # `pack` reports a file that can't be read.
 
 
 def _is_utf8(name: str) -> bool:
