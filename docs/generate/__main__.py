@@ -4,10 +4,12 @@ import difflib
 import sys
 
 from docs.generate import DOCS, PAGES, render
+from docs.generate.workflow_file import schema_descriptions
 
 changes: list[str] = []
-for page in PAGES:
-    text = render(page)
+texts = {page: render(page) for page in PAGES}
+texts["../src/grampus/sdk/loading/yaml/descriptions.json"] = schema_descriptions()
+for page, text in texts.items():
     if sys.argv[1:] == ["--check"]:
         old = (DOCS / page).read_text(encoding="utf-8")
         changes += difflib.unified_diff(old.splitlines(True), text.splitlines(True), page, page)

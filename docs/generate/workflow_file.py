@@ -5,6 +5,8 @@ error."""
 
 from __future__ import annotations
 
+import json
+import re
 import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -57,6 +59,17 @@ def lines() -> Iterator[str]:
         if section == "task":
             yield f"\nThe options that you can put in `defaults` are {_code(list(file._DEFAULTS))}."
     yield f"\n{texts['end'].strip()}"
+
+
+def schema_descriptions() -> str:
+    """Returns the descriptions for the JSON Schema, without their links into the manual."""
+    texts = tomllib.loads(_TEXTS.read_text(encoding="utf-8"))
+    link = re.compile(r"\[([^\]]+)\]\([^)]+\)")
+    found = {}
+    for section, table in _TABLES.items():
+        described = texts["task"] | texts[section]
+        found[section] = {name: link.sub(r"\1", described[name]) for name in sorted(table)}
+    return json.dumps(found, indent=2) + "\n"
 
 
 def _code(names: list[str]) -> str:
