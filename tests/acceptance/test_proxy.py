@@ -1,5 +1,6 @@
 """The manual's recipe for a reverse proxy works with real nginx. Only names and ports differ."""
 
+import contextlib
 import os
 import re
 import ssl
@@ -10,7 +11,8 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
-from tests.acceptance.node import Ground
+from tests.acceptance.cluster import Site
+from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
 from tests.requirements import chromium
 
@@ -27,8 +29,8 @@ uwsgi_temp_path t; scgi_temp_path t;
 """
 
 
-def block(kind, changes):
-    text = re.search(rf"```{kind}\n(.*?)```", PAGE, re.DOTALL)[1]
+def block(kind, changes, index=0):
+    text = re.findall(rf"```{kind}\n(.*?)```", PAGE, re.DOTALL)[index]
     return re.sub("|".join(changes), lambda found: changes[found[0]], text)
 
 
@@ -86,6 +88,28 @@ def test_uploads_streams_and_escaped_paths_pass(laptop, tmp_path):
     said(laptop, "kv", "put", "/a//b c", "kept")
     assert said(laptop, "kv", "get", "/a//b c") == "kept"
     assert laptop.cli("kv", "get", "/a/b c").returncode
+
+
+@pytest.mark.raft
+def test_a_proxy_verifies_a_cluster_and_can_keep_the_path(tmp_path):
+    site = Site(tmp_path, "ab")
+    server, public, data = site.address("a"), site.address("b"), site.folder_of("a")
+    url = site.env["GRAMPUS_URL"] = f"http://{public}/ops/grampus"
+    rules = block("nginx", {"/etc/nginx": str(data / "tls")}, index=1)
+    rules += f"server {{ listen {public}; location /ops/ {{ proxy_pass https://{server}; }} }}"
+    site.write("nginx.conf", NGINX % rules)
+    with contextlib.ExitStack() as stack:
+        stack.callback(site.end)
+        secret = str(site.write("secret", "s" * 32))
+        site.launch("a", "--peers", server, "--secret-file", secret).ready(pattern="ready .*\n")
+        command = ["nginx", "-p", tmp_path, "-e", "stderr", "-c", "nginx.conf"]
+        stack.callback(stack.enter_context(subprocess.Popen(command)).terminate)
+        until((tmp_path / "nginx.pid").exists)
+        assert httpx.get(f"{url}/", timeout=60).status_code == 200
+        assert httpx.get(f"{url}/api/v1/runs", timeout=60).status_code == 401
+        options = ["--server", url, "--token-file", str(data / "token")]
+        said(site, *options, "kv", "put", "/a//b c", "kept")
+        assert said(site, *options, "kv", "get", "/a//b c") == "kept"
 
 
 @pytest.mark.browser

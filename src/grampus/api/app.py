@@ -25,6 +25,7 @@ from grampus.api.experiments.curves import read_log_or_blob
 from grampus.api.experiments.journal import Journal
 from grampus.api.http.compression import Compression
 from grampus.api.http.head_requests import HeadRequests
+from grampus.api.http.public_path import PublicPath, removable_prefix
 from grampus.api.http.request_guard import (
     HOOKS,
     OPEN_PATHS,
@@ -239,6 +240,7 @@ def create_app(
     check_rules(app.routes)
     files.add_pages(app)
     console_paths = add_console(app, read_files())
+    url = backend.url if isinstance(backend, Backend) else None
     app.add_middleware(OnBehalf, backend=backend, directory=directory, authenticator=authenticator)
     app.add_middleware(RequestSenders)
     app.add_middleware(Compression)
@@ -247,11 +249,13 @@ def create_app(
         RequestGuard,
         authenticate=authenticator.authenticate,
         now=clock.now,
-        hosts=allowed_hosts(listen, backend.url if isinstance(backend, Backend) else None),
+        hosts=allowed_hosts(listen, url),
         cluster=cluster_id,
         open_paths=OPEN_PATHS | console_paths,
         refusals=app.state.shared.refusals,
     )
+    if prefix := removable_prefix(url, (getattr(route, "path", "") for route in app.routes)):
+        app.add_middleware(PublicPath, prefix=prefix)
     return app
 
 
