@@ -85,8 +85,13 @@ def test_servers_found_one_cluster_and_replace_an_emptied_one(site):
     worker = site.batch_worker("w")
     for node in [site.peer(name) for name in "ba"]:
         says(node, "only when all peers respond")
+    with socket.create_connection(("127.0.0.1", site.ports["a"] + 1)) as plain:
+        distrusting = f"127.0.0.1:{plain.getsockname()[1]} closed"
+        with pytest.raises(ssl.SSLCertVerificationError):
+            ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
     refuses(site.peer("c", "wrong"), "the secrets differ")
     before = site.assemble("c")
+    assert distrusting not in site.servers["a"].said()
     worker.ready(pattern="ready w\n")
     context = ssl.create_default_context(cafile=site.folder_of("a") / "tls/ca.pem")
     with socket.create_connection(("127.0.0.1", site.ports["b"])) as plain:

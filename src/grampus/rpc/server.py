@@ -169,6 +169,7 @@ class Server(Generic[M]):
         max_connections: int = 1024,
         max_unidentified: int = 64,
         tls: Tls | None = None,
+        log_failed_handshakes: bool = True,
     ) -> None:
         self._codec = codec
         self._handler = handler
@@ -179,6 +180,7 @@ class Server(Generic[M]):
         self._hello_timeout = hello_timeout
         self._max_unidentified = max_unidentified
         self._tls = tls
+        self._log_failed_handshakes = log_failed_handshakes
         self._server: asyncio.Server | None = None
         self._socket: socket.socket | None = None
         self._handshakes: Handshakes | None = None
@@ -223,6 +225,7 @@ class Server(Generic[M]):
         self._handshakes = Handshakes(
             sock, tls.server, self._connection, self._tasks,
             timeout=self._hello_timeout, linger=LINGER_S, max_handshakes=self._max_unidentified,
+            log_failures=self._log_failed_handshakes,
         )  # fmt: skip
         self._handshakes.start()
 

@@ -5,13 +5,17 @@ from __future__ import annotations
 import os
 import ssl
 
+_FOREIGN = (
+    "its certificate was issued by another authority: it is not a node of this cluster, or hasn't"
+    " joined it yet"
+)
 #: Explanations by OpenSSL's code, for certificates that this process rejected.
 _VERIFY = {
     9: "its certificate is not valid yet: are the clocks of both machines right?",
     10: "its certificate has expired",
-    18: "its certificate was issued by another authority: it is not a node of this cluster",
-    19: "its certificate was issued by another authority: it is not a node of this cluster",
-    20: "its certificate was issued by another authority: it is not a node of this cluster",
+    18: _FOREIGN,
+    19: _FOREIGN,
+    20: _FOREIGN,
     26: "its certificate is not for this purpose: that of a worker cannot be used by a server",
 }
 #: Explanations by OpenSSL's name of the error, in this process or, reported by an alert, in the
@@ -50,7 +54,10 @@ def tls_fault(error: OSError) -> str:
         reason = error.reason or ""
         return _REASONS.get(reason, f"TLS failed: {reason.replace('_', ' ').lower() or error}")
     if isinstance(error, ConnectionResetError):
-        return "it ended the TLS handshake; if this always happens, does it support TLS 1.3?"
+        return (
+            "it ended the TLS handshake, and may be restarting; if this always happens, does it"
+            " support TLS 1.3?"
+        )
     if isinstance(error, ConnectionAbortedError):
         return "the TLS handshake took too long: does it support TLS?"
     return os.strerror(error.errno) if error.errno else str(error)

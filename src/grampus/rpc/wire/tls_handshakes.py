@@ -58,6 +58,7 @@ class Handshakes:
         timeout: float,
         linger: float,
         max_handshakes: int,
+        log_failures: bool = True,
     ) -> None:
         self._listener = listener
         self._context = context
@@ -65,6 +66,7 @@ class Handshakes:
         self._tasks = tasks
         self._timeout = timeout
         self._linger = linger
+        self._log_failures = log_failures
         self._max_handshakes = max_handshakes
         self._loop = asyncio.get_running_loop()
         self._under_way: dict[asyncio.Task[None], socket.socket] = {}
@@ -205,7 +207,7 @@ class Handshakes:
                 ssl_shutdown_timeout=self._linger,
             )
         except OSError as error:
-            if not self._closed:
+            if self._log_failures and not self._closed:
                 log.warning(
                     "connection to %s closed in the TLS handshake: %s", peer, client_fault(error)
                 )

@@ -44,9 +44,10 @@ class Lobby(ResponsesOnly[Message]):
     async def listening(self, listen: Listen, tls: Tls | None) -> AsyncIterator[None]:
         try:
             async with asyncio.TaskGroup() as tasks:
+                # Members keep trying this address, and reject its temporary certificate.
                 server = Server(
                     Codec[Message](Message), self, self._greet, tasks, on_opened=_close_later,
-                    tls=tls,
+                    tls=tls, log_failed_handshakes=False,
                 )  # fmt: skip
                 await server.start(listen.host, listen.node_port)
                 try:
