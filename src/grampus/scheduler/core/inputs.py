@@ -16,8 +16,10 @@ from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH
 from grampus.domain.training.booking import Booking, Gpu, Restart
 from grampus.domain.workflow import PoolClaim
+from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import Preempt, StartBooked
 from grampus.ledger.pools.events import PoolChanged
+from grampus.ledger.quotas.events import QuotaChanged
 from grampus.ledger.runs.commands import (
     ExpireRun,
     GrantLeases,
@@ -438,6 +440,8 @@ class Stopping(Struct, frozen=True):
 SchedulerInput = (
     AnyEvent
     | PoolChanged
+    | AccessChanged
+    | QuotaChanged
     | StateLoaded
     | RunLoaded
     | TeamsLoaded
