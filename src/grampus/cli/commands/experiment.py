@@ -56,7 +56,9 @@ def env(connect: Connect) -> None:
 def runs(
     connect: Connect,
     name: Annotated[str, typer.Argument(metavar="NAME", help="The experiment, or a workflow.")],
-    filter: Annotated[str, typer.Option("--filter", help="A condition in MLflow's syntax.")] = "",
+    filter: Annotated[
+        str, typer.Option("--filter", metavar="CONDITION", help="A condition in MLflow's syntax.")
+    ] = "",
     sort: Annotated[
         str, typer.Option("--sort", metavar="COLUMN", help="Sort by it, such as metrics.loss.")
     ] = "",
@@ -65,7 +67,9 @@ def runs(
         list[str] | None,
         typer.Option("--show", metavar="COLUMN", help="Show this column. Repeatable."),
     ] = None,
-    limit: Annotated[int, typer.Option("--limit", min=1, help="How many runs to list.")] = 50,
+    limit: Annotated[
+        int, typer.Option("--limit", metavar="N", min=1, help="How many runs to list.")
+    ] = 50,
     output: Output = Format.text,
 ) -> None:
     """Filter and sort the runs of an experiment.
