@@ -75,6 +75,8 @@ def multiply(rows: Path, factor: int) -> None:
 def own_server(rows: Path, folder: Path) -> Iterator[tuple[int, httpx.Client]]:
     with closing(sqlite3.connect(rows)) as db:
         db.execute("VACUUM INTO ?", (f"{folder}/own.db",))
+    with closing(sqlite3.connect(folder / "own.db")) as db, db:
+        db.execute("DELETE FROM sqlite_stat1")  # A database that MLflow creates has no statistics.
     (port,) = free_ports(1)
     command = [sys.executable, "-m", "mlflow", "server", "--workers", "1", "--port", str(port)]
     process = subprocess.Popen(
