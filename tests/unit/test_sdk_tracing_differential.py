@@ -165,6 +165,7 @@ def test_a_value_with_two_names_isnt_updated(tmp_path: Path, target, first, symb
         "show.options(when=make((1,)) == (1,))(1); show.options(when=make([1]) == (1,))(2)",
         "show.options(when=make(Decimal('1.0')) == Decimal('1.00'))(1)",
         "show.options(when=make(10) > Decimal(9))(1)",
+        "show.options(when=make(Decimal('0.1')) >= 0.1)(1)",
         "show.options(when=make(day) == '2026-01-02')(1); show.options(when=make(mode) != 'a')(2)",
         "show.options(when=make({'p': root})['p'] == '/data')(1)",
         "show.options(when=make((1,)) == [1])(1)",

@@ -50,7 +50,7 @@ def needs_python(operator: str, *operands: object) -> bool:
         return any(_hint(each) is not bool for each in values)
     if any(_is_result(each) and _reads_attribute(each) for each in values):
         return True
-    if operator not in ("==", "!=") and any(_types(each) <= {int, float} for each in operands):
+    if operator not in ("==", "!=") and any(_types(each) == {int} for each in operands):
         return False
     return any(_is_result(each) and not all(map(_is_scalar, _types(each))) for each in values)
 
