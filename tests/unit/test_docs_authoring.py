@@ -53,7 +53,7 @@ def test_the_workflow_of_the_readme_loads(tmp_path: Path) -> None:
     (tmp_path / "hello.py").write_text(block)
     (loaded,) = load(tmp_path / "hello.py")
     after = {task.name: task.after for task in loaded.workflow.tasks}
-    assert after["total"] == ("count", "count_2", "count_3", "count_4")
+    assert after["total"] == ("extract",)
     assert after["say"] == ("total",)
 
 
