@@ -3,6 +3,7 @@
 import signal
 
 import httpx
+import psutil
 import pytest
 
 from grampus.domain.run import RunState
@@ -102,3 +103,18 @@ def test_a_wrong_group_and_a_revoked_token_are_refused(ground):
         client.revoke_token(newest.id)
         code, said = launch(ground).ended()
         assert (code, "has been removed" in said) == (4, True), said
+
+
+def test_the_replicas_of_a_killed_worker_end(ground):
+    begun = ground.folder / "replica.begun"
+    text = f"service: orphan\ngroup: apps\nshell: touch {begun}; sleep 600\n"
+    (ground.folder / "apps").mkdir()
+    with ground.client() as client:
+        client.apply(ground.write("apps/orphan.yaml", text))
+        ground.env["GRAMPUS_JOIN_TOKEN"] = client.reusable_join_token("apps").token
+    worker = launch(ground)
+    until(begun.exists)
+    descendants = psutil.Process(worker.process.pid).children(recursive=True)
+    assert descendants
+    worker.process.kill()
+    until(lambda: not {each.pid for each in descendants} & set(ground.processes()))

@@ -215,6 +215,7 @@ class Worker:
             self._on_notices,
             lambda: self._handle_inputs(WardenLost()),
             offer.cgroup,
+            ephemeral=ephemeral,
         )
         self._health_checks = HealthChecks(self._start_task, self._handle_inputs, self._clock.ticks)
         times = LogTimes(folder / "attempts")

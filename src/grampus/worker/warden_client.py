@@ -101,6 +101,7 @@ class WardenClient(asyncio.Protocol):
         python: str = sys.executable,
         containment: str = "auto",
         cgroup: str = "auto",
+        ephemeral: bool = False,
         output_cap: int = DEFAULT_CAP,
         ready_timeout: float = 30.0,
     ) -> Self:
@@ -116,6 +117,8 @@ class WardenClient(asyncio.Protocol):
         command += ["--slots", str(slots), "--containment", containment]
         command += ["--cgroup", cgroup, "--output-cap", str(output_cap)]
         command += ["--parent", str(os.getpid())]
+        if ephemeral:
+            command.append("--ephemeral")
         client = cls(_ChildProcess(_spawn(command, path)), on_notices, on_gone)
         try:
             async with asyncio.timeout(ready_timeout):

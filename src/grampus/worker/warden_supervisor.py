@@ -51,6 +51,7 @@ class WardenSupervisor:
         on_notices: Callable[[list[WardenNotice]], None],
         on_lost: Callable[[], None],
         cgroup: str = "auto",
+        ephemeral: bool = False,
     ) -> None:
         """`journal_state` returns the sum of the journal entries. `on_notices` gets the notices of
         the warden; `on_lost` is called when the warden is gone. `cgroup` is the setting of that
@@ -67,6 +68,7 @@ class WardenSupervisor:
         self._journal_state = journal_state
         self._on_notices = on_notices
         self._on_lost = on_lost
+        self._is_ephemeral = ephemeral
         self._gone = asyncio.Event()
 
     async def start(self) -> None:
@@ -81,7 +83,7 @@ class WardenSupervisor:
             slots = self.identity.slots
             client = await WardenClient.start(
                 self._folder, slots, self._on_notices, self._gone.set,
-                containment=self._containment, cgroup=self._cgroup,
+                containment=self._containment, cgroup=self._cgroup, ephemeral=self._is_ephemeral,
             )  # fmt: skip
         self.warden, self.is_replacing = client, False
         if client.definitions < DEFINITIONS_VERSION:

@@ -90,7 +90,12 @@ def simulated(world: World, machine: FindMachine, invariants: NodeInvariants) ->
 
         @classmethod
         async def start(
-            cls, _: Any, *args: Any, containment: str = "", cgroup: str = ""
+            cls,
+            _: Any,
+            *args: Any,
+            containment: str = "",
+            cgroup: str = "",
+            ephemeral: bool = False,
         ) -> SimWardenClient:
             return await SimWardenClient.start(machine(), *args)
 

@@ -128,7 +128,7 @@ class WardenAttempts:
         )  # fmt: skip
         self._reuse_pool = ReusePool(len(slots), attempts, cap, instance)
 
-    def run(self, signals: socket.socket, parent: int | None) -> None:
+    def run(self, signals: socket.socket, parent: int | None, is_ephemeral: bool) -> None:
         """Runs the event loop until the end of the warden. `signals` gets a byte for each
         signal. `parent` is the process ID of the worker that has started it."""
         if isinstance(self._containment, PidNamespace):
@@ -143,6 +143,8 @@ class WardenAttempts:
             self._stop(0, "its worker died during the start")
         self._loop.add_reader(signals.fileno(), lambda: self._on_signal(signals))
         self._loop.call_later(_HOUSEKEEPING_INTERVAL_MS, self._do_housekeeping)
+        if is_ephemeral and parent is not None:
+            self._watch_ephemeral_worker(parent)
         wait: int | None = None
         while not (self._stopping and not self._running):
             if self._fence.has_leases or self._queue:
@@ -512,6 +514,17 @@ class WardenAttempts:
             self._start_error = ""
             log("attempts can be started again")
             self._server.send(Trouble(""))
+
+    def _watch_ephemeral_worker(self, pid: int) -> None:
+        """Stops after the worker's death, because no other worker will ever end its endpoints.
+        Tasks first finish or lose their leases."""
+        has_tasks = any(slot.launch and slot.launch.slots for slot in self._running.values())
+        if os.getppid() == pid or has_tasks:
+            self._loop.call_later(
+                _HOUSEKEEPING_INTERVAL_MS, lambda: self._watch_ephemeral_worker(pid)
+            )
+        else:
+            self._stop(SIGNAL_GRACE_MS, "its ephemeral worker has died")
 
     def _on_signal(self, signals: socket.socket) -> None:
         signals.recv(4096)

@@ -63,6 +63,7 @@ def main(argv: list[str] | None = None) -> int:
     parser.add_argument("--cgroup", default=AUTO, help="the setting of that name")
     parser.add_argument("--output-cap", type=int, default=DEFAULT_CAP, help="bytes per stream")
     parser.add_argument("--parent", type=int, help="process ID of the worker that starts it")
+    parser.add_argument("--ephemeral", action="store_true", help="no other worker will follow")
     options = parser.parse_args(argv)
     if options.slots < 1 or options.output_cap < 4096:
         parser.error("at least one slot, and at least 4096 bytes of output")
@@ -74,6 +75,7 @@ def main(argv: list[str] | None = None) -> int:
             options.containment,
             options.cgroup,
             options.parent,
+            options.ephemeral,
         )
     except (GrampusError, OSError) as error:
         log(str(error))
@@ -82,7 +84,13 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def _serve(
-    folder: str, count: int, cap: int, kind: str, cgroup_setting: str, parent: int | None
+    folder: str,
+    count: int,
+    cap: int,
+    kind: str,
+    cgroup_setting: str,
+    parent: int | None,
+    is_ephemeral: bool,
 ) -> None:
     """Runs the warden until it has nothing left to do."""
     _close_descriptors()
@@ -107,7 +115,8 @@ def _serve(
     gc.freeze()
     containment = _choose_containment(kind, Slot(0, attempts, cap, instance), lock, instance)
     slots = [Slot(k, attempts, cap, instance) for k in range(count)]
-    WardenAttempts(slots, instance, lock, containment, folder, cap, homes).run(signals, parent)
+    warden = WardenAttempts(slots, instance, lock, containment, folder, cap, homes)
+    warden.run(signals, parent, is_ephemeral)
     cgroups.clear(homes.folders, homes.prefix)
     if isinstance(containment, Cgroup):
         _remove_cgroup(containment)
