@@ -115,6 +115,7 @@ export interface components {
             cache: string;
             cached_from: string | null;
             cause: string;
+            cold_reason: string;
             ended: string | null;
             error: string;
             exit: number | null;
@@ -132,6 +133,7 @@ export interface components {
             session: number;
             /** Format: date-time */
             started: string;
+            startup: number | null;
             state: components["schemas"]["AttemptState"];
             stderr: number;
             stdout: number;
@@ -935,6 +937,8 @@ export interface components {
             next: number;
             note: string;
             offset: number;
+            /** @default null */
+            rank: number | null;
             /** @default [] */
             silent_servers: string[];
             skipped: number;
@@ -1691,6 +1695,23 @@ export interface components {
             task: string | null;
             workflow: string | null;
         };
+        QuotaAnswer: {
+            gpus: number | null;
+            pattern: string;
+            priority: number | null;
+            slots: number | null;
+        };
+        QuotaList: {
+            items: components["schemas"]["QuotaAnswer"][];
+        };
+        QuotaRequest: {
+            /** @default null */
+            gpus: number | null;
+            /** @default null */
+            priority: number | null;
+            /** @default null */
+            slots: number | null;
+        };
         Readiness: {
             alarms: string[];
             /** @constant */
@@ -1698,7 +1719,7 @@ export interface components {
         };
         ReasonAnswer: {
             /** @enum {string} */
-            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "no-free-slot" | "drivers-full" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
+            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
             since: string | null;
             text: string;
