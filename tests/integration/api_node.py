@@ -260,13 +260,16 @@ async def a_node(folder: Path, version: int | None = None) -> AsyncIterator[Node
 
 
 def play(
-    folder: Path, scenario: Callable[[Node], Awaitable[None]], version: int | None = None
+    folder: Path,
+    scenario: Callable[[Node], Awaitable[None]],
+    version: int | None = None,
+    patience: float = PATIENCE,
 ) -> None:
     """Runs the scenario with a new node, and calls the application without a socket."""
 
     async def go() -> None:
         async with a_node(folder, version) as node:
-            await asyncio.wait_for(scenario(node), PATIENCE)
+            await asyncio.wait_for(scenario(node), patience)
 
     asyncio.run(go())
 
