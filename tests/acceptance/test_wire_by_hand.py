@@ -1,4 +1,4 @@
-"""A worker that knows nothing of Grampus but docs/protocol.md: sockets, lengths and msgpack arrays.
+"""A worker that knows only protocol/DESIGN.md: sockets, lengths and msgpack arrays.
 
 What is spelled here is spelled as the page has it. When this fails, either the page is wrong, or
 workers in other languages no longer understand.

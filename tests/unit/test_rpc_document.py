@@ -1,4 +1,4 @@
-"""docs/protocol.md agrees with the code: every message, its fields in order, and every limit."""
+"""protocol/DESIGN.md agrees with the code: every message, its fields in order, and every limit."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from grampus.rpc.limits import Limits
 from grampus.rpc.wire.codec import Codec, OneWay
 from grampus.rpc.wire.frames import frame
 
-DOCUMENT = (Path(__file__).parents[2] / "docs" / "protocol.md").read_text()
+DOCUMENT = (Path(__file__).parents[2] / "src/grampus/protocol/DESIGN.md").read_text()
 #: Bodies of KeysRequest and KeysResponse.
 KEYS = (*get_args(messages.Request), *get_args(messages.Answer))
 TOLD_ONCE = [*get_args(Message), *(kind for kind in KEYS if kind is not TxnDone)]

@@ -1,7 +1,7 @@
 """All messages between the processes of a cluster, as one tagged union with one version number.
 
 A worker connects, sends `Hello` with the role `worker`, receives `Welcome`, and requests a worker
-session with `Register`. After that both sides send messages at any time. `docs/protocol.md`
+session with `Register`. After that both sides send messages at any time. `DESIGN.md`
 describes the format. New fields are added at the end of a struct, with a default.
 """
 
