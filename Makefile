@@ -184,7 +184,6 @@ console: $(VENV)/dev.stamp console/node_modules/.package-lock.json
 
 generate: console
 	@$(BIN)/python -m tests.promises.surface
-	@$(BIN)/python -m tests.promises.roles_page
 	@$(BIN)/python -m docs.generate
 	@$(BIN)/python -m pytest -q tests/scenarios/ledger --rewrite
 

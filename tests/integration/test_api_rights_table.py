@@ -33,7 +33,6 @@ from tests.integration.api_team import (
     service,
     upgrade,
 )
-from tests.promises import roles_page
 
 #: Subjects for which it matters whose name is in the request.
 NAMED = {
@@ -208,8 +207,3 @@ def test_a_server_with_an_unchecked_route_does_not_start(
     pools.router.get("/new", operation_id=operation)(endpoint)
     with pytest.raises(LookupError, match=f"{operation} {error}"):
         application.create_app(None, None, token="-", listen="127.0.0.1")
-
-
-def test_the_manual_has_the_table() -> None:
-    is_current = roles_page.PAGE.read_text() == roles_page.expected()
-    assert is_current, "run: python -m tests.promises.roles_page"

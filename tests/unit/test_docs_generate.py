@@ -6,6 +6,7 @@ import sys
 
 import grampus
 from docs.generate import DOCS, render
+from grampus.api.rights.table import RULES
 
 
 def test_the_pages_are_not_stale():
@@ -20,3 +21,8 @@ def test_every_public_name_is_described():
     for name in set(grampus.__all__) - {"Client", "models"}:
         assert f"### `{name}`" in page
         assert inspect.getdoc(getattr(grampus, name)), name
+
+
+def test_every_operation_is_listed():
+    page = (DOCS / "routes.md").read_text()
+    assert [operation for operation in RULES if f"(`{operation}`)" not in page] == []

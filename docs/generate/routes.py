@@ -1,0 +1,46 @@
+"""The list of HTTP routes, from the OpenAPI document and the table of rights."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from grampus.api.app import create_app, describe
+from grampus.api.rights.table import RULES, On
+
+_INTRODUCTION = """# HTTP routes
+
+Paths start with `/api/v1`, except for `/healthz`, `/readyz` and `/metrics`.
+See [HTTP API](http.md) for authentication, conventions and errors, and a server's
+`/api/v1/openapi.json` for parameters and fields.
+
+Each route lists its operation, which you can pass to `grampus token create --only`,
+and the [role](roles.md) that it needs."""
+
+
+def lines() -> Iterator[str]:
+    document = describe(create_app(None, None, token="-", listen="127.0.0.1"))
+    sections: dict[str, list[str]] = {tag["name"]: [] for tag in document["tags"]}
+    for path, methods in sorted(document["paths"].items()):
+        for method, operation in methods.items():
+            route = f"{method.upper()} {path.removeprefix('/api/v1')}"
+            row = _row(route, operation["operationId"], operation["summary"])
+            sections[operation["tags"][0]].append(row)
+    # MLflow defines its own API, so the OpenAPI document leaves it out.
+    sections["experiments"] = [_row("/mlflow/{path}", "callMlflow", "Use MLflow's REST API")]
+
+    yield _INTRODUCTION
+    for name, rows in sections.items():
+        yield f"\n## {name.capitalize()}"
+        yield "| Route | Operation | Role |\n|---|---|---|"
+        yield from rows
+
+
+def _row(route: str, operation: str, summary: str) -> str:
+    rule = RULES[operation]
+    if rule.on in (On.OPEN, On.CALLER):
+        role = rule.on.value
+    elif rule.tasks is rule.role:
+        role = f"{rule.role} for {rule.on.value}"
+    else:
+        role = f"{rule.role}, or a task, for {rule.on.value}"
+    return f"| `{route}` | {summary} (`{operation}`) | {role} |"
