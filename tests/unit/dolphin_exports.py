@@ -1,11 +1,13 @@
 """Builds exports as DolphinScheduler 3.1 writes them, and runs what they convert to."""
 
 import json
+from functools import partial
 from types import SimpleNamespace
 
 from grampus.importers.dolphinscheduler.export import read_exports
+from grampus.importers.dolphinscheduler.settings import Settings
 from grampus.importers.dolphinscheduler.workflows import convert_exports
-from grampus.importers.files import write_drafts
+from grampus.importers.files import read_resource, write_drafts
 from grampus.sdk.flow import Traced
 from grampus.sdk.loading.load import load
 from grampus.sdk.local import run_local
@@ -47,9 +49,10 @@ def export(name, *tasks, shared=(), cron=None, tz="Asia/Shanghai", word="process
     }
 
 
-def convert(folder, *exports, **project):
+def convert(folder, *exports, jars="", tz="", **project):
     """Writes the files, and returns the result for the first export."""
-    drafts = convert_exports(read_exports(json.dumps(exports), "export.json"), project)
+    settings = Settings(project, tz=tz, jars=jars, read_resource=partial(read_resource, folder))
+    drafts = convert_exports(read_exports(json.dumps(exports), "export.json"), settings)
     return write_drafts(drafts, folder, force=True)[0]
 
 
@@ -62,4 +65,5 @@ def workflow_of(folder, *exports, **project):
 def run(folder, *exports, params=None, project=None, **options):
     traced = Traced(workflow_of(folder, *exports, **(project or {})), {}, (), ())
     flow = SimpleNamespace(source=folder / "any.yaml", trace=lambda: traced)
-    return run_local(flow, params or {}, tick="2022-08-26T10:30", raises=False, **options)
+    options.setdefault("tick", "2022-08-26T10:30")
+    return run_local(flow, params or {}, raises=False, **options)

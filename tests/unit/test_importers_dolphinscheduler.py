@@ -10,7 +10,7 @@ from grampus.domain.templates.template import render, tick_scope
 from grampus.domain.workflow import Schedule
 from grampus.errors import InvalidInput
 from grampus.importers.dolphinscheduler.dates import replace_dates
-from grampus.importers.dolphinscheduler.dependent import find_moves
+from grampus.importers.dolphinscheduler.dependent import find_moves, find_waits
 from grampus.importers.dolphinscheduler.export import read_exports
 from grampus.importers.dolphinscheduler.schedule import convert_quartz
 from grampus.importers.draft import Unconvertible
@@ -278,6 +278,46 @@ def test_a_dependent_task_becomes_waits(tmp_path):
     assert ready.after == tuple(each.name for each in waits)
 
 
+@pytest.mark.parametrize(
+    ("period", "cron", "days_ago"),
+    [
+        ("thisWeek", "0 6 * * *", range(5)),
+        ("thisMonth", "0 6 3,26,28 * *", range(26)),
+        ("lastMonth", "0 6 3,26 * *", range(26, 57)),
+    ],
+)
+def test_a_period_of_varying_length_waits_only_for_its_days(period, cron, days_ago):
+    scope = {"tick": tick_scope(FRIDAY * 1000, "UTC")}
+    moves = {
+        move
+        for move, condition in find_waits(period, Schedule(cron=cron), Schedule(cron="0 4 * * *"))
+        if render(f"{{{{ 'y' if {condition or 'true'} else '' }}}}", scope, quote=False)
+    }
+    assert moves == {f"-{ago}d" if ago else "" for ago in days_ago}
+
+
+def test_a_sub_workflow_waits_with_the_ticks_of_its_parent(tmp_path):
+    parent = export("top", starts("w"), cron="0 0 6 ? * MON,TUE")
+    before, today, _ = workflow_of(tmp_path, export("w", depends("thisWeek")), parent, UP).tasks
+    assert (before.action.tick, today.action.tick, today.when) == ("-1d", None, None)
+    assert "tick.weekday > 1" in before.when
+    assert "either: [ready_wait, ready_wait_2]" in (tmp_path / "w.yaml").read_text()
+
+
+def test_waits_that_begin_a_branch_keep_both_conditions(tmp_path):
+    ready = depends("lastMonth") | {"after": "pick"}
+    tasks = switch("", "b", ("1 > 2", "ready")), ready, shell("b", after="pick")
+    daily = export("up", shell("a"), cron="0 0 4 * * ?")
+    workflow = workflow_of(tmp_path, export("w", *tasks, cron="0 0 6 1 * ?"), daily)
+    conditions = [each.when for each in workflow.tasks if "_wait" in each.name]
+    assert ["1 > 2" in each for each in conditions] == [True] * 31
+    assert sum(".month" in each for each in conditions) == 3
+
+
+def test_a_dependent_task_without_dependencies_succeeds(tmp_path):
+    assert ran(run(tmp_path, export("w", depends(), shell("z", after="ready")))) == "ready z"
+
+
 SETS = [prop("x", direct="OUT")]
 NUMBERS = [prop(name, direct="OUT", type="INTEGER") for name in "mn"]
 BRANCHES = [switch("", "b", ("1 > 2", "a")), shell("a", after="pick", local=SETS)]
@@ -286,7 +326,7 @@ BRANCHES = [switch("", "b", ("1 > 2", "a")), shell("a", after="pick", local=SETS
 @pytest.mark.parametrize(
     ("tasks", "reason"),
     [
-        ([task("a", "SPARK")], "task a: tasks of type SPARK"),
+        ([task("a", "EMR")], "task a: tasks of type EMR"),
         ([starts("gone")], "export it too"),
         ([starts("up", workerGroup="gpu")], "worker group gpu"),
         ([starts("up", environmentCode=9)], "environment 9"),

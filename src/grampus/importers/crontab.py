@@ -24,7 +24,7 @@ _USERS = ("root", "www-data", "nobody", "apache")
 _TERM = re.compile(r"(\*|(\d+|[a-z]{3,})-(?!\2\b)(\d+|[a-z]{3,}))/\d+|\*|(\d+|[a-z]{3,})(-\w+)?")
 _COMMENT = re.compile(r"""("[^"]*"|'[^']*')|(?<!\S)#.*""")
 #: Matches `screen -dm` and `tmux new -d`.
-_DETACHES = re.compile(r"\b(?:screen +(?:\S+ +){0,4}?-(?:\w*dm|d +-m)|tmux +new\S* [^;&|]*?-d)")
+DETACHES = re.compile(r"\b(?:screen +(?:\S+ +){0,4}?-(?:\w*dm|d +-m)|tmux +new\S* [^;&|]*?-d)")
 #: Commands that prepare a job, and programs that start another one. Neither gives a good name.
 _PREPARATIONS = {
     "cd",
@@ -209,7 +209,7 @@ def _check_background(words: list[str], shell: str) -> None:
             " it: write `> FILE 2>&1`, or set SHELL=/bin/bash"
         )
     has_ampersand = any(re.search(r"(?<![&|<>])&(?![&>])", each) for each in operators)
-    if (has_ampersand and "wait" not in words) or _DETACHES.search(" ".join(words)):
+    if (has_ampersand and "wait" not in words) or DETACHES.search(" ".join(words)):
         raise Unconvertible(
             "it leaves a process in the background, which Grampus stops when the task ends: remove"
             " the `&`, `screen` or `tmux`, or use a service"

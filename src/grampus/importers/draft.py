@@ -32,6 +32,10 @@ class Draft:
     refusals: list[str] = field(default_factory=list)
     #: What the user has to set up or know.
     notes: list[str] = field(default_factory=list)
+    #: What can do harm although the workflow was converted.
+    warnings: list[str] = field(default_factory=list)
+    #: True if the other system may still run its schedule, so that the user should pause this one.
+    needs_pause: bool = False
     #: Scripts to write beside the file, by name.
     scripts: dict[str, str] = field(default_factory=dict)
     #: Files that the user has to put beside it, each with where to get it.
@@ -42,6 +46,10 @@ class Draft:
     def note(self, text: str) -> None:
         if text not in self.notes:
             self.notes.append(text)
+
+    def warn(self, text: str) -> None:
+        if text not in self.warnings:
+            self.warnings.append(text)
 
     @contextmanager
     def part(self, name: str) -> Iterator[None]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -29,6 +30,7 @@ class Imported(Struct, frozen=True):
     #: Why the file cannot be published; empty if it can.
     refused: list[str]
     notes: list[str]
+    warnings: list[str]
 
 
 def read_text(path: Path) -> str:
@@ -42,6 +44,11 @@ def read_text(path: Path) -> str:
     if max(size, len(data)) > MAX_INPUT:
         raise InvalidInput([Problem(f"is larger than {MAX_INPUT // 1024**2} MiB", str(path))])
     return decode_text(data, str(path))
+
+
+def read_resource(folder: Path, name: str) -> str | None:
+    """Returns the text of a file that the user has supplied, or None. Raises InvalidInput."""
+    return read_text(folder / name) if os.path.isfile(folder / name) else None
 
 
 def write_drafts(drafts: Sequence[Draft], folder: Path, force: bool) -> list[Imported]:
@@ -115,4 +122,4 @@ def _write(draft: Draft, folder: Path) -> Imported:
     path.write_text(format_draft(draft), encoding="utf-8")
     outdated.unlink(missing_ok=True)
     tasks = len(draft.fields.get("tasks", ()))
-    return Imported(draft.name, str(path), tasks, draft.refusals, draft.notes)
+    return Imported(draft.name, str(path), tasks, draft.refusals, draft.notes, draft.warnings)

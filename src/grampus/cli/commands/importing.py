@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -76,8 +77,17 @@ def dolphinscheduler(
         ),
     ] = None,
     tz: Annotated[
-        str, typer.Option(metavar="ZONE", help="Time zone of schedules that name none.")
+        str, typer.Option(metavar="ZONE", help="Time zone of workflows that name none.")
     ] = "",
+    jars: Annotated[
+        str, typer.Option(metavar="DIR", help="Folder on the workers, or URL, that has the jars.")
+    ] = "",
+    rename: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="OLD=NEW", help="Rename a workflow, by name or code; may be repeated."
+        ),
+    ] = None,
     prefix: Prefix = "",
     force: Force = False,
     output: Output = Format.text,
@@ -94,13 +104,26 @@ def dolphinscheduler(
     """
     from grampus.cli.run.arguments import parse_pairs
     from grampus.importers.dolphinscheduler.export import read_exports
+    from grampus.importers.dolphinscheduler.settings import Settings
     from grampus.importers.dolphinscheduler.workflows import convert_exports
-    from grampus.importers.files import read_text
+    from grampus.importers.files import read_resource, read_text
 
+    if jars and not jars.startswith("/") and "://" not in jars:
+        raise UsageError("--jars takes an absolute path on the workers, or a URL such as hdfs://…")
+    pairs = [each.rpartition("=") for each in rename or []]
+    if not all(old for old, _, _ in pairs):
+        raise UsageError("--rename takes OLD=NEW, where OLD is the name or code of a workflow")
+    settings = Settings(
+        project=parse_pairs(param or []),
+        prefix=_checked(prefix),
+        tz=tz,
+        jars=jars,
+        names={old: new for old, _, new in pairs},
+        read_resource=partial(read_resource, Path(to)),
+    )
     paths = dict.fromkeys(map(Path, files))
     exports = [each for path in paths for each in read_exports(read_text(path), str(path))]
-    drafts = convert_exports(exports, parse_pairs(param or []), _checked(prefix), tz)
-    _write(drafts, to, force, output)
+    _write(convert_exports(exports, settings), to, force, output)
 
 
 @app.command()
@@ -161,8 +184,12 @@ def _write(drafts: list[Draft], to: str, force: bool, output: Format) -> None:
                 note(f"  {escape(reason)}")
         for text in dict.fromkeys(text for each in valid for text in each.notes):
             note(f"note: {escape(text)}")
+        for text in (text for each in written for text in each.warnings):
+            note(f"warning: {escape(text)}")
         summary = f"converted {len(valid)} of {len(written)}"
         what = valid[0].file if len(valid) == 1 else f"{Path(to) / '*.yaml'}"
+        if paused := " ".join(d.name for d in drafts if d.needs_pause and not d.refusals):
+            what += f" && for name in {paused}; do grampus schedule pause $name; done"
         note(f"{summary}; to publish: grampus workflow apply {what}" if valid else summary)
     if len(valid) < len(written):
         raise typer.Exit(1)

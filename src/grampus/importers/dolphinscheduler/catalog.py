@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
 
@@ -15,6 +15,7 @@ from grampus.importers.dolphinscheduler.export import Export, Part, TaskDefiniti
 from grampus.importers.dolphinscheduler.graph import Graph
 from grampus.importers.dolphinscheduler.params import Globals
 from grampus.importers.dolphinscheduler.schedule import convert_quartz
+from grampus.importers.dolphinscheduler.settings import Settings
 from grampus.importers.draft import Names, Unconvertible
 
 SUB_WORKFLOWS = ("SUB_PROCESS", "SUB_WORKFLOW")
@@ -35,6 +36,11 @@ class Entry:
         texts = [tasks, *(each.text for each in export.workflow_definition.global_params)]
         #: The names of the parameters that it uses, or that a workflow below it uses.
         self.uses = set(re.findall(r"[$!]\{([^{}]+)\}", "\n".join(texts)))
+        for task in export.task_definition_list:
+            if task.task_type == "DATAX":
+                self.uses.update(re.findall(r"\$(\w+)", str(task.task_params)))
+        #: The workflows that start it.
+        self.parents: list[Entry] = []
         #: The global parameters of the workflows above it.
         self.offered: set[str] = set()
 
@@ -48,12 +54,12 @@ class Entry:
 
 
 class Catalog:
-    def __init__(
-        self, exports: Sequence[Export], prefix: str, tz: str, project: Mapping[str, str]
-    ) -> None:
-        """`tz` is for schedules without a time zone, and `project` has the project parameters.
-        Raises InvalidInput."""
-        self.tz, self.project = tz, project
+    def __init__(self, exports: Sequence[Export], settings: Settings) -> None:
+        """Raises InvalidInput."""
+        _check_new_names(exports, settings)
+        self.settings = settings
+        #: Shared by the `Passwords` of all tasks.
+        self.secrets: dict[str, tuple[str, str]] = {}
         self.entries: dict[int, Entry] = {}
         names = Names()
         for export in exports:
@@ -65,7 +71,9 @@ class Catalog:
             if not definition.name.isascii() or name == "workflow":
                 # What is left of such names is often the same.
                 name = f"{name[:24]}_{definition.code}"
-            self.entries[definition.code] = Entry(export, names.add(prefix + name, name))
+            name = settings.names.get(definition.name, name)
+            name = settings.names.get(str(definition.code), name)
+            self.entries[definition.code] = Entry(export, names.add(settings.prefix + name, name))
         self._share_params()
 
     def _share_params(self) -> None:
@@ -73,6 +81,8 @@ class Catalog:
         pairs = [
             (entry, child) for entry in self.entries.values() for child in self._children(entry)
         ]
+        for parent, child in pairs:
+            child.parents.append(parent)
         has_changed = True
         while has_changed:
             has_changed = False
@@ -99,12 +109,34 @@ class Catalog:
             )
         return self.entries[code]
 
+    def inherited_ticks(self, entry: Entry) -> Schedule:
+        """Like `ticks_of`, but a sub-workflow without a schedule has the ticks of its parents."""
+        found = [entry]
+        for each in found:  # The list grows during the loop.
+            if each.export.schedule is None:
+                found += [parent for parent in each.parents if parent not in found]
+        schedules = {self.ticks_of(each) for each in found if each.export.schedule is not None}
+        return schedules.pop() if len(schedules) == 1 else self.ticks_of(entry)
+
     def ticks_of(self, entry: Entry) -> Schedule:
         """Returns the schedule of a workflow, without its start and end. Raises Unconvertible."""
         timing = entry.export.schedule
         if timing is None:
             raise Unconvertible(f"a wait compares planned ticks, and {entry.name} has no schedule")
-        schedule = Schedule(cron=convert_quartz(timing.crontab), tz=timing.timezone_id or self.tz)
+        tz = timing.timezone_id or self.settings.tz
+        schedule = Schedule(cron=convert_quartz(timing.crontab), tz=tz)
         if any(check_schedule(schedule)):
             raise Unconvertible(f"the schedule of {entry.name} cannot be used")
         return schedule
+
+
+def _check_new_names(exports: Sequence[Export], settings: Settings) -> None:
+    definitions = [export.workflow_definition for export in exports]
+    known = {key for each in definitions for key in (each.name, str(each.code))}
+    taken = Names()
+    for old, new in settings.names.items():
+        if old not in known:
+            raise InvalidInput([Problem(f"--rename: no workflow has the name or code {old}")])
+        if taken.add(new, "workflow") != new:
+            text = "use a unique name of up to 56 letters, digits and _, with a letter first"
+            raise InvalidInput([Problem(f"--rename {old}={new}: {text}")])

@@ -31,6 +31,12 @@ _DAYS = {
     "today": [0], "last1Days": [1], "last2Days": [2, 1], "last3Days": [3, 2, 1],
     "last7Days": [7, 6, 5, 4, 3, 2, 1],
 }  # fmt: skip
+#: Periods whose days depend on the date. The condition is true if the day `{}` days ago is in it.
+_VARYING = {
+    "thisWeek": "tick.weekday > {}",
+    "thisMonth": "tick.day > {}",
+    "lastMonth": "(tick.end | shift('-{}d')).month == (tick.end | shift('-1mo')).month",
+}
 _WEEKDAYS = "Monday Tuesday Wednesday Thursday Friday Saturday Sunday".split()
 
 
@@ -63,16 +69,42 @@ def read_items(task: TaskDefinition) -> list[Item]:
     sizes = [(dependence.relation, len(groups))]
     sizes += [(group.relation, len(group.depend_item_list)) for group in groups]
     if any(relation == "OR" and size > 1 for relation, size in sizes):
-        raise Unconvertible("it joins dependencies with OR, and a task waits for all of its waits")
+        raise Unconvertible(
+            "it joins dependencies with OR, and a task waits for all of its waits: keep one, or"
+            " write a sensor with `poll`"
+        )
+    if ("OR", 0) in sizes:
+        raise Unconvertible("it has an OR without dependencies, which always fails: remove it")
     items = list(dict.fromkeys(item for group in groups for item in group.depend_item_list))
-    if not items:
-        raise Unconvertible("it has no dependencies")
     if any(item.parameter_passing for item in items):
         raise Unconvertible("it takes parameters from another workflow, which a wait cannot do")
     return items
 
 
 @functools.lru_cache(maxsize=1024)
+def find_waits(period: str, own: Schedule, other: Schedule) -> tuple[tuple[str, str], ...]:
+    """Returns the field `tick` and the condition of each wait; "" for none. Raises
+    Unconvertible."""
+    if period not in _VARYING:
+        return tuple((move, "") for move in find_moves(period, own, other))
+    ticks = list(dict.fromkeys(_sample(own)))
+    wanted: dict[int, dict[int, int]] = {}
+    for tick in ticks:
+        ((today, _),) = _spans("today", tick, own.tz)
+        for begin, end in _spans(period, tick, own.tz):
+            ago = round((today - begin) / _DAY)
+            wanted.setdefault(ago, {})[tick] = _last_tick(period, other, tick, begin, end)
+    waits = []
+    for ago, targets in sorted(wanted.items(), reverse=True):
+        move = _find_move(list(targets), list(targets.values()), own.tz, other)
+        if move is None:
+            raise _not_fixed(period)
+        waits.append((move, "" if len(targets) == len(ticks) else _VARYING[period].format(ago)))
+    if not waits:
+        raise _not_fixed(period)
+    return tuple(waits)
+
+
 def find_moves(period: str, own: Schedule, other: Schedule) -> tuple[str, ...]:
     """Returns the field `tick` of a wait for each hour or day of the period; "" for the run's own
     tick. Raises Unconvertible."""
@@ -85,7 +117,11 @@ def find_moves(period: str, own: Schedule, other: Schedule) -> tuple[str, ...]:
         moves = [_find_move(ticks, list(each), own.tz, other) for each in zip(*wanted, strict=True)]
         if None not in moves:
             return tuple(move or "" for move in moves)
-    raise Unconvertible(
+    raise _not_fixed(period)
+
+
+def _not_fixed(period: str) -> Unconvertible:
+    return Unconvertible(
         f"the runs of `{period}` are not a fixed time before this workflow's ticks: write a `wait`"
     )
 
@@ -107,9 +143,11 @@ def _spans(period: str, tick: int, tz: str) -> list[tuple[int, int]]:
     """Returns the beginning and the end of each hour or day in the period."""
     zone = zoneinfo.ZoneInfo(tz)
     local = datetime.datetime.fromtimestamp(tick / 1000, zone)
-    if period in _HOURS:
+    # DolphinScheduler counts these 24 hours back from the first hour of the day.
+    hours = {**_HOURS, "last24Hours": list(range(local.hour + 23, local.hour - 1, -1))}
+    if period in hours:
         hour = tick - local.minute * _MINUTE
-        return [(hour - ago * _HOUR, hour - (ago - 1) * _HOUR) for ago in _HOURS[period]]
+        return [(hour - ago * _HOUR, hour - (ago - 1) * _HOUR) for ago in hours[period]]
     weekday, day = local.weekday(), local.day
     last_month = local.date() - datetime.timedelta(days=day)
     days = {
@@ -117,6 +155,8 @@ def _spans(period: str, tick: int, tz: str) -> list[tuple[int, int]]:
         **{f"last{name}": [weekday + 7 - number] for number, name in enumerate(_WEEKDAYS)},
         "lastWeek": list(range(weekday + 7, weekday, -1)),
         "thisWeek": list(range(weekday, -1, -1)),
+        "thisMonth": list(range(day - 1, -1, -1)),
+        "lastMonth": list(range(day - 1 + last_month.day, day - 1, -1)),
         "thisMonthBegin": [day - 1],
         "lastMonthBegin": [day - 1 + last_month.day],
         "lastMonthEnd": [day],

@@ -46,7 +46,8 @@ class TaskDefinition(Part, frozen=True):
     task_params: dict[str, Any] = {}
     description: str = ""
     flag: Literal["YES", "NO"] = "YES"
-    is_cache: str = "NO"
+    #: Only release 3.2 has this field.
+    is_cache: str | None = None
     task_priority: Literal["HIGHEST", "HIGH", "MEDIUM", "LOW", "LOWEST"] = "MEDIUM"
     worker_group: str = "default"
     environment_code: int = -1
@@ -89,6 +90,7 @@ class Definition(Part, frozen=True):
     execution_type: Literal["PARALLEL", "SERIAL_WAIT", "SERIAL_DISCARD", "SERIAL_PRIORITY"] = (
         "PARALLEL"
     )
+    release_state: str | int = "ONLINE"
     project_code: int = 0
     project_name: str = ""
     user_name: str = ""
@@ -127,6 +129,8 @@ class Export(Part, frozen=True):
         """The oldest release that writes such a file."""
         if self.says_workflow:
             return 3, 3
+        if any(task.is_cache is not None for task in self.task_definition_list):
+            return 3, 2
         if any(task.task_execute_type is not None for task in self.task_definition_list):
             return 3, 1
         is_3 = any(task.task_group_id is not None for task in self.task_definition_list)

@@ -5,16 +5,15 @@ from __future__ import annotations
 from typing import Any
 from urllib.parse import quote_plus
 
-from grampus.importers.dolphinscheduler.export import Part, TaskDefinition
+from grampus.importers.dolphinscheduler.export import Part, Property, TaskDefinition
 from grampus.importers.dolphinscheduler.params import Scope, describe_unknown
+from grampus.importers.dolphinscheduler.passwords import Passwords, is_password
 from grampus.importers.draft import Unconvertible
 from grampus.importers.templates import Text, constant, join, literal, template
 
 
-class _Field(Part, frozen=True):
-    prop: str
+class _Field(Property, frozen=True):
     http_parameters_type: str = "PARAMETER"
-    value: str = ""
 
 
 class _Http(Part, frozen=True):
@@ -26,7 +25,7 @@ class _Http(Part, frozen=True):
     condition: str | int = ""
 
 
-def convert_http(task: TaskDefinition, scope: Scope) -> dict[str, Any]:
+def convert_http(task: TaskDefinition, scope: Scope, passwords: Passwords) -> dict[str, Any]:
     """Returns the action of the task. Raises Unconvertible."""
     params = task.params(_Http)
     fields: dict[str, dict[str, Text]] = {"PARAMETER": {}, "HEADERS": {}, "BODY": {}}
@@ -34,15 +33,17 @@ def convert_http(task: TaskDefinition, scope: Scope) -> dict[str, Any]:
         name, found = constant(scope.expand(each.prop)), fields.get(each.http_parameters_type)
         if name is None or found is None or name in found:
             raise Unconvertible(f"its HTTP parameter {each.prop} is computed, repeated or unknown")
-        found[name] = scope.expand(each.value)
-    url = scope.expand(params.url.strip())
+        found[name] = scope.expand(each.text)
+        if (value := constant(found[name])) and is_password(name, value):
+            found[name] = (passwords.secret(value, f"the HTTP parameter {name}"),)
+    url = passwords.replace(scope.expand(params.url.strip()), "code")
     action: dict[str, Any] = {"url": template(url) + _query(url, fields["PARAMETER"])}
     if params.http_method != "GET":
         action["method"] = params.http_method
     headers = {name: template(value) for name, value in fields["HEADERS"].items()}
     if params.http_method in ("POST", "PUT"):
         if params.http_body:
-            action["body"] = template(scope.expand(params.http_body))
+            action["body"] = template(passwords.replace(scope.expand(params.http_body), "shell"))
             if "content-type" not in map(str.lower, headers):
                 headers["Content-Type"] = "application/json"
         elif params.http_params:

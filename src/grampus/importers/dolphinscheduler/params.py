@@ -10,6 +10,7 @@ from grampus.ids import is_name
 from grampus.importers.dolphinscheduler.dates import date_expression, replace_dates
 from grampus.importers.dolphinscheduler.export import Export, Property, TaskDefinition
 from grampus.importers.dolphinscheduler.graph import Graph
+from grampus.importers.dolphinscheduler.passwords import Passwords, is_password
 from grampus.importers.draft import Names, Unconvertible
 from grampus.importers.templates import (
     Expression,
@@ -73,8 +74,10 @@ class Scope:
 
     def __init__(
         self, export: Export, graph: Graph, shared: Globals, project: Mapping[str, str],
-        task: TaskDefinition,
+        task: TaskDefinition, passwords: Passwords | None,
     ) -> None:  # fmt: skip
+        """`passwords` is None for a task that cannot use secrets."""
+        self._passwords = passwords
         self._export, self._graph, self._shared, self._project = export, graph, shared, project
         self._task, self.release = task, export.release
         self._local = task.local_params("IN")
@@ -98,6 +101,10 @@ class Scope:
         found = self._find(name, (("local", name),))
         assert found is not None
         return replace_dates(found[0])
+
+    def declared(self) -> list[str]:
+        """Returns the names of the local, global and project parameters."""
+        return list(dict.fromkeys([*self._local, *self._shared.declared, *self._project]))
 
     def producers(self, name: str) -> list[TaskDefinition]:
         """Returns the upstream tasks that set a parameter."""
@@ -159,6 +166,9 @@ class Scope:
             found = (
                 self._local[name] if level == "local" else shared.declared.get(name, Property(name))
             )
+        is_inherited = level == "global" and name in shared.inherited
+        if self._passwords and is_password(name, found.text) and not is_inherited:
+            return (self._passwords.secret(found.text, f"the parameter {name}"),), found.type
         if level == "global" and name in shared.names:
             return (
                 Expression(f"params.{shared.names[name]}", shared.is_integer(name)),

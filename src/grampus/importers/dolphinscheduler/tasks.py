@@ -10,12 +10,28 @@ from grampus.importers.dolphinscheduler.branches import (
     convert_switch,
 )
 from grampus.importers.dolphinscheduler.catalog import SUB_WORKFLOWS, Catalog, Entry
-from grampus.importers.dolphinscheduler.dependent import find_moves, read_items
+from grampus.importers.dolphinscheduler.datax import convert_datax
+from grampus.importers.dolphinscheduler.dependent import find_waits, read_items
 from grampus.importers.dolphinscheduler.export import TaskDefinition, Timing
+from grampus.importers.dolphinscheduler.flink import convert_flink
 from grampus.importers.dolphinscheduler.graph import BRANCHING
+from grampus.importers.dolphinscheduler.hadoop import (
+    convert_hive,
+    convert_map_reduce,
+    convert_spark,
+)
 from grampus.importers.dolphinscheduler.http import convert_http
+from grampus.importers.dolphinscheduler.launcher import Launcher
+from grampus.importers.dolphinscheduler.ml import convert_dvc, convert_mlflow
 from grampus.importers.dolphinscheduler.params import Scope
-from grampus.importers.dolphinscheduler.scripts import convert_script
+from grampus.importers.dolphinscheduler.passwords import (
+    Passwords,
+    find_passwords,
+    is_password,
+    without_passwords,
+)
+from grampus.importers.dolphinscheduler.scripts import convert_python, convert_shell
+from grampus.importers.dolphinscheduler.seatunnel import convert_seatunnel
 from grampus.importers.dolphinscheduler.sql import convert_sql
 from grampus.importers.draft import Draft, Unconvertible
 from grampus.importers.templates import template
@@ -23,7 +39,20 @@ from grampus.importers.templates import template
 Fields = dict[str, Any]
 _NOTHING: Fields = {"shell": "true"}
 _PRIORITIES = {"HIGHEST": 2, "HIGH": 1, "MEDIUM": 0, "LOW": -1, "LOWEST": -2}
-_ON_WORKERS = ("SHELL", "PYTHON", "SQL", "HTTP")
+_COMMANDS = {
+    "SHELL": convert_shell,
+    "PYTHON": convert_python,
+    "SPARK": convert_spark,
+    "MR": convert_map_reduce,
+    "HIVECLI": convert_hive,
+    "FLINK": convert_flink,
+    "DATAX": convert_datax,
+    "SEATUNNEL": convert_seatunnel,
+    "DVC": convert_dvc,
+    "MLFLOW": convert_mlflow,
+}
+_ON_SERVERS = ("DEPENDENT", *BRANCHING, *SUB_WORKFLOWS)
+_ON_WORKERS = (*_COMMANDS, "SQL", "HTTP")
 
 
 class TaskConverter:
@@ -33,12 +62,21 @@ class TaskConverter:
         #: Tasks without a worker group or an environment get those of the schedule.
         self._timing = entry.export.schedule or Timing("")
         self._conditions: dict[int, str] = {}
+        #: The tasks that start an application which can outlive them.
+        self._on_cluster: list[int] = []
 
     def convert(self) -> dict[str, Fields]:
-        """Returns the field `tasks`. A task that is refused has no action."""
+        """Returns the field `tasks`. A refused task has its settings instead of an action."""
         tasks: dict[str, Fields] = {}
         for code in self._graph.order:
             tasks |= self._convert(self._graph.tasks[code])
+        if self._on_cluster:
+            names = ", ".join(self._graph.names[code] for code in self._on_cluster)
+            self._draft.warn(
+                f"{self._draft.name}: an application can keep running on its cluster after a"
+                " cancel, a timeout or the loss of a worker, and a retry can overlap it. Stop it"
+                f" there yourself. This affects: {names}"
+            )
         return tasks
 
     def _convert(self, task: TaskDefinition) -> dict[str, Fields]:
@@ -48,7 +86,8 @@ class TaskConverter:
         about += ["switched off in DolphinScheduler"] * (task.flag == "NO")
         fields: Fields = {"description": ": ".join(about)} if about else {}
         edges: Fields = {}
-        actions: list[Fields] = [{}]
+        options: Fields = {}
+        actions: list[Fields] = []
         with draft.part(f"task {task.name}"):
             edges = self._graph.edges(task)
         if task.code in self._conditions:
@@ -58,14 +97,22 @@ class TaskConverter:
                 edges["after"].append({"ended": ended})
             edges["when"] = f"{{{{ {self._conditions[task.code]} }}}}"
         with draft.part(f"task {task.name}"):
-            actions = [action | self._options(task) for action in self._actions(task)]
+            actions = self._actions(task)
+        with draft.part(f"task {task.name}"):
+            options = self._options(task)
+        actions = [action | options for action in actions or [_original(task)]]
         tasks: dict[str, Fields] = {}
         if task.delay_time > 0 and task.flag == "YES":
             delay = self._graph.unique.add(f"{name}_delay", "")
             tasks[delay], edges = {"sleep": f"{task.delay_time}m", **edges}, {"after": [delay]}
         if len(actions) > 1:
-            waits = {self._graph.unique.add(f"{name}_wait", ""): each | edges for each in actions}
-            tasks, edges, actions = tasks | waits, {"after": list(waits)}, [_NOTHING]
+            waits = {
+                self._graph.unique.add(f"{name}_wait", ""): _with_edges(each, edges)
+                for each in actions
+            }
+            can_skip = any("when" in each for each in actions)
+            edges = {"after": {"either": list(waits)} if can_skip else list(waits)}
+            tasks, actions = tasks | waits, [_NOTHING]
         tasks[name] = fields | actions[0] | edges
         with draft.part(f"task {task.name}"):
             if self._graph.may_fail(task):
@@ -85,17 +132,19 @@ class TaskConverter:
         params = (*task.local_params("IN").values(), *task.local_params("OUT").values())
         if any(each.type == "FILE" for each in params):
             raise Unconvertible("it passes a FILE parameter: use a path on a shared disk")
-        scope = Scope(entry.export, self._graph, entry.globals, self._catalog.project, task)
+        passwords = Passwords(self._draft, task, self._catalog.secrets)
+        scope = Scope(
+            entry.export, self._graph, entry.globals, self._catalog.settings.project, task,
+            passwords if kind in (*_COMMANDS, "HTTP") else None,
+        )  # fmt: skip
         match kind:
-            case "SHELL" | "PYTHON":
-                own = task.environment_code
-                environment = own if own > 0 else self._timing.environment_code
-                return [convert_script(self._draft, task, scope, environment)]
+            case _ if kind in _COMMANDS:
+                return [self._command(task, scope, passwords)]
             case "SQL":
-                return [convert_sql(self._draft, task, scope)]
+                return [self._sql(task, scope)]
             case "HTTP":
                 self._note(task, "its connect and socket timeouts are not kept: set a `timeout`")
-                return [convert_http(task, scope)]
+                return [convert_http(task, scope, passwords)]
             case "DEPENDENT":
                 return self._waits(task)
             case "SWITCH":
@@ -107,6 +156,33 @@ class TaskConverter:
             case _:
                 raise Unconvertible(f"tasks of type {kind} are not converted: write a `shell` task")
         return [_NOTHING]
+
+    def _command(self, task: TaskDefinition, scope: Scope, passwords: Passwords) -> Fields:
+        own, settings = task.environment_code, self._catalog.settings
+        environment = own if own > 0 else self._timing.environment_code
+        launcher = Launcher(self._draft, task, scope, passwords, settings, environment)
+        action = _COMMANDS[task.task_type](launcher)
+        if launcher.uses_cluster:
+            self._on_cluster.append(task.code)
+        if task.task_type not in ("SHELL", "PYTHON"):
+            self._draft.note(
+                f"install the program for {task.task_type} tasks on your workers, and give the"
+                " tasks the variables from dolphinscheduler_env.sh"
+            )
+        return action
+
+    def _sql(self, task: TaskDefinition, scope: Scope) -> Fields:
+        action = convert_sql(self._draft, task, scope)
+        if task.task_params.get("type") in ("HIVE", "SPARK", "KYUUBI"):
+            self._on_cluster.append(task.code)
+        values = action["sql"].get("params", {})
+        has_password = any(is_password(name, str(value)) for name, value in values.items())
+        if has_password or any(find_passwords(action["sql"]["statement"], "sql")):
+            self._draft.warn(
+                f"{self._draft.name}: task {task.name} seems to contain a password, and SQL"
+                " statements cannot use secrets: check it before you share the file"
+            )
+        return action
 
     def _sub_workflow(self, task: TaskDefinition, scope: Scope) -> Fields:
         child = self._catalog.started_by(task)
@@ -130,8 +206,12 @@ class TaskConverter:
         return {"workflow": {"name": child.name, "params": params} if params else child.name}
 
     def _waits(self, task: TaskDefinition) -> list[Fields]:
+        items = read_items(task)
+        if not items:
+            self._note(task, "it has no dependencies, so it succeeds at once")
+            return [_NOTHING]
         waits = []
-        for item in read_items(task):
+        for item in items:
             other = self._catalog.find(item.definition_code)
             self._draft.uses.add(other.name)
             after = other.name
@@ -139,11 +219,12 @@ class TaskConverter:
                 if item.dep_task_code not in other.graph.names:
                     raise Unconvertible(f"{other.name} has no task {item.dep_task_code}")
                 after += f"/{other.graph.names[item.dep_task_code]}"
-            own, awaited = self._catalog.ticks_of(self._entry), self._catalog.ticks_of(other)
-            moves = find_moves(item.date_value, own, awaited)
+            own, awaited = self._catalog.inherited_ticks(self._entry), self._catalog.ticks_of(other)
             if item.dep_task_code < 0:
                 self._note(task, f"it waits for the whole run of {other.name}, not for each task")
-            waits += [{"wait": {"after": after} | ({"tick": by} if by else {})} for by in moves]
+            for by, condition in find_waits(item.date_value, own, awaited):
+                wait: Fields = {"wait": {"after": after} | ({"tick": by} if by else {})}
+                waits.append(wait | ({"when": f"{{{{ {condition} }}}}"} if condition else {}))
         self._draft.note(
             "a wait for another workflow continues after that one fails, so that you can rerun it,"
             " and gives up after its `timeout` (default: 1d). Runs that you start by hand count"
@@ -162,7 +243,7 @@ class TaskConverter:
                 self._note(
                     task, "its timeout only warns. For an alert, give the workflow a `deadline`"
                 )
-        if task.task_type not in _ON_WORKERS:
+        if task.task_type in _ON_SERVERS:
             if task.task_group_id:
                 raise Unconvertible(
                     f"a {task.task_type} task cannot take a place in a task group: use"
@@ -191,6 +272,22 @@ class TaskConverter:
 
     def _note(self, task: TaskDefinition, text: str) -> None:
         self._draft.note(f"{self._draft.name}: task {task.name}: {text}")
+
+
+def _original(task: TaskDefinition) -> Fields:
+    """Returns the settings of a refused task, in a field that keeps it from being published."""
+    settings = {"taskType": task.task_type, **without_passwords(task.task_params)}
+    if task.environment_code > 0:
+        settings["environmentCode"] = task.environment_code
+    return {"dolphinscheduler": settings}
+
+
+def _with_edges(wait: Fields, edges: Fields) -> Fields:
+    """A wait that begins a branch can have two conditions."""
+    fields = wait | edges
+    if "when" in wait and "when" in edges:
+        fields["when"] = f"{{{{ ({edges['when'][3:-3]}) and {wait['when'][3:-3]} }}}}"
+    return fields
 
 
 def _check_inherited(task: TaskDefinition, child: Entry) -> None:

@@ -2,24 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Sequence
 
 from grampus.domain.definition.labels import is_label
-from grampus.importers.dolphinscheduler.catalog import Catalog, Entry
+from grampus.importers.dolphinscheduler.catalog import SUB_WORKFLOWS, Catalog, Entry
 from grampus.importers.dolphinscheduler.export import Export, Timing
+from grampus.importers.dolphinscheduler.passwords import find_passwords, is_password
 from grampus.importers.dolphinscheduler.schedule import OVERLAP, convert_schedule
+from grampus.importers.dolphinscheduler.settings import Settings
 from grampus.importers.dolphinscheduler.tasks import TaskConverter
 from grampus.importers.draft import Draft
 
 _ALERTS = {"SUCCESS": "succeeded", "FAILURE": "failed", "ALL": "failed,succeeded"}
+#: The `start` of a schedule that must start no runs. A file cannot say that it is paused.
+_NEVER = "2100-01-01"
 
 
-def convert_exports(
-    exports: Sequence[Export], project: Mapping[str, str], prefix: str = "", tz: str = ""
-) -> list[Draft]:
-    """Returns a draft for each workflow. `project`: the project parameters, which exports lack.
-    `tz`: the time zone of schedules that name none. Raises InvalidInput."""
-    catalog = Catalog(exports, prefix, tz, project)
+def convert_exports(exports: Sequence[Export], settings: Settings) -> list[Draft]:
+    """Returns a draft for each workflow. Raises InvalidInput."""
+    catalog = Catalog(exports, settings)
     return [_convert(entry, catalog) for entry in catalog.entries.values()]
 
 
@@ -36,7 +38,11 @@ def _convert(entry: Entry, catalog: Catalog) -> Draft:
         fields["owners"] = [definition.user_name]
     if export.schedule is not None:
         with draft.part("schedule"):
-            fields["schedule"] = convert_schedule(export, export.schedule, catalog.tz)
+            fields["schedule"] = convert_schedule(export, export.schedule, catalog.settings.tz)
+            if definition.release_state in ("OFFLINE", 0):
+                _hold_schedule(draft)
+            else:
+                draft.needs_pause = True
         _note_schedule(draft, export.schedule)
     elif export.says_workflow:
         draft.note("if a workflow has a schedule that is not in its export, add it as `schedule`")
@@ -51,18 +57,62 @@ def _convert(entry: Entry, catalog: Catalog) -> Draft:
             fields.setdefault("params", {})[name] = entry.globals.declaration(original)
     with draft.part("tasks"):
         fields["tasks"] = TaskConverter(draft, entry, catalog).convert()
-    if export.schedule is None and "tick." in repr(fields):
-        draft.note(
-            f"{draft.name} has no schedule, so its dates are in UTC unless a workflow starts it"
-        )
+    _remove_passwords(draft, entry)
+    if export.schedule is None:
+        _set_time_zone(draft, export, catalog.settings.tz)
     return draft
 
 
+def _hold_schedule(draft: Draft) -> None:
+    schedule = draft.fields["schedule"]
+    limits = [f"`{key}: {schedule.pop(key)}`" for key in ("start", "end") if key in schedule]
+    schedule["start"] = _NEVER
+    advice = f"set {' and '.join(limits)}" if limits else "remove `start`"
+    text = f"{draft.name} was offline, so its schedule starts no runs. To turn it on, {advice}"
+    draft.note(text)
+    draft.comments.append(f"{text}.")
+
+
+def _set_time_zone(draft: Draft, export: Export, tz: str) -> None:
+    """A run takes its time zone from the schedule, and passes it to its sub-workflows."""
+    has_dates = "tick." in repr(draft.fields)
+    is_parent = any(task.task_type in SUB_WORKFLOWS for task in export.task_definition_list)
+    if tz and (has_dates or is_parent):
+        schedule = {"event": "never", "where": "{{ false }}", "tz": tz}
+        draft.fields = {"schedule": schedule, **draft.fields}
+        draft.comments.append("Its schedule starts no runs, and only sets the time zone of dates.")
+    elif has_dates:
+        draft.warn(
+            f"{draft.name} has no schedule, so its dates are in UTC unless a workflow starts it:"
+            " add --tz with the time zone of your DolphinScheduler"
+        )
+
+
+def _remove_passwords(draft: Draft, entry: Entry) -> None:
+    """Removes the params for which all tasks use a secret instead."""
+    params, shared = draft.fields.get("params", {}), entry.globals
+    for original, declared in shared.declared.items():
+        name, text = shared.names.get(original), declared.text
+        if name in params and (is_password(original, text) or any(find_passwords(text, "shell"))):
+            is_used = re.search(rf"params\.{name}\b", repr(draft.fields.get("tasks")))
+            if is_used or original in shared.inherited:
+                draft.warn(
+                    f"{draft.name}: the param {name} seems to contain a password: replace it with"
+                    " a secret before you share the file"
+                )
+            else:
+                del params[name]
+                draft.note(f"{draft.name}: {original} has a password, so it is no longer a param")
+    if not params:
+        draft.fields.pop("params", None)
+
+
 def _note_schedule(draft: Draft, timing: Timing) -> None:
-    draft.note(
-        "exports do not say whether a schedule is online, and it starts when you publish it: remove"
-        " those that are offline, and take the others offline in DolphinScheduler"
-    )
+    if draft.needs_pause:
+        draft.note(
+            "a schedule starts when you publish it, and exports do not say whether it was online:"
+            " keep it paused until you have taken it offline in DolphinScheduler"
+        )
     if timing.failure_strategy == "END":
         draft.note(f"{draft.name}: after a failure no task starts, but running ones are not killed")
     if kinds := _ALERTS.get(timing.warning_type):
