@@ -167,7 +167,7 @@ def test_each_operation_with_each_role_inside_and_outside_of_its_pattern(tmp_pat
                         wrong.append((operation, "task" if is_task else role, team.prefix, status))
         assert not wrong, "\n".join(map(str, wrong))
 
-    play(tmp_path, scenario)
+    play(tmp_path, scenario, patience=150)  # It sends thousands of requests.
 
 
 def test_a_refusal_names_the_role_and_a_token_does_only_what_it_is_for(tmp_path: Path) -> None:
