@@ -141,7 +141,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args(argv)
     if not is_installed():
-        print("skipped: install grampus[mlflow]")
+        print("skipped: install the mlflow extra")
         return
     with tempfile.TemporaryDirectory() as folder:
         ground = Ground(Path(folder))

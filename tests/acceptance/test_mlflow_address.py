@@ -327,7 +327,7 @@ def test_jobs_work_on_servers_without_a_usable_mlflow(tmp_path):
     ground.env["PYTHONPATH"] = str(package.parent)
     with ground.up(), ground.client() as client:
         assert client.curves(train(ground, "old", CREATE), "fit")["loss"][0].value == 0.5
-        assert "pip install 'grampus[mlflow]'" in ground.cli("experiment", "list").stderr
+        assert "'mlflow-skinny>=" in ground.cli("experiment", "list").stderr
         assert not engines(ground)
 
 

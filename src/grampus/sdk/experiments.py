@@ -31,7 +31,7 @@ class ExperimentRun(Struct, frozen=True):
 
 
 class Experiments:
-    """Searches experiments. The servers need `grampus[mlflow]`.
+    """Searches experiments. The servers need the `mlflow` extra.
 
     best = next(client.experiments.runs("churn", sort=["metrics.auc DESC"]))
     """

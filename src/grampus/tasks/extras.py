@@ -14,8 +14,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 
-#: The extras of pyproject.toml that workers need. A test compares the two.
+#: The extras of pyproject.toml that nodes need. A test compares the two.
 EXTRAS = {
+    "mlflow": (
+        *("alembic>=1.13", "flask>=3", "flask-cors>=5", "mlflow-skinny>=3.18,<3.20"),
+        *("pandas>=2.2", "scipy>=1.13"),
+    ),
     "serving": ("numpy>=2", "onnxruntime>=1.20", "pyarrow>=18", "uvloop>=0.21"),
     "workbench": (
         *("ipykernel>=7.3,<8", "ipywidgets>=8.1.9,<9", "jupyter_client>=8.10,<8.11"),

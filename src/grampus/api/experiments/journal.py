@@ -29,6 +29,7 @@ from grampus.ledger.experiments.commands import (
 )
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.tasks.extras import install_extra
 
 #: A larger change is stored as a blob.
 INLINE_BYTES = 8 * 1024
@@ -64,7 +65,7 @@ class Journal:
         if self.process.is_running:
             return
         if not await asyncio.to_thread(is_installed):
-            raise Refused("experiments need MLflow on the servers: pip install 'grampus[mlflow]'")
+            raise Refused(f"experiments need MLflow on the servers: {install_extra('mlflow')}")
         if not await self.backend.reads.query(RunQueries.has_version, EXPERIMENT_VERSION):
             raise Refused("experiments need the newest Grampus on every server")
 

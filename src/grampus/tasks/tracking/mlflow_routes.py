@@ -94,7 +94,7 @@ class MlflowRoutes:
                 501,
                 "NOT_IMPLEMENTED",
                 f"Without MLflow on its servers, Grampus has no {method} {path[:100]}. Install"
-                " 'grampus[mlflow]' there, or use `grampus run metrics` and `models.add`",
+                " the `mlflow` extra there, or use `grampus run metrics` and `models.add`",
             )
         try:
             with self._lock:

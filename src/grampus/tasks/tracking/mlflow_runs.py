@@ -35,7 +35,7 @@ def not_found(what: str) -> MlflowError:
         404,
         "RESOURCE_DOES_NOT_EXIST",
         f"{what} not found in this task. To read or resume what other tasks have logged, install"
-        " 'grampus[mlflow]' on the servers. Or pass values as results, and models as files",
+        " the `mlflow` extra on the servers. Or pass values as results, and models as files",
     )
 
 
