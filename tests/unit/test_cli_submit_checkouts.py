@@ -63,3 +63,13 @@ def test_changes_count_in_a_submodule_that_git_status_ignores(tmp_path: Path) ->
     assert not read_checkout(tmp_path).dirty
     (tmp_path / "lib/a.py").write_text("changed = True\n")
     assert read_checkout(tmp_path).dirty
+
+
+@pytest.mark.parametrize("flag", ["--assume-unchanged", "--skip-worktree"])
+def test_changes_count_in_a_file_that_git_status_skips(tmp_path: Path, flag: str) -> None:
+    (tmp_path / "config.yaml").touch()
+    commit(tmp_path)
+    subprocess.run(["git", "update-index", flag, "config.yaml"], cwd=tmp_path, check=True)
+    assert not read_checkout(tmp_path).dirty
+    (tmp_path / "config.yaml").write_text("changed: true\n")
+    assert read_checkout(tmp_path).dirty

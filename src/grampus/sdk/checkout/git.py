@@ -100,8 +100,20 @@ def read_checkout(folder: Path) -> Checkout:
     return Checkout(
         commit=commit, branch=_clean(branch), author=_clean(author), message=_clean(message),
         committed_at=int(seconds) * 1000 if seconds.isdigit() and len(seconds) < 12 else None,
-        dirty=any(map(_matters, (changes or "").split("\0"))),
+        dirty=any(map(_matters, (changes or "").split("\0"))) or _has_hidden_changes(folder),
     )  # fmt: skip
+
+
+def _has_hidden_changes(folder: Path) -> bool:
+    """`git status` skips files that are marked assume-unchanged or skip-worktree."""
+    indexed = {}
+    for entry in (_git(folder, "ls-files", "-z", "-v", "--stage") or "").split("\0"):
+        fields, _, name = entry.partition("\t")
+        if fields.startswith(("h 100", "s 100", "S 100")) and (folder / name).is_file():
+            indexed[name] = fields.split()[2]
+    if not indexed:
+        return False
+    return (_git(folder, "hash-object", "--", *indexed) or "").split() != list(indexed.values())
 
 
 def current_branch(folder: Path) -> str:
