@@ -56,7 +56,7 @@ class Artifact:
         raise NotFound(f"{self.path} is in no experiment that {self._caller.name} may see")
 
     async def files(self) -> dict[str, ModelFile]:
-        """Returns all files by their relative paths. That of the artifact itself is ""."""
+        """Returns all files by their relative paths. The artifact's own path is ""."""
         if self._names[0] == REGISTRY_FOLDER and len(self._names) > 2:
             found, top = await self._model_files(), "/".join(self._names[3:])
         else:

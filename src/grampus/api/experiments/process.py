@@ -104,7 +104,7 @@ class MlflowProcess:
                 "the server's MLflow process has failed: see the server's log"
             ) from error
         except asyncio.CancelledError:
-            await self.stop()  # Its reply would be taken for that of the next message.
+            await self.stop()  # Otherwise the next message would get this reply.
             raise
 
     async def stop(self) -> None:

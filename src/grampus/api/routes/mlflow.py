@@ -97,7 +97,7 @@ async def call_mlflow(request: Request, path: str) -> Response:
 
 
 def _error(status: int, code: str, text: str) -> Response:
-    """Returns an error that both MLflow's clients and those of Grampus can read."""
+    """Returns an error that both MLflow's and Grampus's clients can read."""
     kind = {
         400: "invalid-input",
         403: "forbidden",

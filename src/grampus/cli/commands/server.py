@@ -81,7 +81,7 @@ def start(
         str | None,
         typer.Option(
             metavar="HOST",
-            help="Name or address at which others reach this server (default: that of --listen).",
+            help="Name or address at which others reach this server (default: from --listen).",
         ),
     ] = None,
     tls_names: Annotated[
