@@ -64,7 +64,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-_ALL_ARE_FAULTS = re.compile(r"^pytestmark = .*mark\.faults", re.MULTILINE)
+_ALL_ARE_FAULTS = re.compile(r"^pytestmark = (\[[^]]*|.*)mark\.faults", re.MULTILINE)
 #: Packages that `make test` does not install.
 _ONLY_FOR_FAULTS = ("playwright", "pyspark")
 
