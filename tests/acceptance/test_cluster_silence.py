@@ -45,6 +45,8 @@ def test_who_waits_is_told_that_no_majority_answers_and_goes_on(tmp_path: Path) 
             run = begin(ground, client)
         wait, logs = watchers = watch(ground, run, survivor)
         stack.callback(lambda: [watcher.kill() for watcher in watchers])
+        # `run wait` reports only changes, so it must be watching before the task starts.
+        until(lambda: "READY" in wait.said(), 60)
         # They see it begin, so both are connected.
         ground.worker("w1")
         assert logs.process.stdout is not None
