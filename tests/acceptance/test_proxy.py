@@ -115,7 +115,7 @@ def test_a_proxy_verifies_a_cluster_and_can_keep_the_path(tmp_path):
 @pytest.mark.browser
 @pytest.mark.workbench
 def test_the_console_a_service_and_a_notebook_open_in_a_browser(laptop):
-    from playwright.sync_api import sync_playwright
+    from playwright.sync_api import expect, sync_playwright
 
     text = "service: files\nstrip_path: true\nshell: python3 -m http.server $PORT -b 127.0.0.1\n"
     said(laptop, "service", "apply", str(laptop.write("files.yaml", text)), "--wait")
@@ -137,4 +137,4 @@ def test_the_console_a_service_and_a_notebook_open_in_a_browser(laptop):
         page.get_by_text("| Idle").wait_for()
         page.locator(".jp-Cell .cm-content").fill("6 * 7")
         page.keyboard.press("Shift+Enter")
-        assert page.locator(".jp-OutputArea-output").inner_text().strip() == "42"
+        expect(page.locator(".jp-OutputArea-output")).to_have_text("42", timeout=120_000)
