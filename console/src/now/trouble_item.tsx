@@ -1,8 +1,8 @@
 import { memo } from "react"
 import { Ago } from "../parts/live"
+import { RunAgain } from "../parts/run_again"
 import { RunChart } from "../parts/run_chart"
 import { href, runPath, workflowPath } from "../routes/hash"
-import { NextAction } from "../run/again"
 import { paramsText, tickText } from "../run/tick"
 import { Mark, State } from "../states/mark"
 import { describeFailure, type Trouble } from "./present"
@@ -35,7 +35,7 @@ export const TroubleItem = memo(function TroubleItem({ trouble }: { trouble: Tro
         <pre className="trouble-item-error">{run.failure?.error || run.reason}</pre>
         <div className="buttons">
           {state === "FAILED" ? (
-            <NextAction run={run} />
+            <RunAgain key={run.ended} run={run} />
           ) : (
             <span className="trouble-item-state">
               <State state={state} />
