@@ -13,7 +13,12 @@ from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 from tests.browser.test_workbench import PATIENCE, Notebook, notebook
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults, pytest.mark.timeout(600)]
+pytestmark = [
+    pytest.mark.workbench,
+    pytest.mark.faults,
+    pytest.mark.peers,
+    pytest.mark.timeout(600),
+]
 
 PASSWORD = "a long enough password"
 WHO = """import grampus, os
