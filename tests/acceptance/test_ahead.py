@@ -4,12 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
-
 from grampus.domain.run import AttemptState, RunState
 from tests.acceptance.node import Ground, until
-
-pytestmark = pytest.mark.faults
 
 SHORT = "workflow: short\ntasks: {a: {shell: 'true', max_lost: 0}}\n"
 LONG = "workflow: long\ntasks: {a: {shell: 'sleep 60', priority: 5}}\n"

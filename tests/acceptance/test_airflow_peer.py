@@ -15,7 +15,6 @@ import pytest
 
 PYTHON = os.environ.get("AIRFLOW_PYTHON")
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(2400),
     pytest.mark.skipif(not PYTHON, reason="needs AIRFLOW_PYTHON: run `make test-peers`"),

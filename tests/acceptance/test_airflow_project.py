@@ -11,7 +11,6 @@ from tests.waiting import until
 
 PYTHON = os.environ.get("AIRFLOW_PYTHON")
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.skipif(not PYTHON, reason="needs AIRFLOW_PYTHON: run `make test-peers`"),
 ]

@@ -12,7 +12,6 @@ from tests.acceptance.cluster import site
 from tests.integration import database_servers
 
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.database("postgresql"),
     pytest.mark.timeout(600),

@@ -11,8 +11,6 @@ from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 from tests.acceptance.seaweed import SECRET, WEED, Seaweed
 
-pytestmark = pytest.mark.faults
-
 FLOW = """
 from grampus import task, workflow
 

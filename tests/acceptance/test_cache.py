@@ -12,7 +12,6 @@ from grampus.errors import InvalidInput
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
 #: A command with another result each time that it runs.
 RANDOM = 'echo "n=$(cat /proc/sys/kernel/random/uuid)" > "$GRAMPUS_OUTPUT"'
 

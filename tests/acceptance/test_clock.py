@@ -12,8 +12,6 @@ from grampus.clock import SystemClock
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 BEAT = """
 workflow: beat
 schedule: {every: 1s, overlap: allow}

@@ -14,7 +14,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 from tests.receivers import Answer, WebReceiver
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 FLOW = """workflow: nightly
 notify: {on: [failed], to: hook}
 tasks: {load: {shell: "echo bad row >&2; exit 3"}}

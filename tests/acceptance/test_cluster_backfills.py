@@ -10,7 +10,7 @@ from grampus.sdk.answers import Backfill
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 FLOW = """
 workflow: load

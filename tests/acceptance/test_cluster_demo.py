@@ -14,7 +14,7 @@ import pytest
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.faults, pytest.mark.peers, pytest.mark.raft, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.peers, pytest.mark.raft, pytest.mark.timeout(900)]
 DEMO = Path(__file__).parents[2] / "examples" / "flights" / "cluster_demo.py"
 DATA = ("s1", "s2", "s3", "w1", "w2")
 

@@ -17,7 +17,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 #: Of one value, in bytes; a transaction has three of them.
 VALUE = 60_000
 #: Transactions whose log is longer than what is kept for those who are behind (64 MiB).

@@ -20,7 +20,7 @@ from grampus.rpc.wire.frames import frame
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 @pytest.fixture(scope="module")

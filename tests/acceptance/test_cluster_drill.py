@@ -9,7 +9,7 @@ import pytest
 
 from tests.acceptance.cluster import Site, site
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 @pytest.fixture(scope="module")

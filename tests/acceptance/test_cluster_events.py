@@ -11,7 +11,7 @@ from grampus.errors import GrampusError
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 EVENTS = 60
 
 

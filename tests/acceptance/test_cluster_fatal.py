@@ -11,7 +11,7 @@ import pytest
 from tests.acceptance import forged
 from tests.acceptance.cluster import Site
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 
 
 class Forged(Site):

@@ -13,7 +13,7 @@ from grampus.errors import NoQuorum, OutcomeUnknown
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 
 
 def test_five_servers_lose_two_and_shrink_to_three_and_are_never_two_clusters(

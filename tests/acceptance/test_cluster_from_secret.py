@@ -14,7 +14,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import COMMAND, Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(400)]
 
 
 class Peers(Site):

@@ -20,7 +20,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 from tests.acceptance.writers import Writers
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 #: Far more than a change of the leader takes on a busy machine: `benchmarks/` measures how long.
 MAX_GAP_S = 10.0
 #: Each task writes down that it has begun, and that it is over.

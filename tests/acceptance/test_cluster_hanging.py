@@ -19,7 +19,7 @@ from tests.acceptance.cluster import Site
 from tests.acceptance.node import Node, until
 from tests.acceptance.writers import Writers
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 #: Seconds of a hang; and without an answer until others lead, on a busy machine.
 HANG, SOON = 8.0, 5.0
 FLOW = """workflow: flow

@@ -14,7 +14,7 @@ from grampus.sdk.answers import SavedHook
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 EVENTS = 120
 FLOW = """
 workflow: ship

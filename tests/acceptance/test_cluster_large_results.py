@@ -8,7 +8,7 @@ import pytest
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 FLOW = """
 import re

@@ -19,7 +19,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 
 #: In seconds: of the task, the shortest there is; and what it takes until another leads and has
 #: begun to count, on a busy machine.

@@ -11,7 +11,7 @@ from grampus.domain.run import RunState
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 #: Waits for a file, and writes down that it ran.
 FLOW = """workflow: flow
 tasks:

@@ -18,7 +18,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 FLOW = """workflow: flow
 tasks:
   first: {shell: "echo n=1 > $GRAMPUS_OUTPUT"}

@@ -13,7 +13,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ import pytest
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import COMMAND, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 #: It writes who it is until it is told to end.
 SCRIPT = (
     'trap "exit 0" TERM; while :; do echo NAME $GRAMPUS_FENCING_TOKEN >> STORE; sleep 0.05; done'

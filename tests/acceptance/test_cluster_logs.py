@@ -25,7 +25,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 
 #: The first attempt counts until it is ended; a later one ends at once.
 FLOW = """

@@ -9,7 +9,7 @@ import pytest
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 
 FLOW = """
 from pathlib import Path

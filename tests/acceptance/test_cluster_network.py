@@ -15,7 +15,7 @@ from tests.acceptance.lan import Machines, machines
 from tests.acceptance.node import until
 from tests.acceptance.recorder import Crew, refuses
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 
 
 @pytest.fixture

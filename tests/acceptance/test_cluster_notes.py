@@ -14,7 +14,7 @@ from grampus.errors import ConditionFailed
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 
 
 def test_a_note_outlives_the_server_that_saved_it(tmp_path: Path) -> None:

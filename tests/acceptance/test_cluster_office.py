@@ -10,7 +10,7 @@ import pytest
 from grampus.domain.run import RunState
 from tests.acceptance.cluster import Site
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 HELLO = """workflow: hello
 tasks:
   a: {shell: "true"}

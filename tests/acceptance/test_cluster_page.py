@@ -17,7 +17,7 @@ from tests.acceptance.node import COMMAND, PATIENCE, Ground
 from tests.pages import comes_out, commands_of
 from tests.ports import free_ports
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 PAGE = Path(__file__).parents[2] / "docs" / "operations/cluster.md"
 #: They go on until they are told to stop.
 STAYS = re.compile(r"grampus (server|worker) start .*--name (\w+)")

@@ -17,7 +17,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 
 
 class Asker(threading.Thread):

@@ -17,7 +17,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Node, until
 from tests.ports import free_ports
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Ground, until
 from tests.acceptance.test_tls import Place, cluster
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 TOKEN = "t0ken-of-the-crm"
 #: Prints a part of the secret, which is not a secret by itself, so that it is not masked.
 WORKFLOW = """\

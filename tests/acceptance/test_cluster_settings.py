@@ -13,7 +13,7 @@ import pytest
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import COMMAND, Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import COMMAND, Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 #: It writes down when it is over, in wall ms.
 SCRIPT = "echo begun; until [ -e {0}/gate ]; do sleep 0.1; done; date +%s%3N > {0}/over"
 NOBODY = "no majority of the servers responds: retrying for a minute"

@@ -11,7 +11,7 @@ from grampus.domain.run import RunState
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
 OPEN = 10
 CLEAN = """workflow: clean
 params: {{part: int}}

@@ -15,7 +15,7 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Node
 from tests.ports import free_ports
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
 
 
 @pytest.fixture

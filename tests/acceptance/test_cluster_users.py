@@ -12,8 +12,6 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 TASK = """
 workflow: waits
 tasks:

@@ -16,7 +16,7 @@ from tests.acceptance.node import COMMAND, until
 from tests.acceptance.recorder import Crew, last_look, refuses
 from tests.acceptance.wires import Wires
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 
 
 class Parted(Site):

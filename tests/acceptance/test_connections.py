@@ -67,7 +67,6 @@ def orders() -> Iterator[str]:
         server.server_close()
 
 
-@pytest.mark.faults
 def test_a_workflow_reads_its_secrets_and_connections(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -23,8 +23,6 @@ from grampus.errors import GrampusError
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, Node, until
 
-pytestmark = pytest.mark.faults
-
 ROUNDS = 22
 #: A task holds a lock as long as one of its processes lives: the kernel says if two overlap.
 TASK = r"""

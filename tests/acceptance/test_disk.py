@@ -18,8 +18,6 @@ from grampus.sdk.client import Client
 from tests.acceptance import hanging_disk
 from tests.acceptance.node import Ground, Node, until
 
-pytestmark = pytest.mark.faults
-
 ONE = "workflow: one\ntasks: {a: {shell: 'true'}}\n"
 #: Its template is rendered by its own process, which finds it in a file.
 RICH = """

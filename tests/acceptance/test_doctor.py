@@ -5,12 +5,9 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.acceptance.node import Ground
 
 
-@pytest.mark.faults
 def test_the_containment_that_a_node_has_taken_can_be_asked_for(tmp_path: Path) -> None:
     ground = Ground(tmp_path)
     with ground.up() as node, ground.client() as client:

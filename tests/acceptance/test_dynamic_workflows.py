@@ -18,8 +18,6 @@ from tests.differential.dynamic_programs import (
 from tests.differential.running import imported, plain_results
 from tests.waiting import until
 
-pytestmark = pytest.mark.faults
-
 FLOWS = """
 import os, random, signal, time
 from pathlib import Path

@@ -9,7 +9,6 @@ import pytest
 from grampus.errors import Refused
 from tests.acceptance.node import Ground
 
-pytestmark = pytest.mark.faults
 SALES = """
 from grampus import task, workflow
 

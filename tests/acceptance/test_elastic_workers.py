@@ -10,7 +10,7 @@ from grampus.domain.run import RunState
 from tests.acceptance.cluster import site
 from tests.acceptance.node import COMMAND, Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 FLOW = """
 workflow: GROUP

@@ -18,8 +18,6 @@ from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 from tests.wheels import make_wheel
 
-pytestmark = pytest.mark.faults
-
 #: A build backend in the folder of its package, which needs no other packages.
 BACKEND = """
 import os, time, zipfile

@@ -9,7 +9,7 @@ import pytest
 
 from tests.acceptance.node import Ground, until
 
-pytestmark = [pytest.mark.serving, pytest.mark.faults]
+pytestmark = pytest.mark.serving
 
 FATAL = """
 import os

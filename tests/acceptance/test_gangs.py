@@ -67,7 +67,6 @@ def two_workers(folder):
         ground.kill_all()
 
 
-@pytest.mark.faults
 def test_members_meet_and_restart_together_from_their_checkpoints(tmp_path):
     with two_workers(tmp_path) as ground, ground.client() as client:
         run = client.wait(client.start(ground.write("gang.py", FLOW)), timeout=90)

@@ -19,7 +19,6 @@ from grampus.rpc.wire.codec import Codec, OneWay
 from grampus.rpc.wire.frames import frame
 from tests.acceptance.node import Ground, Node, until
 
-pytestmark = pytest.mark.faults
 WORK = """
 workflow: work
 tasks:

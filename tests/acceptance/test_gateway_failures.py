@@ -9,8 +9,6 @@ import pytest
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
 
-pytestmark = pytest.mark.faults
-
 SERVICE = f"""
 service: files
 shell: exec {sys.executable} -m http.server $PORT --bind 127.0.0.1

@@ -10,12 +10,9 @@ from collections import Counter
 from pathlib import Path
 
 import httpx
-import pytest
 
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
-
-pytestmark = pytest.mark.faults
 
 SERVICE = """
 service: files

@@ -13,8 +13,6 @@ from grampus.processes.exit_timer import STOP_TIMEOUT_S
 from tests.acceptance import hanging_disk
 from tests.acceptance.node import Ground, Node, until
 
-pytestmark = pytest.mark.faults
-
 #: The result is too large for a report, so the worker syncs it as a blob.
 LARGE = """workflow: large
 tasks:

@@ -4,8 +4,6 @@ import pytest
 
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 FLOW = """
 import os
 from pathlib import Path

@@ -66,7 +66,6 @@ def command_lines():
     return [" ".join(each.info["cmdline"] or ()) for each in psutil.process_iter(["cmdline"])]
 
 
-@pytest.mark.faults
 def test_tasks_and_services_run_in_an_image(tmp_path):
     ground = Ground(tmp_path)
     podman = make_podman(tmp_path / "podman", with_python=True)

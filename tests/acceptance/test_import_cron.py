@@ -12,7 +12,6 @@ from tests.acceptance.node import Ground, until
 
 CRON = shutil.which("cron", path="/usr/sbin:/sbin")
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(300),
     pytest.mark.skipif(not CRON or os.geteuid(), reason="needs root, and: apt install cron"),

@@ -12,7 +12,6 @@ from tests.acceptance.node import Ground
 
 DBT = os.environ.get("DBT") or shutil.which("dbt")
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(1200),
     pytest.mark.skipif(not DBT, reason="needs dbt-duckdb: put `dbt` on PATH, or its path in DBT"),

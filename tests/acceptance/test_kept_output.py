@@ -9,8 +9,6 @@ import pytest
 from grampus.errors import GrampusError, Refused
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory):

@@ -21,7 +21,7 @@ import pytest
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.faults, pytest.mark.peers, pytest.mark.keycloak, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.peers, pytest.mark.keycloak, pytest.mark.timeout(900)]
 
 VERSION = "26.5.6"
 SECRET, PASSWORD = "a secret: with + and %", "the password at the provider"

@@ -7,14 +7,10 @@ import threading
 import time
 from pathlib import Path
 
-import pytest
-
 from grampus.errors import GrampusError
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
-
-pytestmark = pytest.mark.faults
 
 LIVES = 4
 WRITERS = 3

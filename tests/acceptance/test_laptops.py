@@ -13,7 +13,7 @@ import pytest
 from grampus.sdk.loading.unix_files import UnixFiles
 from tests.acceptance.node import Ground
 
-pytestmark = [pytest.mark.faults, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 PASSWORD = "seven whales sing at noon"
 FLOW = """
 from datetime import date

@@ -18,7 +18,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 
 #: The first attempt of a task goes on for minutes, whatever it is told; each says that it lives.
 FLOW = """

@@ -3,7 +3,6 @@
 import sys
 
 import httpx
-import pytest
 
 from tests.acceptance.node import Ground
 from tests.fake_gpus import FakeGpus
@@ -35,7 +34,6 @@ def limited():
 """
 
 
-@pytest.mark.faults
 def test_gpus_and_limits_on_a_node(tmp_path):
     ground, gpus = Ground(tmp_path), FakeGpus(tmp_path / "gpus")
     ground.env |= gpus.env

@@ -13,8 +13,6 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 #: `go` waits until the test has removed the result of `rows`.
 FLOW = """
 from grampus import shell, task, workflow

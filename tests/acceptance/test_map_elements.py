@@ -12,8 +12,6 @@ import pytest
 from grampus.sdk.local import run_local
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 MANUAL = (Path(__file__).parents[2] / "docs/workflows/conditions.md").read_text()
 FLOWS = """
 import os

@@ -9,7 +9,7 @@ import pytest
 from grampus.sdk.http.discovery import running_nodes
 from tests.acceptance.node import Ground, until
 
-pytestmark = [pytest.mark.serving, pytest.mark.faults, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from tests.acceptance.node import Ground
 from tests.onnx_models import linear_onnx
 from tests.requirements import KSERVE
 
-pytestmark = [pytest.mark.serving, pytest.mark.triton, pytest.mark.kserve, pytest.mark.faults]
+pytestmark = [pytest.mark.serving, pytest.mark.triton, pytest.mark.kserve]
 
 
 def test_other_clients_ask_through_a_gateway(tmp_path: Path) -> None:

@@ -40,7 +40,6 @@ def delay(ground: Ground) -> str:
     return "delay@prod"
 
 
-@pytest.mark.faults
 def test_the_command_scores_what_is_missing(ground: Ground, delay: str) -> None:
     folder = Path(ground.folder, "parts")
     folder.mkdir()
@@ -155,7 +154,6 @@ def test_updates_at_the_same_time_are_all_learned_once(
         assert client.models.info("sum").count == 4
 
 
-@pytest.mark.faults
 def test_the_command_skips_a_poisoned_update(ground: Ground) -> None:
     folder = Path(ground.folder)
     Path(folder, "slope.onnx").write_bytes(linear_onnx([[1]], [0]))

@@ -7,8 +7,6 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-import pytest
-
 from grampus.domain.run import AttemptState, RunState
 from tests.acceptance.node import Ground, until
 
@@ -31,7 +29,6 @@ def power_cut(ground: Ground) -> None:
     until(lambda: not ground.processes())
 
 
-@pytest.mark.faults
 def test_a_node_is_called_as_before_and_goes_on_with_what_it_had(tmp_path: Path) -> None:
     ground, mark = Ground(tmp_path), tmp_path / "mark"
     node = ground.start("--name", "first").ready()
@@ -47,7 +44,6 @@ def test_a_node_is_called_as_before_and_goes_on_with_what_it_had(tmp_path: Path)
         assert [worker.name for worker in client.workers()] == ["first"]
 
 
-@pytest.mark.faults
 def test_a_new_name_leaves_neither_tasks_nor_logs_behind(tmp_path: Path) -> None:
     ground, mark = Ground(tmp_path), tmp_path / "mark"
     node = ground.start("--name", "first").ready()

@@ -10,8 +10,6 @@ import pytest
 from tests.acceptance.node import Ground, Node, until
 from tests.receivers import receiving
 
-pytestmark = pytest.mark.faults
-
 #: Starts a command that may write core dumps, as far as this user can allow it.
 WITH_DUMPS = ["sh", "-c", 'ulimit -S -c "$(ulimit -H -c)"; exec "$@"', "sh"]
 

@@ -14,7 +14,7 @@ from tests.acceptance.node import Ground, until
 from tests.notebooks import notebook
 from tests.wheels import make_wheel
 
-pytestmark = [pytest.mark.faults, pytest.mark.workbench, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.workbench, pytest.mark.timeout(300)]
 
 
 @pytest.fixture(scope="module")

@@ -43,7 +43,6 @@ def log_of(client: Client, run: Any) -> str:
     return "".join(piece.text for piece in client.logs(run))
 
 
-@pytest.mark.faults
 def test_the_user_page_is_true(ground: Ground, client: Client) -> None:
     ground.write("report.ipynb", REPORT)
     folder = str(ground.folder)
@@ -75,7 +74,6 @@ def test_a_cell_fails(client: Client) -> None:
     assert cells[1]["outputs"][0]["ename"] == "ZeroDivisionError"
 
 
-@pytest.mark.faults
 def test_a_retry_runs_the_same_text(client: Client) -> None:
     flag = "import os; assert os.path.exists(flag); 'first'"
     client.notes.put("again.ipynb", notebook("flag = ''", flag))
@@ -88,7 +86,6 @@ def test_a_retry_runs_the_same_text(client: Client) -> None:
     assert client.result(run, "notebook") == "first"
 
 
-@pytest.mark.faults
 def test_files_of_the_bundle_and_values_of_all_kinds(ground: Ground, client: Client) -> None:
     folder = ground.folder / "own"
     (folder / "nb").mkdir(parents=True)
@@ -121,7 +118,6 @@ def test_what_is_missing_is_said(client: Client) -> None:
     assert "there was no notebook odd.ipynb, or no version 7 of it" in run.failure.error
 
 
-@pytest.mark.faults
 def test_params_follow_their_defaults_in_runs_schedules_and_files(
     ground: Ground, client: Client
 ) -> None:
@@ -170,7 +166,6 @@ except grampus.GrampusError as error:
     print(error)"""
 
 
-@pytest.mark.faults
 def test_cells_of_notes_get_only_secrets_for_notes(ground: Ground, client: Client) -> None:
     text = notebook(
         "import grampus\nkey = grampus.context().secrets['api_key']\nprint(key)",

@@ -8,12 +8,9 @@ from collections import Counter
 from pathlib import Path
 
 import httpx
-import pytest
 
 from grampus.domain.run import RunState
 from tests.acceptance.node import Ground, until
-
-pytestmark = pytest.mark.faults
 
 ONE = "workflow: one\nmax_active_runs: 100\ntasks: {a: {shell: 'true'}}\n"
 #: More than the API has under way at once.

@@ -29,7 +29,6 @@ QUICK = {
 }
 
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.raft,
     pytest.mark.timeout(2 * BUILD),

@@ -64,7 +64,6 @@ SEEN = (
 )
 
 
-@pytest.mark.faults
 def test_a_task_gets_what_its_annotations_say_wherever_it_runs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -7,8 +7,6 @@ import pytest
 
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 FLOWS = """
 import shutil
 from pathlib import Path

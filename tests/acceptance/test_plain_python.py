@@ -4,14 +4,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from grampus.domain.run import RunState, TaskState
 from tests.acceptance.node import Ground
 from tests.differential.programs import IDIOMS, generated
 from tests.differential.running import imported, is_show, plain_results, shown, write
-
-pytestmark = pytest.mark.faults
 
 INNER_TASK = "@task\ndef inner(x: date, k=Mode.B): return x, k\nshow(inner(day))"
 SCRIPT = """

@@ -16,7 +16,7 @@ from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
 from tests.requirements import chromium
 
-pytestmark = [pytest.mark.faults, pytest.mark.nginx]
+pytestmark = pytest.mark.nginx
 PAGE = (Path(__file__).parents[2] / "docs/operations/proxy.md").read_text()
 PASSWORD = "seven whales sing at noon"
 NGINX = """

@@ -15,7 +15,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 from tests.acceptance.test_task_processes import POOLS, is_warm
 
-pytestmark = [pytest.mark.faults, pytest.mark.peers]
+pytestmark = pytest.mark.peers
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ import pytest
 
 from tests.acceptance.node import Ground
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults, pytest.mark.peers]
+pytestmark = [pytest.mark.workbench, pytest.mark.peers]
 
 PACKAGES = ("nbclient==0.11.0", "papermill==2.7.0")
 #: By name of the notebook: the beginning of the error, or "" if it succeeds.

@@ -14,8 +14,6 @@ from tests.acceptance.node import Ground
 from tests.checkouts import commit_all, write_files
 from tests.wheels import make_wheel
 
-pytestmark = pytest.mark.faults
-
 PYPROJECT = """
 project = {name = "shop", version = "1.0", dependencies = ["tool"], requires-python = ">=3.11"}
 build-system = {requires = [], build-backend = "backend", backend-path = ["."]}

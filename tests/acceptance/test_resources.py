@@ -1,8 +1,6 @@
 """Bookings on a real node with fake GPUs: what `apply`, `explain` and `worker list` say, and a
 preemption."""
 
-import pytest
-
 from tests.acceptance.node import Ground, until
 from tests.fake_gpus import FakeGpus
 
@@ -21,7 +19,6 @@ tasks:
 """
 
 
-@pytest.mark.faults
 def test_a_sweep_fills_the_gpus_and_gives_way(tmp_path):
     ground = Ground(tmp_path)
     ground.env.update(FakeGpus(tmp_path / "gpus").env)

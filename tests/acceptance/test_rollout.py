@@ -15,7 +15,7 @@ from grampus.sdk.answers import ServiceInfo
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Ground, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.timeout(480)]
+pytestmark = pytest.mark.timeout(480)
 
 PROGRAM = """
 import os

@@ -21,7 +21,6 @@ PAGE = "".join(
 )
 
 
-@pytest.mark.faults
 @pytest.mark.skipif(shutil.which("curl") is None, reason="the page uses curl")
 @pytest.mark.parametrize(("title", "count"), [("Start a backfill", 4), ("Events and webhooks", 5)])
 def test_the_section_is_true(title: str, count: int, tmp_path: Path) -> None:

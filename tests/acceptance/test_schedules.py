@@ -18,8 +18,6 @@ import pytest
 from grampus.sdk.client import Client
 from tests.waiting import until
 
-pytestmark = pytest.mark.faults
-
 PROGRAM = [sys.executable, "-m", "grampus.cli.main"]
 WORKFLOW = """
 workflow: beat

@@ -55,7 +55,6 @@ def holders(folder: Path) -> list[str]:
     ]
 
 
-@pytest.mark.faults
 def test_a_secret_is_on_no_disk_after_a_run(tmp_path: Path) -> None:
     ground = Ground(tmp_path)
     ground.write("hides.yaml", WORKFLOW)
@@ -120,7 +119,6 @@ tasks:
 LIVES = 6
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("seed", range(2))
 def test_a_secret_is_on_no_disk_after_kills(tmp_path: Path, seed: int) -> None:
     """The node is killed while a task writes, between its end and the masks, and while files are

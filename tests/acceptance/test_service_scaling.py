@@ -11,8 +11,6 @@ import pytest
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 #: A response stays open until the file that the request names exists.
 CODE = """
 import os, time

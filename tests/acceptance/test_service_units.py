@@ -145,7 +145,6 @@ def runs_a_task(machine: Machine) -> None:
     assert f"hello from {NUMBER if machine.prefix else os.getuid()}" in log.stdout, log.stderr
 
 
-@pytest.mark.faults
 def test_the_unit_of_a_node(machine: Machine) -> None:
     machine.env["GRAMPUS_LISTEN"] = f"127.0.0.1:{free_port()}"
     for _ in range(2):
@@ -159,7 +158,6 @@ def test_the_unit_of_a_node(machine: Machine) -> None:
             node.kill()
 
 
-@pytest.mark.faults
 @pytest.mark.raft
 def test_the_units_of_a_server_and_of_a_worker_beside_it(machine: Machine) -> None:
     here = f"127.0.0.1:{free_port()}"

@@ -6,13 +6,9 @@ import sys
 from contextlib import ExitStack
 from pathlib import Path
 
-import pytest
-
 from grampus.domain.run import RunState, TaskState
 from tests.acceptance import buggy
 from tests.acceptance.node import Ground
-
-pytestmark = pytest.mark.faults
 
 BUGS = (
     "api.metrics.metrics:Metrics.measure_stalls",

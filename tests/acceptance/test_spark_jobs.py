@@ -14,7 +14,7 @@ import pytest
 
 from tests.acceptance.node import Ground, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.spark, pytest.mark.peers, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.spark, pytest.mark.peers, pytest.mark.timeout(900)]
 
 PATIENCE = 240
 LIGHT = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"

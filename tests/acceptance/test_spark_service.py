@@ -14,7 +14,6 @@ import pytest
 from tests.acceptance.node import Ground, until
 
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.spark,
     pytest.mark.peers,
     pytest.mark.workbench,

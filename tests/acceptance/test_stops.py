@@ -15,8 +15,6 @@ import pytest
 from grampus.domain.run import AttemptState, RunState
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 MANY = "workflow: many\ntasks:\n" + "".join(
     f"  t{i}: {{shell: 'sleep 0.0{i % 4}; echo {i} >> $PLACE', env: {{PLACE: PLACE}}}}\n"
     for i in range(150)

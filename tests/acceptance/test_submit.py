@@ -3,8 +3,6 @@
 import signal
 import subprocess
 
-import pytest
-
 from tests.acceptance.node import Ground
 
 SCRIPT = """echo "out $1"; echo "err $1" >&2
@@ -13,7 +11,6 @@ exit ${CODE:-0}
 """
 
 
-@pytest.mark.faults
 def test_jobs_print_their_output_and_pass_on_their_exit_code(tmp_path):
     ground = Ground(tmp_path)
     (tmp_path / "my-project").mkdir()

@@ -10,8 +10,6 @@ from grampus.domain.run import RunState
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ground]:

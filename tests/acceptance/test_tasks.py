@@ -236,7 +236,6 @@ def test_a_shell_task_that_writes_no_output_has_one_without_fields(
     assert {task.name: client.result(run.id, task.name) for task in client.tasks(run.id)} == right
 
 
-@pytest.mark.faults
 def test_one_task_reads_a_thousand(ground: Ground, client: Client) -> None:
     tasks = [f"  t{i}: {{shell: 'echo v={i} > $GRAMPUS_OUTPUT'}}\n" for i in range(999)]
     names = " ".join(f"{{{{tasks.t{i}.output.v}}}}" for i in range(999))
@@ -247,7 +246,6 @@ def test_one_task_reads_a_thousand(ground: Ground, client: Client) -> None:
     assert client.result(run, "end") == {"n": "999,998"}
 
 
-@pytest.mark.faults
 def test_work_that_cannot_start_is_in_nobodys_way(ground: Ground, client: Client) -> None:
     """A group without workers, and tasks larger than every worker."""
     waits = "".join(

@@ -9,7 +9,7 @@ from grampus.errors import Refused
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 
 PAY = """
 workflow: hr_pay

@@ -14,7 +14,6 @@ from grampus.errors import InvalidInput, NotFound
 from grampus.sdk.loading.load import load
 from tests.acceptance.node import Ground, until
 
-pytestmark = pytest.mark.faults
 GUIDES = Path(__file__).parents[2] / "docs" / "training"
 
 

@@ -24,7 +24,7 @@ from grampus.storage.sqlite import Database
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import COMMAND, Node, until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 NEXT = [sys.executable, "-m", "next_grampus"]
 #: The apply version of this program. The next one has one more.
 NOW = versions.newest()

@@ -7,8 +7,6 @@ from tests.acceptance.test_tracking import client as client
 from tests.acceptance.test_tracking import printed, run_of
 from tests.integration import database_servers
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory):

@@ -14,7 +14,7 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import site
 from tests.acceptance.node import until
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 
 FLOW = """
 workflow: ml_fit

@@ -21,8 +21,6 @@ from grampus.sdk.client import Client
 from grampus.worker.process.mounts import Mounts
 from tests.acceptance.node import Ground, Node, until
 
-pytestmark = pytest.mark.faults
-
 SOURCE = """
 import os, sys, time
 from pathlib import Path

@@ -3,11 +3,7 @@
 import gzip
 from pathlib import Path
 
-import pytest
-
 from tests.acceptance.node import Ground, until
-
-pytestmark = pytest.mark.faults
 
 FLOW = """
 import ctypes, gzip, os, sys

@@ -24,7 +24,7 @@ import pytest
 from grampus.domain.run import RunState
 from tests.acceptance.cluster import Site, site
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 NAME = "by-hand"
 #: Kinds of envelopes.
 ONE_WAY, REQUEST, RESPONSE = 0, 1, 2

@@ -14,7 +14,7 @@ import pytest
 from tests.acceptance.node import Ground, until
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults]
+pytestmark = pytest.mark.workbench
 PATIENCE = 120
 
 

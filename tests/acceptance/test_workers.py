@@ -10,8 +10,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-import pytest
-
 from grampus.domain.run import AttemptState, RunState
 from grampus.sdk.client import Client
 from tests.acceptance.crew import WorkerProcess, credential, node_at
@@ -135,7 +133,6 @@ def test_bundles_results_and_logs_go_over_the_wire(tmp_path: Path) -> None:
         assert all(worker.containment for worker in workers.values())
 
 
-@pytest.mark.faults
 def test_its_folder_is_enough_to_start_a_worker_again(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         crew.workers["left"].stop()
@@ -148,7 +145,6 @@ def test_its_folder_is_enough_to_start_a_worker_again(tmp_path: Path) -> None:
         assert (left.connected, left.group, left.slots) == (True, "left", 2)
 
 
-@pytest.mark.faults
 def test_a_worker_that_is_killed_comes_back_to_what_it_had(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         client.apply(crew.steps(1.5))
@@ -159,7 +155,6 @@ def test_a_worker_that_is_killed_comes_back_to_what_it_had(tmp_path: Path) -> No
         each_ran_once(crew, client, run)
 
 
-@pytest.mark.faults
 def test_workers_go_on_without_the_node_and_nothing_runs_twice(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew:
         with crew.client() as client:
@@ -177,7 +172,6 @@ def test_workers_go_on_without_the_node_and_nothing_runs_twice(tmp_path: Path) -
             each_ran_once(crew, client, run)
 
 
-@pytest.mark.faults
 def test_a_drained_worker_ends_what_it_has_and_gets_nothing_new(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         client.apply(crew.steps(4.0))
@@ -202,7 +196,6 @@ def test_a_drained_worker_ends_what_it_has_and_gets_nothing_new(tmp_path: Path) 
         assert crew.ground.cli("worker", "drain", "nobody").returncode == 6
 
 
-@pytest.mark.faults
 def test_a_second_worker_of_a_name_is_told_that_there_is_one(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew:
         other = Ground(tmp_path / "other")
@@ -220,7 +213,6 @@ def test_a_second_worker_of_a_name_is_told_that_there_is_one(tmp_path: Path) -> 
             double.kill()
 
 
-@pytest.mark.faults
 def test_a_worker_that_was_stopped_is_no_silent_one(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         assert crew.ground.cli("worker", "drain", "left").returncode == 0
@@ -233,7 +225,6 @@ def test_a_worker_that_was_stopped_is_no_silent_one(tmp_path: Path) -> None:
         assert (left.state, left.draining) == ("LIVE", True)
 
 
-@pytest.mark.faults
 def test_a_worker_that_stops_does_not_get_its_service_back(tmp_path: Path) -> None:
     service = (
         "service: files\ngroup: left\nshell: exec python3 -m http.server $PORT --bind 127.0.0.1\n"
@@ -249,7 +240,6 @@ def test_a_worker_that_stops_does_not_get_its_service_back(tmp_path: Path) -> No
         assert len(task.attempts) == 1
 
 
-@pytest.mark.faults
 def test_a_wrong_credential_and_a_folder_of_another_name_are_refused(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew:
         wrong = crew.ground.write("wrong", "0123456789abcdef\n")
@@ -267,7 +257,6 @@ def test_a_wrong_credential_and_a_folder_of_another_name_are_refused(tmp_path: P
         assert "belongs to worker left, not to other" in renamed.stderr
 
 
-@pytest.mark.faults
 def test_a_silent_worker_is_told_of_and_its_attempt_can_be_given_up(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         client.apply(crew.steps(60))
@@ -289,7 +278,6 @@ def test_a_silent_worker_is_told_of_and_its_attempt_can_be_given_up(tmp_path: Pa
         assert client.wait(run, timeout=30).state is RunState.CANCELLED
 
 
-@pytest.mark.faults
 def test_a_worker_that_was_away_removes_the_output_of_deleted_runs(tmp_path: Path) -> None:
     with a_crew(tmp_path) as crew, crew.client() as client:
         client.apply(crew.ground.write("wire.py", FLOW))

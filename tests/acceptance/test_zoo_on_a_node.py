@@ -17,7 +17,6 @@ from tests.zoo.ways import WAYS
 
 pytestmark = [
     pytest.mark.serving,
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.filterwarnings("ignore"),
 ]

@@ -10,7 +10,7 @@ from playwright.sync_api import Page, expect
 from tests.browser.conftest import Site, Tabs, Theme
 from tests.requirements import CONSOLE
 
-pytestmark = [pytest.mark.nodejs, pytest.mark.faults]
+pytestmark = pytest.mark.nodejs
 AXE = CONSOLE / "node_modules/axe-core/axe.min.js"
 RULES = "{runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'], resultTypes: ['violations']}"
 
@@ -26,7 +26,7 @@ def violations(page: Page) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize("theme", ["light", pytest.param("dark", marks=pytest.mark.faults)])
+@pytest.mark.parametrize("theme", ["light", "dark"])
 def test_pages_are_accessible(site: Site, tabs: Tabs, theme: Theme) -> None:
     routes = [
         "/",

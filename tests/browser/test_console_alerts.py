@@ -12,8 +12,6 @@ from playwright.sync_api import expect
 from tests.browser.conftest import Site, Tabs
 from tests.receivers import Answer, WebReceiver
 
-pytestmark = pytest.mark.faults
-
 SHIP = """\
 workflow: ship
 schedule: {event: shop/orders, where: "{{ event.total > 0 }}"}
@@ -105,7 +103,6 @@ def test_event_that_starts_a_late_run(site: Site, tabs: Tabs, tmp_path: Path) ->
     expect(page.get_by_text("late: longer than 1s")).to_be_visible()
 
 
-@pytest.mark.faults  # Alerts wait 10 s for others.
 def test_alert_leads_to_its_run(
     site: Site, tabs: Tabs, tmp_path: Path, receiver: WebReceiver
 ) -> None:

@@ -1,11 +1,8 @@
 """Approvals: the list of open questions, and the form."""
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.acceptance.node import until
-
-pytestmark = pytest.mark.faults
 
 FLOW = """
 workflow: payout

@@ -15,8 +15,6 @@ from tests.browser.conftest import DESKTOP, PHONE, Site, Tabs
 from tests.browser.made_up_api import add_large_run, busy_overviews
 from tests.requirements import CONSOLE
 
-pytestmark = pytest.mark.faults
-
 MAX_GZIP_BYTES = 220_000
 MAX_LAYOUT_SHIFT = 0.05
 MAX_HEAP_GROWTH_BYTES = 5_000_000
@@ -34,7 +32,6 @@ def test_size_of_script_and_styles() -> None:
     assert sum(len(gzip.compress(file.read_bytes())) for file in files) < MAX_GZIP_BYTES
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 # Each page asks who is logged in. A failed run also reads the run, its tasks, a log, who started
 # it, its version of the workflow, and the newest one.
@@ -61,7 +58,6 @@ def test_requests_and_layout_of_a_new_page(
     assert page.evaluate("window.shift") < MAX_LAYOUT_SHIFT
 
 
-@pytest.mark.faults
 def test_run_of_10000_tasks(site: Site, tabs: Tabs) -> None:
     page = tabs.new()
     page.goto(f"/#/runs/{add_large_run(site, page, 10_000)}")
@@ -83,7 +79,6 @@ def heap(page: Page) -> int:
     return used
 
 
-@pytest.mark.faults
 def test_page_that_is_open_while_10000_runs_start(site: Site, tabs: Tabs) -> None:
     overviews = busy_overviews(site)
     answers = 0

@@ -6,13 +6,10 @@ import json
 import re
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import Route, expect
 
 from tests.browser.conftest import Site, Tabs, last_step, wait_for_step
 from tests.browser.made_up_api import read
-
-pytestmark = pytest.mark.faults
 
 TABS = 10
 

@@ -7,7 +7,7 @@ from tests.acceptance.node import Ground
 from tests.acceptance.test_mlflow_address import PLAIN
 from tests.browser.conftest import Site
 
-pytestmark = [pytest.mark.faults, pytest.mark.serving, pytest.mark.peers]
+pytestmark = [pytest.mark.serving, pytest.mark.peers]
 
 
 def test_filter_sort_and_curves(tabs, tmp_path):

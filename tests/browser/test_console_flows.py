@@ -10,8 +10,6 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
 
-pytestmark = pytest.mark.faults
-
 CLEAN = """
 workflow: clean
 params: {table: orders}

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
-
-pytestmark = pytest.mark.faults
 
 
 def test_key_with_signs_of_an_address_opens(site: Site, tabs: Tabs) -> None:

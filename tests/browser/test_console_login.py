@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
 from playwright.sync_api import Page, expect
 
 from tests.browser.conftest import Site, Tabs
-
-pytestmark = pytest.mark.faults
 
 
 def expect_login(page: Page) -> None:

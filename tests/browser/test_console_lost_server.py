@@ -22,8 +22,6 @@ from tests.browser import example_runs
 from tests.browser.conftest import PATIENCE_MS, Site, Tabs
 from tests.ports import free_port
 
-pytestmark = pytest.mark.faults
-
 
 def not_connected(page: Page) -> Locator:
     return page.get_by_text("Not connected for")

@@ -1,9 +1,6 @@
 """Curves, the comparison table and kept files in the web console."""
 
-import pytest
 from playwright.sync_api import expect
-
-pytestmark = pytest.mark.faults
 
 SWEEP = """
 workflow: sweep

@@ -10,8 +10,6 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture
 def two_versions(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:

@@ -10,8 +10,6 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import DESKTOP, PHONE, Site, Tabs, last_step, wait_for_step
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 def test_first_screen_has_failure_cause_and_button(

@@ -12,7 +12,6 @@ from tests.acceptance.node import Ground
 from tests.browser.conftest import Site, Tabs
 from tests.integration.identity_provider import CLIENT, SECRET, providing
 
-pytestmark = pytest.mark.faults
 PASSWORD = "correct horse battery"
 
 

@@ -1,9 +1,6 @@
 """The console shows the first rows of a result."""
 
-import pytest
 from playwright.sync_api import expect
-
-pytestmark = pytest.mark.faults
 
 FLOW = """
 import numpy as np

@@ -11,8 +11,6 @@ from playwright.sync_api import APIResponse, Request, Route, expect
 
 from tests.browser.conftest import Site, Tabs
 
-pytestmark = pytest.mark.faults
-
 #: Numbers of the lines that a long log has. They are more than the page reads at first.
 LINES = 100_000
 COUNTING = f"{{workflow: counting, tasks: {{count: {{shell: 'seq {LINES}'}}}}}}"

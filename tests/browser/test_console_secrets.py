@@ -11,8 +11,6 @@ from playwright.sync_api import Page, Route, expect
 from grampus.domain.secrets.backup_key import read_backup_key
 from tests.browser.conftest import Site, Tabs
 
-pytestmark = pytest.mark.faults
-
 VALUE, PASSWORD = "correct horse battery", "p@ss/word:17"
 
 

@@ -8,8 +8,6 @@ from playwright.sync_api import expect
 from tests.browser.conftest import Site, Tabs
 from tests.browser.example_runs import MARKUP
 
-pytestmark = pytest.mark.faults
-
 #: Ways to run a script that is not a file of this server.
 SCRIPTS = {
     "element": "document.body.append(Object.assign(document.createElement('script'),"

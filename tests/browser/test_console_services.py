@@ -13,8 +13,6 @@ from playwright.sync_api import Route, expect
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
 
-pytestmark = pytest.mark.faults
-
 SERVE = "python3 -m http.server $PORT --bind 127.0.0.1"
 #: One red pixel.
 PNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC"
@@ -93,7 +91,6 @@ def test_requests_and_their_errors_are_counted(site: Site, tabs: Tabs, services:
     assert latency.evaluate("text => text.getClientRects().length === 1 && text.clientHeight < 30")
 
 
-@pytest.mark.faults
 def test_now_says_why_a_service_does_not_answer(site: Site, tabs: Tabs, services: Services) -> None:
     services.apply("model", f"echo '{MARKUP} is not a model' >&2; exit 3")
     page = tabs.open("/")
@@ -111,7 +108,6 @@ def test_now_says_why_a_service_does_not_answer(site: Site, tabs: Tabs, services
     assert page.evaluate("window.ran") is None
 
 
-@pytest.mark.faults
 def test_an_executed_notebook_has_text_and_pictures_but_no_markup(site: Site, tabs: Tabs) -> None:
     table = {"text/html": f"<table>{SCRIPT}</table>", "text/plain": "shop rows\noslo    3"}
     svg = f'<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9">{SCRIPT}</svg>'

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import re
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
-
-pytestmark = pytest.mark.faults
 
 SMALL = (1280, 800)
 #: Whether a text, and the element around it, have all the width that they need.

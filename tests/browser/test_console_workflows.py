@@ -5,12 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
-
-pytestmark = pytest.mark.faults
 
 #: A workflow of which the second version differs in one command.
 PRICES = "workflow: prices\ntasks:\n  read: {{shell: 'echo {words}'}}\n"

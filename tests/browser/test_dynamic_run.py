@@ -1,9 +1,6 @@
 """The page of a dynamic run lists its calls instead of a graph."""
 
-import pytest
 from playwright.sync_api import expect
-
-pytestmark = pytest.mark.faults
 
 SOURCE = """from grampus import task, workflow
 

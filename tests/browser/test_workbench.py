@@ -18,7 +18,7 @@ from tests.acceptance.node import Ground, Node
 from tests.browser.conftest import PICTURES
 from tests.ports import free_port
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults]
+pytestmark = pytest.mark.workbench
 
 COUNT = 400
 #: Seconds for anything that usually takes a few.

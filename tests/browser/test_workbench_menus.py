@@ -17,7 +17,6 @@ from tests.fake_gpus import FakeGpus
 
 pytestmark = [
     pytest.mark.workbench,
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(600),
 ]

@@ -18,7 +18,6 @@ from tests.browser.test_workbench import PATIENCE, Notebook, notebook
 pytest.importorskip("grampus_raft")
 pytestmark = [
     pytest.mark.workbench,
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(600),
 ]

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import expect
 
 import grampus
-
-pytestmark = pytest.mark.faults
 
 SCRIPT = Path(grampus.__file__).parent / "workbench" / "status" / "status_bar.js"
 PAGE = """

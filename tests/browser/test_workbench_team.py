@@ -15,7 +15,6 @@ from tests.browser.test_workbench import PATIENCE, Notebook, notebook
 
 pytestmark = [
     pytest.mark.workbench,
-    pytest.mark.faults,
     pytest.mark.peers,
     pytest.mark.timeout(600),
 ]

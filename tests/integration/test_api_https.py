@@ -64,7 +64,6 @@ def grampus(env: dict[str, str], *arguments: str) -> subprocess.CompletedProcess
     )
 
 
-@pytest.mark.faults
 def test_a_node_that_others_can_reach_speaks_https_only(
     env: dict[str, str], tmp_path: Path
 ) -> None:

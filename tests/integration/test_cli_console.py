@@ -31,8 +31,6 @@ from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.sdk.http.discovery import Address
 
-pytestmark = pytest.mark.faults
-
 LINK = re.compile(r"(http://127\.0\.0\.1:\d+)/#code=([\w.-]+)(?:&to=(\S+))?")
 
 

@@ -168,7 +168,6 @@ def test_the_python_of_the_user_page_works(node: Node, capsys: pytest.CaptureFix
         assert [key.key for key in client.kv.range()] == ["/app/colour", "/app/lock"]
 
 
-@pytest.mark.faults
 def test_the_user_page_is_true(node: Node, tmp_path: Path) -> None:
     env = {
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",

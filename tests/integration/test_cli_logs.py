@@ -45,7 +45,6 @@ def test_logs_that_are_not_there_are_told(node: Node, grampus: Call, client: Cli
     assert "nothing was written\n" in grampus("run", "logs", run, "--attempt", "9")[2]
 
 
-@pytest.mark.faults
 def test_logs_that_may_be_on_a_silent_server_are_no_empty_logs(
     node: Node, grampus: Call, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -171,7 +171,6 @@ def test_updates_of_several_services_are_followed_together(
     assert err.index("the update of pages has stalled") < err.index("other is not ready after 3 s")
 
 
-@pytest.mark.faults
 def test_an_update_in_steps_is_followed_and_controlled(
     node: Node, grampus: Call, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -19,8 +19,6 @@ from cli_node import Node, Puppet, found, newest
 from grampus.ids import is_run_id
 from grampus.sdk.client import Client
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:

@@ -18,8 +18,6 @@ import pytest
 
 from tests.ports import free_port
 
-pytestmark = pytest.mark.faults
-
 MANUAL = Path(__file__).parents[2] / "docs/running/cli.md"
 COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 

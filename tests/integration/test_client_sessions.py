@@ -27,8 +27,6 @@ from grampus.errors import (
 )
 from grampus.sdk.client import Client
 
-pytestmark = pytest.mark.faults
-
 COMMAND = [sys.executable, "-m", "grampus.cli.main", "kv", "lock"]
 
 

@@ -37,7 +37,7 @@ from grampus.ledger.keys.commands import (
 )
 from grampus.rpc.wire.calls import ConnectionLost
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 def test_every_client_reads_what_another_wrote(tmp_path: Path) -> None:

@@ -34,7 +34,7 @@ from grampus.errors import (
 )
 from grampus.ledger.keys.commands import Origin
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 
 def test_does_not_forward_the_end_of_a_session_to_a_new_leader(

@@ -24,7 +24,6 @@ def hold_up() -> None:
     time.sleep(SLOW_SYNC_S + 0.1)
 
 
-@pytest.mark.faults
 def test_a_loop_that_is_held_up_while_the_log_syncs_makes_no_disk_slow(tmp_path: Path) -> None:
     async def write(leader: OneServer) -> None:
         with contextlib.suppress(GrampusError):

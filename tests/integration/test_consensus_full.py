@@ -32,7 +32,7 @@ from grampus.rpc.wire.frames import frame
 from tests.ports import free_ports
 from tests.waiting_async import until
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 CODEC: Codec[Message] = Codec(Message)
 #: Of a message here, and most that may wait: what the kernel takes, and what a connection keeps.

@@ -8,12 +8,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
 from consensus_child import Table
 
 from grampus.consensus.single_node.replica import SingleNodeReplica
-
-pytestmark = pytest.mark.faults
 
 CHILD = Path(__file__).with_name("consensus_child.py")
 

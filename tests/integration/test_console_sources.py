@@ -21,7 +21,6 @@ def run(*command: str | Path) -> str:
     return done.stdout
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("script", ["check", "test"])
 def test_sources_pass(script: str) -> None:
     run("npm", "run", "--silent", script)

@@ -6,13 +6,9 @@ import re
 import subprocess
 from pathlib import Path
 
-import pytest
-
 from grampus.sdk.loading.load import load
 from tests.acceptance.node import Ground
 from tests.receivers import receiving
-
-pytestmark = pytest.mark.faults
 
 PAGE = (Path(__file__).parents[2] / "docs" / "running/alerts.md").read_text()
 

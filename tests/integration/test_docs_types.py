@@ -13,7 +13,7 @@ import pytest
 
 import grampus
 
-pytestmark = [pytest.mark.faults, pytest.mark.nodejs]
+pytestmark = pytest.mark.nodejs
 ROOT = Path(__file__).parents[2]
 #: What a fragment takes from its page. Other names that it doesn't define have an unknown type.
 CONTEXT = f"""\

@@ -40,7 +40,7 @@ from grampus.ledger.keys.commands import Compact, encode_command
 from grampus.sdk.client import Client
 from grampus.testing.cluster import next_version
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 
 KV, SESSIONS = "/api/v1/kv", "/api/v1/sessions"
 LARGE = b"x" * 70_000

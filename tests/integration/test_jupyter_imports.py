@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-pytestmark = [pytest.mark.faults, pytest.mark.workbench]
+pytestmark = pytest.mark.workbench
 
 
 @pytest.mark.parametrize(

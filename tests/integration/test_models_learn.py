@@ -85,7 +85,6 @@ def test_data_that_does_not_fit_is_named(classifier: Path, tmp_path: Path) -> No
             learn(classifier, tmp_path / "new", data, 0.02, seed=1)
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("format_", ["skops", "cloudpickle"])
 @pytest.mark.filterwarnings("ignore")
 def test_a_model_of_mlflow_learns(classifier: Path, tmp_path: Path, format_: str) -> None:

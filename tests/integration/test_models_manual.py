@@ -47,7 +47,6 @@ def port(env: dict[str, str]) -> Iterator[int]:
             node.wait(30)
 
 
-@pytest.mark.faults
 def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path: Path) -> None:
     def run(command: list[str]) -> str:
         done = subprocess.run(

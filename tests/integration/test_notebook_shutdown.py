@@ -2,8 +2,6 @@
 
 import pytest
 
-pytestmark = pytest.mark.faults
-
 SLOW_CONTROL_THREAD = """
 import pathlib, time
 kernel = get_ipython().kernel

@@ -25,8 +25,6 @@ from tests.integration.replica_ground import (
 )
 from tests.looped import looped
 
-pytestmark = pytest.mark.faults
-
 
 async def until_called(model: FunctionModel, times: int = 1) -> None:
     while len(model.calls) < times:  # noqa: ASYNC110

@@ -21,7 +21,7 @@ from tests.zoo.entry import Entry
 from tests.zoo.served import add, in_process
 from tests.zoo.ways import WAYS, Refused, post
 
-pytestmark = [pytest.mark.faults, pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.serving, pytest.mark.filterwarnings("ignore")]
 
 
 @pytest.fixture

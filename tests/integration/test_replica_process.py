@@ -20,8 +20,6 @@ from tests.acceptance.node import until
 from tests.integration.replica_ground import SECRET
 from tests.ports import free_port
 
-pytestmark = pytest.mark.faults
-
 HEADERS = {"Grampus-Secret": SECRET}
 ONE = Signature((Tensor("x", "FP64", (-1,)),))
 

@@ -173,7 +173,6 @@ def test_a_file_with_a_fault_stops_no_other_one(folder: Path) -> None:
     assert (folder / "out/good.csv").exists()
 
 
-@pytest.mark.faults
 def test_a_damaged_file_is_named_and_stops_no_other_one(
     folder: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:

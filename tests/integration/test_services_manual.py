@@ -57,7 +57,6 @@ def port(env: dict[str, str]) -> Iterator[int]:
             node.wait(30)
 
 
-@pytest.mark.faults
 def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path: Path) -> None:
     for text, name in re.findall(r"```(?:yaml|python)\n(# (\S+)\n.*?)```", PAGE, re.DOTALL):
         (tmp_path / name).write_text(text)
@@ -76,7 +75,6 @@ def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path:
     assert '<a href="files.yaml">' in done.stdout  # The last command is curl.
 
 
-@pytest.mark.faults
 def test_the_dashboard_answers_while_one_of_its_processes_is_killed(
     env: dict[str, str], port: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -12,7 +12,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import notebook_result
 from tests.notebooks import notebook
 
-pytestmark = [pytest.mark.faults, pytest.mark.workbench]
+pytestmark = pytest.mark.workbench
 
 
 def run(text, params=None):

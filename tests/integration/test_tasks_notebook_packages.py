@@ -56,7 +56,6 @@ def test_an_empty_environment_sees_the_workers_packages_and_needs_no_installer(o
     assert shell(packages.environment, f"python -c '{code}'") == str(packages.environment.place)
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("has_pip", [True, False])
 def test_pip_leaves_the_workers_packages_alone(tmp_path, monkeypatch, has_pip):
     worker = tmp_path / "worker"
@@ -74,7 +73,6 @@ def test_pip_leaves_the_workers_packages_alone(tmp_path, monkeypatch, has_pip):
     assert {path: path.read_bytes() for path in worker.rglob("*") if path.is_file()} == before
 
 
-@pytest.mark.faults
 def test_a_build_does_not_see_the_workers_packages(open_copy):
     packages, _ = open_copy("w1")
     (packages.folder / "pyproject.toml").write_text(
@@ -86,7 +84,6 @@ def test_a_build_does_not_see_the_workers_packages(open_copy):
     )
 
 
-@pytest.mark.faults
 def test_another_copy_gets_the_same_versions(open_copy):
     first, output = open_copy("w1")
     wheels, lock = first.folder / "wheels", first.folder / "packages.lock"

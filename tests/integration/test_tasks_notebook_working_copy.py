@@ -601,7 +601,6 @@ def test_older_clusters_and_workers_give_an_empty_folder_and_the_reason(tmp_path
             assert reason in files.status.off
 
 
-@pytest.mark.faults
 def test_no_edit_is_lost_in_a_race_with_kills(shared_notes, notes, tmp_path):
     outcome = race(shared_notes, tmp_path, seconds=4)
     assert (outcome.lost, outcome.are_equal) == ([], True)

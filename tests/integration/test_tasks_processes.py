@@ -10,8 +10,6 @@ from task_bench import Bench
 
 from grampus.domain.workflow import Python, Shell
 
-pytestmark = pytest.mark.faults
-
 POOLS = """
 import multiprocessing
 from concurrent.futures import ProcessPoolExecutor

@@ -21,8 +21,6 @@ from grampus.domain.workflow import Http, Python, Shell, Sleep, Sql
 from grampus.tasks.launch import TaskFailure
 from grampus.tasks.output import TaskOutput
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Bench:

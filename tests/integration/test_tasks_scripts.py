@@ -14,8 +14,6 @@ from grampus import shell, workflow
 from grampus.domain.workflow import Shell
 from grampus.tasks.launch import TaskFailure
 
-pytestmark = pytest.mark.faults
-
 BASH = "if [[ -d / ]]; then words=(one two); echo ${words[1]}"
 
 

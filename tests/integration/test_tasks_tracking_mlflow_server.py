@@ -79,7 +79,6 @@ def test_consecutive_runs_do_not_overwrite_each_other(post, tmp_path):
         assert (tmp_path / "metrics").read_text().count(f'"{prefix}loss"') == 1
 
 
-@pytest.mark.faults
 def test_the_client_ignores_the_login_of_another_server(tmp_path):
     (tmp_path / ".mlflow").mkdir()
     login = "[mlflow]\nmlflow_tracking_username = ann\nmlflow_tracking_password = other\n"
@@ -107,7 +106,6 @@ def run_client(folder, arguments, is_served=True, **variables):
     return done.stdout.splitlines()[-1]
 
 
-@pytest.mark.faults
 def test_the_client_reads_back_the_same_as_from_its_own_store(tmp_path):
     script = ["-P", str(Path(__file__).with_name("mlflow_read_back.py"))]
     store = {
@@ -133,7 +131,6 @@ except mlflow.MlflowException as error:
 """
 
 
-@pytest.mark.faults
 def test_only_its_own_task_resumes_a_run(post, tmp_path, monkeypatch):
     monkeypatch.setenv("GRAMPUS_TASK", "train")
     experiment = post("experiments/create", {"name": "named"})[1]

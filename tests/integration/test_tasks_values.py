@@ -14,8 +14,6 @@ from task_bench import Bench, inline
 from grampus.domain.run import Value
 from grampus.domain.workflow import Python, Shell, Sql
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Bench:

@@ -23,8 +23,6 @@ from grampus.worker.process import cgroup
 from grampus.worker.process.process_tree import MARK, children, descendants, find_marked
 from grampus.worker.process.warden_messages import Ready
 
-pytestmark = pytest.mark.faults
-
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 #: A main process, a child, and two daemons, one of them without the mark. All ignore TERM.
 FAMILY = (

@@ -15,8 +15,6 @@ from warden_ground import ALL_KINDS, Ground, is_alive, play, until
 from grampus.worker.process.process_tree import MARK, descendants, find_marked
 from grampus.worker.process.warden_messages import Ended, Launch, Started
 
-pytestmark = pytest.mark.faults
-
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 
 #: 500 processes, each in a session of its own; half of them are daemons, and half ignore TERM.

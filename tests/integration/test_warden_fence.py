@@ -14,8 +14,6 @@ from grampus.clock import SystemClock
 from grampus.worker.process.process_tree import descendants
 from grampus.worker.process.warden_messages import Ended, KeepAliveConfirmed, Started
 
-pytestmark = pytest.mark.faults
-
 each = pytest.mark.parametrize("kind", KINDS)
 LEASE, TERM, KILL = 10_000, 6_000, 8_000
 

@@ -12,8 +12,6 @@ from warm_house import House, tell
 
 from grampus.worker.process.hidden_data import PATHS_FILE
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:

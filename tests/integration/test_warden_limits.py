@@ -17,8 +17,6 @@ from grampus.worker.process.cgroup import own_folders
 from grampus.worker.process.limits import homes as homes_module
 from grampus.worker.process.limits.homes import find_homes
 
-pytestmark = pytest.mark.faults
-
 #: Prints the files that a warden and the stories need.
 LIST_FILES = """import sys, runpy, shutil, encodings.ascii, encodings.idna
 import grampus.worker.warden.main, limit_stories

@@ -17,7 +17,6 @@ from warm_house import tell as tell_warm
 from grampus.worker.process.process_tree import children
 
 pytestmark = [
-    pytest.mark.faults,
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount"),
 ]
 KIND = "pid-namespace"

@@ -6,10 +6,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-import pytest
 from warden_ground import Ground, interpreter, play
-
-pytestmark = pytest.mark.faults
 
 KIND = "pid-namespace"
 #: Two processes make a file each. With `set -C` an existing file is an error.

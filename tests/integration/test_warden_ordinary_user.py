@@ -17,8 +17,6 @@ from warden_ground import insist_on_cgroups
 
 from grampus.worker.process import cgroup
 
-pytestmark = pytest.mark.faults
-
 NOBODY = 65534
 ROOT = Path(__file__).parents[2]
 #: The user decides how namespaces are made, which PIDs can be chosen, and which processes can be

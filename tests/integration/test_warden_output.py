@@ -14,8 +14,6 @@ from grampus.worker.process.output.files import head_size
 from grampus.worker.process.output.reading import position_after_cut, read_stream
 from grampus.worker.process.warden_messages import Ended
 
-pytestmark = pytest.mark.faults
-
 both = pytest.mark.parametrize("kind", KINDS)
 CAP = 1 << 20
 

@@ -30,8 +30,6 @@ from grampus.worker.process.process_tree import children, descendants
 from grampus.worker.process.warden_messages import Ended, Stuck, Trouble
 from grampus.worker.warden_client import WardenFailed
 
-pytestmark = pytest.mark.faults
-
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 
 

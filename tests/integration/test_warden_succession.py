@@ -23,8 +23,6 @@ from grampus.worker.process.process_tree import descendants, find_marked
 from grampus.worker.process.warden_messages import Ended, EndsRecorded, Started
 from grampus.worker.warden_client import WardenClient, WardenFailed
 
-pytestmark = pytest.mark.faults
-
 both = pytest.mark.parametrize("kind", KINDS)
 
 

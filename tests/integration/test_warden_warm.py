@@ -13,8 +13,6 @@ from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.warden_messages import Started
 
-pytestmark = pytest.mark.faults
-
 
 def test_third_attempt_starts_warm_with_the_same_result(tmp_path: Path) -> None:
     source = """

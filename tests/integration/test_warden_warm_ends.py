@@ -13,8 +13,6 @@ from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.process_tree import children
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_leaves_no_process_of_a_warm_attempt(tmp_path: Path, kind: str) -> None:

@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 from warm_house import House, tell
 
-pytestmark = pytest.mark.faults
-
 NATIVE = """
 #include <stdio.h>
 #include <stdlib.h>

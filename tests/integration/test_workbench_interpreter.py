@@ -17,7 +17,7 @@ from grampus.workbench import interpreter as interpreter_module
 from grampus.workbench.interpreter import InterpreterServer
 from tests.integration.workbench_ground import PATIENCE, Interpreter, Page, interpreter
 
-pytestmark = [pytest.mark.faults, pytest.mark.workbench]
+pytestmark = pytest.mark.workbench
 
 LINES = 1_000
 FLOOD = f"for i in range({LINES}): print(i, flush=True)"

@@ -14,7 +14,7 @@ import grampus
 from grampus.sdk.client import Client
 from tests.requirements import chromium
 
-pytestmark = [pytest.mark.workbench, pytest.mark.browser, pytest.mark.faults]
+pytestmark = [pytest.mark.workbench, pytest.mark.browser]
 
 SCRIPT = Path(grampus.__file__).parent / "workbench" / "note_changes.js"
 NOTE = "shared.ipynb"

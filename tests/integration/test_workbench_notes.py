@@ -13,7 +13,7 @@ import pytest
 from cli_node import TOKEN, Node
 from notebook_servers import Page, notebook_server
 
-pytestmark = [pytest.mark.workbench, pytest.mark.faults]
+pytestmark = pytest.mark.workbench
 
 EMPTY = {"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}
 

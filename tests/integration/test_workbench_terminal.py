@@ -151,7 +151,6 @@ def test_exit_ends_the_terminal_and_its_processes(terminal, page):
     assert not sleeper.is_running() or sleeper.status() == "zombie"
 
 
-@pytest.mark.faults
 def test_an_unused_terminal_ends_but_not_while_a_program_runs(tmp_path):
     with interpreter(tmp_path, "--kernel", "terminal", "--idle", "2") as started:
         page = TerminalPage(started)

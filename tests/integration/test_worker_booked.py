@@ -18,8 +18,6 @@ from grampus.worker.gpus import monitor, reader_process
 from grampus.worker.offer import Offer
 from tests.fake_gpus import FakeGpus
 
-pytestmark = pytest.mark.faults
-
 ONE = Resources(gpu=1000)
 SHOW = "env | grep -E '^(CUDA|OMP|XLA|GRAMPUS_GPU)' > $GRAMPUS_OUTPUT"
 

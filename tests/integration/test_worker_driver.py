@@ -28,8 +28,6 @@ from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
 
-pytestmark = pytest.mark.faults
-
 
 def test_a_shell_task_is_reported_with_its_output_and_logs(tmp_path: Path) -> None:
     async def story(scene: Scene) -> None:

@@ -24,8 +24,6 @@ from grampus.worker.staging.environments.environment_build import (
 from grampus.worker.staging.environments.environments import Environments
 from tests.wheels import make_wheel
 
-pytestmark = pytest.mark.faults
-
 
 def made(folder: Path) -> Environments:
     env = installer_environment(task_environment(os.environ, sys.executable), os.environ)

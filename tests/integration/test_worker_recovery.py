@@ -23,8 +23,6 @@ from grampus.sdk.client import Client
 from grampus.worker.process.process_tree import find_marked
 from tests.waiting import until
 
-pytestmark = pytest.mark.faults
-
 #: Records its start in `diary`, waits for the file `go`, records its end and writes a result.
 TASK = """
 echo "start $GRAMPUS_ATTEMPT" >> {folder}/diary
@@ -199,7 +197,7 @@ def test_the_next_node_executes_an_acknowledged_cancel(site: Site) -> None:
     assert site.diary() == ["start 1"]
 
 
-@pytest.mark.parametrize("node_too", [True, pytest.param(False, marks=pytest.mark.faults)])
+@pytest.mark.parametrize("node_too", [True, False])
 def test_attempts_of_a_dead_warden_are_lost_and_run_again(site: Site, node_too: bool) -> None:
     client = site.up()
     run = site.start(client)
@@ -219,7 +217,6 @@ def test_attempts_of_a_dead_warden_are_lost_and_run_again(site: Site, node_too: 
     assert site.diary() == ["start 1", "start 2", "end 2"]
 
 
-@pytest.mark.faults
 def test_detach_leaves_attempts_to_the_next_start_but_not_to_a_copy(
     site: Site,
 ) -> None:
@@ -291,7 +288,6 @@ def test_a_python_attempt_is_taken_over_with_its_bundle_and_its_result(site: Sit
     until(lambda: not list(copies.iterdir()))
 
 
-@pytest.mark.faults
 def test_a_service_goes_on_while_its_node_is_killed_or_detached(site: Site) -> None:
     client = site.up("--detach")
     file = site.folder / "pages.yaml"

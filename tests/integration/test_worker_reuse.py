@@ -192,7 +192,6 @@ def test_async_functions_keep_their_connections(tmp_path):
     tell(tmp_path, story)
 
 
-@pytest.mark.faults
 def test_does_not_reuse_a_process_that_failed_or_left_something(tmp_path):
     async def story(sharing):
         seen = set()
@@ -219,7 +218,6 @@ def test_does_not_reuse_a_process_that_failed_or_left_something(tmp_path):
     tell(tmp_path, story)
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_ends_attempts_and_idle_processes_in_each_containment(tmp_path, kind):
     async def story(sharing):
@@ -255,7 +253,6 @@ def test_ends_attempts_and_idle_processes_in_each_containment(tmp_path, kind):
     tell(tmp_path, story, kind)
 
 
-@pytest.mark.faults
 def test_shares_only_with_the_same_secrets_and_version_and_keeps_few_processes(tmp_path):
     async def story(sharing):
         given = {

@@ -27,8 +27,6 @@ from grampus.worker.process.secret_files import folder_of
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.warden_client import WardenClient
 
-pytestmark = pytest.mark.faults
-
 TOKEN = "sk-7f9a2c41d8e6b035"
 VALUES = {"secrets.crm_token": TOKEN}
 FORMS = (TOKEN.encode(), base64.b64encode(TOKEN.encode())[:20])

@@ -130,7 +130,7 @@ def logs_of_tests(file):
     if not file.exists():
         command = [sys.executable, "-m", "pytest", "-p", "tests.unit.ledger_sums", *SOURCES]
         env = os.environ | {"LEDGER_LOGS": str(file)}
-        chosen = ["-m", "not faults", "-k", "not test_ledger_released"]
+        chosen = ["-k", "not test_ledger_released"]
         subprocess.run([*command, *chosen], env=env, check=True)
     logs = [Log(*each) for each in msgspec.msgpack.decode(file.read_bytes())]
     return [

@@ -134,11 +134,7 @@ def check_vault(client: Client, folder: Path) -> None:
 
 @pytest.mark.parametrize(
     "release",
-    # `make test` has the oldest and the newest one.
-    [
-        pytest.param(each, marks=() if each in (OLDEST, NEWEST) else pytest.mark.faults)
-        for each in RELEASES
-    ],
+    RELEASES,
 )
 def test_the_folder_of_a_lone_node_opens_and_its_runs_go_on(release: str, tmp_path: Path) -> None:
     unpack(release, "node", tmp_path)
@@ -167,7 +163,6 @@ def site(tmp_path: Path, alone: None) -> Iterator[Site]:
         made.end()
 
 
-@pytest.mark.faults
 @pytest.mark.raft
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Site) -> None:

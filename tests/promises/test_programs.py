@@ -25,7 +25,7 @@ from tests.acceptance.node import COMMAND, until
 from tests.acceptance.test_upgrade import Upgraded
 from tests.promises.make_folders import PYTHON, YAML
 
-pytestmark = [pytest.mark.faults, pytest.mark.raft]
+pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
 #: Of the first one there are servers and workers too.
 FIRST, *_ = RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d")

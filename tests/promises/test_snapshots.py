@@ -6,8 +6,6 @@ from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
 from tests.promises.test_folders import NEWEST, check_all, prepare, unpack
 
-pytestmark = pytest.mark.faults
-
 
 def without_rust(folder):
     ground = Ground(folder)

@@ -18,8 +18,6 @@ from grampus.ledger.runs.commands import Refusal, RetryRun
 from grampus.ledger.runs.flow_commands import CancelTask, SetTask
 from tests.properties.test_flow_rules import GO, SKIP, Fate, Game, by_table, draw
 
-pytestmark = pytest.mark.faults
-
 SEEDS = 60
 STATES = (TaskState.SUCCEEDED, TaskState.SKIPPED, TaskState.FAILED)
 #: Marks of tasks that users have set.

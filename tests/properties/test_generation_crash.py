@@ -187,7 +187,6 @@ def checked(folder: Path, history: str) -> FolderState:
     return there
 
 
-@pytest.mark.faults
 def test_founding_ends_with_a_cluster_or_as_it_began(tmp_path: Path) -> None:
     template = tmp_path / "template"
     empty(template)
@@ -205,7 +204,6 @@ def test_founding_ends_with_a_cluster_or_as_it_began(tmp_path: Path) -> None:
         checked(folder, "h1")
 
 
-@pytest.mark.faults
 def test_a_folder_of_one_node_is_founded_with_all_that_it_has(tmp_path: Path) -> None:
     template = tmp_path / "template"
     template.mkdir()
@@ -226,7 +224,6 @@ def test_a_folder_of_one_node_is_founded_with_all_that_it_has(tmp_path: Path) ->
         log.close()
 
 
-@pytest.mark.faults
 def test_recovering_keeps_all_that_the_survivor_has(tmp_path: Path) -> None:
     """The ledger is behind its log. The log contains a change of members, and ends with an entry
     that is not known to be committed."""
@@ -261,7 +258,6 @@ def test_recovering_keeps_all_that_the_survivor_has(tmp_path: Path) -> None:
         ledger.close()
 
 
-@pytest.mark.faults
 def test_restoring_ends_with_the_snapshot_or_as_it_began(tmp_path: Path) -> None:
     template = tmp_path / "template"
     empty(template)

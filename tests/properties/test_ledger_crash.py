@@ -28,8 +28,6 @@ from grampus.storage.wal import segment
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import LogCorrupt
 
-pytestmark = pytest.mark.faults
-
 COMMANDS = 18
 PARAMS = b'{"text": "%s"}' % (b"x" * 150)
 LIMITS = LogLimits(checkpoint_entries=3, checkpoint_idle=60.0)

@@ -7,7 +7,6 @@ from itertools import permutations
 from typing import Any
 
 import msgspec
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -27,8 +26,6 @@ from grampus.testing.linearizability.history import (
     Wrote,
 )
 from tests.examples import examples
-
-pytestmark = pytest.mark.faults
 
 VALUES = (b"A", b"B", b"C")
 

@@ -6,7 +6,6 @@ from __future__ import annotations
 import asyncio
 from typing import Any
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -113,7 +112,6 @@ def command_of(request: Any, writes: WriteBatcher) -> bytes:
             return KeyHandler(face, face)._command(write)
 
 
-@pytest.mark.faults
 @settings(max_examples=examples(100), deadline=None)
 @given(st.lists(REQUESTS, max_size=12))
 def test_what_a_client_of_the_keys_asks_for_can_be_carried_out(asked: list[Any]) -> None:
@@ -132,7 +130,6 @@ def test_what_a_client_of_the_keys_asks_for_can_be_carried_out(asked: list[Any])
     asyncio.run(go())
 
 
-@pytest.mark.faults
 @settings(max_examples=examples(100), deadline=None)
 @given(st.lists(REPORTS | REGISTERS, max_size=12))
 def test_what_a_worker_says_can_be_carried_out(said: list[Any]) -> None:

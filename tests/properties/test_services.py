@@ -26,8 +26,6 @@ from grampus.ledger.services.commands import (
 )
 from tests.unit.services_book import BROKEN, ServiceBook
 
-pytestmark = pytest.mark.faults
-
 TEXTS = ("serve 1", "serve 2", "serve 3", BROKEN)
 IN_STEPS = {"update": StepwiseUpdate(steps=(10, 50, 100))}
 ACTIONS = ("continue", "continue", "pause", "resume", "finish", "reject")

@@ -6,8 +6,6 @@ import pytest
 
 from tests.raft.chaos import Disk, World
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.mark.parametrize("seed", range(40))
 def test_nothing_is_lost_diverges_or_goes_back(seed: int) -> None:

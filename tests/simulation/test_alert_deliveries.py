@@ -28,8 +28,6 @@ from grampus.server.alerts.sender import NotificationSender
 from grampus.testing.world.world import ProcessLoop, World
 from tests.unit.alerts_book import Alerts
 
-pytestmark = pytest.mark.faults
-
 #: Faults and failures happen in this time; all must have arrived at the end, in seconds.
 FAULTS_UNTIL, END = 900, 7_200
 

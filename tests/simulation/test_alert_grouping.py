@@ -23,8 +23,6 @@ from grampus.ledger.runs.commands import (
 from grampus.scheduler.core.notifications import NotificationPlanner
 from tests.unit.alerts_book import Alerts
 
-pytestmark = pytest.mark.faults
-
 #: Wall time at the start, and time from an event until the planner sees it, in ms.
 START, DELAY = 10**12, 200
 MINUTE, HOUR = 60, 3_600

@@ -1,12 +1,8 @@
 """Every blob that the ledger references can be read, whatever fails during its upload."""
 
-import pytest
-
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.testing.node.blob_fleet import MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
-
-pytestmark = pytest.mark.faults
 
 SEEDS = Seeds(run_seed, MODULE)
 

@@ -6,8 +6,6 @@ from grampus.ledger.runs.apply import worker_sessions
 from grampus.testing.node.clones import MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 
-pytestmark = pytest.mark.faults
-
 SEEDS = Seeds(run_seed, MODULE)
 
 

@@ -27,8 +27,6 @@ from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import roles, three
 from tests.simulation.cluster_writer import Writer, agree, put, within
 
-pytestmark = pytest.mark.faults
-
 #: Every sync runs on a thread, where it takes as long as the simulated disk.
 LIMITS = LogLimits(checkpoint_entries=50, checkpoint_idle=0.5, inline_sync=0.0)
 KEPT = Settings(LIMITS, automatic_membership=True)
@@ -106,7 +104,6 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another_and_comes_back(tmp_pat
         assert not old.replica.slow_disks
 
 
-@pytest.mark.faults
 def test_a_disk_that_never_answers_costs_nothing_that_was_acknowledged(tmp_path: Path) -> None:
     """The server is killed by a power cut, and then starts with a disk that works."""
     with three(tmp_path, KEPT) as cluster:
@@ -164,7 +161,6 @@ def test_a_leader_whose_disk_is_slow_lets_another_one_lead(
         assert not leader.replica.slow_disks if leader.replica is not None else False
 
 
-@pytest.mark.faults
 def test_where_all_disks_are_slow_nobody_gives_the_lead_away(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -218,7 +214,6 @@ def test_a_leader_whose_ledger_hangs_while_its_log_does_not_lets_another_one_lea
         agree(cluster)
 
 
-@pytest.mark.faults
 def test_a_server_that_is_alone_leads_again_when_its_disk_answers(tmp_path: Path) -> None:
     with three(tmp_path, KEPT, size=1) as cluster:
         world = cluster.world
@@ -255,7 +250,6 @@ def test_a_single_slow_moment_is_no_reason_to_give_the_lead_away(
         assert given == []
 
 
-@pytest.mark.faults
 def test_a_follower_whose_disk_hangs_holds_nobody_up_and_catches_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

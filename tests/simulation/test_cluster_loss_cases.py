@@ -26,8 +26,6 @@ from grampus.testing.cluster.server import SimServer
 from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import puts, roles, three
 
-pytestmark = pytest.mark.faults
-
 
 def lose_power_when_it_begins_to_lead(tmp_path: Path) -> None:
     """Cuts the power of a sole voter that has a learner, at each change of its disk during a
@@ -146,10 +144,8 @@ def image(server: SimServer, tmp_path: Path) -> Callable[[SimCluster], None]:
     "while_it",
     [
         "runs",
-        *(
-            pytest.param(each, marks=pytest.mark.faults)
-            for each in ("is killed", "runs for less than a minute")
-        ),
+        "is killed",
+        "runs for less than a minute",
     ],
 )
 def test_a_folder_that_was_put_back_is_refused_however_often_it_starts(

@@ -12,8 +12,6 @@ from grampus.testing.cluster.faults import FAULT_KINDS
 from grampus.testing.cluster.simulation import MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 
-pytestmark = pytest.mark.faults
-
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 8
 

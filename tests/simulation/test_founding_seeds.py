@@ -9,7 +9,7 @@ from grampus.testing.cluster.founding import MODULE, FoundingCluster, run_seed
 from grampus.testing.world.seed_runner import play
 from tests.simulation.play import Seeds, soaks
 
-pytestmark = [pytest.mark.raft, pytest.mark.faults]
+pytestmark = pytest.mark.raft
 SEEDS = Seeds(run_seed, MODULE)
 
 

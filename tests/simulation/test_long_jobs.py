@@ -9,8 +9,6 @@ from grampus.worker.warden.lease_fence import LeaseFence
 from tests.simulation.play import Seeds, soaks
 from tests.simulation.teeth import Teeth
 
-pytestmark = pytest.mark.faults
-
 SEEDS = Seeds(run_seed, MODULE)
 TEETH = Teeth(run_seed, seeds=40)
 

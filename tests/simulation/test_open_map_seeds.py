@@ -7,7 +7,6 @@ from grampus.testing.node.open_maps import MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 from tests.simulation.teeth import Teeth
 
-pytestmark = pytest.mark.faults
 SEEDS = Seeds(run_seed, MODULE)
 TEETH = Teeth(run_seed, seeds=20)
 

@@ -9,8 +9,6 @@ import pytest
 from grampus.testing.node.simulation import FAULT_KINDS, MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 
-pytestmark = pytest.mark.faults
-
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 10
 

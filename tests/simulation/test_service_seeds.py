@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import pytest
-
 from grampus.testing.node.service_fleet import MODULE, REQUEST_KINDS, run_seed
 from tests.simulation.play import Seeds, soaks
 
-pytestmark = pytest.mark.faults
 SEEDS = Seeds(run_seed, MODULE)
 #: Together they have every kind of request.
 FIXED = (6, 11, 22, 25, 38, 54)

@@ -17,8 +17,6 @@ from grampus.testing.node.service_fleet import run_seed
 from grampus.worker.core.reconcile import Reconciler
 from tests.simulation.teeth import Patch, Teeth
 
-pytestmark = pytest.mark.faults
-
 TEETH = Teeth(run_seed, seeds=60)
 bug = TEETH.bug
 

@@ -39,7 +39,6 @@ def test_it_looks_and_leaves_nothing_behind(tmp_path: Path) -> None:
     assert all(each.advice for each in found.values() if each.state != "ok")
 
 
-@pytest.mark.faults
 def test_it_compares_the_numbers_of_gpus_and_names_broken_ones(tmp_path, monkeypatch) -> None:
     gpus = FakeGpus(tmp_path / "gpus")
     monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)

@@ -22,8 +22,6 @@ import pandas as pd
 from steps import features, months, tables, warehouse
 from steps.files import replacing
 
-pytestmark = pytest.mark.faults
-
 #: What nobody knows before the flight leaves.
 AFTERWARDS = ["dep_time", "dep_delay", "arr_time", "arr_delay", "air_time", "tailnum"]
 

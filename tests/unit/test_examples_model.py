@@ -24,8 +24,6 @@ import pandas as pd
 from steps import features, findings, model, months, report, service, tables, weather
 from threadpoolctl import threadpool_limits
 
-pytestmark = pytest.mark.faults
-
 
 @pytest.fixture(scope="module", autouse=True)
 def one_thread():

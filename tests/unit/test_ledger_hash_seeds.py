@@ -35,7 +35,6 @@ FILES = [
 ] + ["properties/test_flow_commands.py", "properties/test_maps.py"]  # fmt: skip
 
 
-@pytest.mark.faults
 @pytest.mark.timeout(1500)
 def test_the_ledgers_of_all_tests_are_equal_under_two_hash_seeds(tmp_path: Path) -> None:
     files = [str(TESTS / file) for file in FILES]

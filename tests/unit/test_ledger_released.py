@@ -171,14 +171,7 @@ def first_difference(recorded):
     return None if now.ledger_sum == recorded.ledger_sum else "other rows at the end"
 
 
-@pytest.mark.parametrize(
-    "version",
-    # `make test` has the newest one, which shares most of its handlers with the others.
-    [
-        *(pytest.param(each, marks=pytest.mark.faults) for each in RELEASED_VERSIONS[:-1]),
-        versions.RELEASED,
-    ],
-)
+@pytest.mark.parametrize("version", RELEASED_VERSIONS)
 def test_a_released_version_makes_of_its_recorded_logs_what_it_always_did(version):
     differences = {log.name: first_difference(log) for log in read_logs(version)}
     assert {name: found for name, found in differences.items() if found} == {}

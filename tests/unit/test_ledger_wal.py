@@ -65,7 +65,6 @@ def test_a_read_that_does_not_end_is_ended(tmp_path: Path, monkeypatch: pytest.M
     ledger.close()
 
 
-@pytest.mark.faults
 def test_readers_without_a_pause_do_not_keep_the_wal_from_beginning_anew(tmp_path: Path) -> None:
     ledger = a_ledger(tmp_path)
     over = threading.Event()

@@ -19,8 +19,6 @@ from grampus.scheduler.core.service_update import decide_all
 from grampus.scheduler.core.traffic import TrafficCounts
 from tests.unit.services_book import BROKEN, ServiceBook
 
-pytestmark = pytest.mark.faults
-
 STEPS = StepwiseUpdate(steps=(5, 25, 100), each=120_000, least=200, errors=0.01, p99=1.5)
 #: Returns whether a request succeeds, and its duration in ms. It gets the share of the next
 #: version, and for how many seconds its replica has answered.

@@ -50,7 +50,6 @@ def test_what_is_no_pickle_is_refused(folder: Path, content: bytes) -> None:
     assert "m.joblib: is not a pickle: save the model with joblib.dump" in refusal("m.joblib")
 
 
-@pytest.mark.faults
 def test_what_a_pickle_of_scikit_learn_needs(folder: Path) -> None:
     linear_model = pytest.importorskip("sklearn.linear_model")
     joblib = pytest.importorskip("joblib")

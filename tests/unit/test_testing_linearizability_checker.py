@@ -262,7 +262,6 @@ def long_history(revisions: bool) -> list[Operation]:
     return history
 
 
-@pytest.mark.faults
 @pytest.mark.parametrize("revisions", [True, False])
 def test_a_long_history_of_many_clients_takes_seconds_at_most(revisions: bool) -> None:
     history = long_history(revisions)
