@@ -13,15 +13,20 @@ A task with the right to write there can move itself out of its folder. The shim
 subreaper too: signals also go to its descendants, and an attempt is over only when the folder is
 empty and the shim has no child left. The folders of a warden that was killed are emptied and
 removed by the next warden, which reads their name from the lock file.
+
+Others may remove an empty folder at any time, as systemd does when it restarts a unit. A shim that
+finds one missing makes it again and reopens its files.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import signal
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
 
 from grampus.worker.process.containment import SharedMounts, become_subreaper
 from grampus.worker.process.process_tree import descendants
@@ -29,6 +34,11 @@ from grampus.worker.process.process_tree import descendants
 _PREFIX = "grampus-"
 #: How long to wait for a folder to freeze, in seconds. Then the signal is sent all the same.
 _FREEZE_TIMEOUT_S = 0.02
+#: The errors for a path in a removed folder, and for a file that was opened before the removal.
+_REMOVED = (errno.ENOENT, errno.ENODEV)
+#: How often one step may find a folder removed.
+_MAX_REPAIRS = 3
+_T = TypeVar("_T")
 
 
 class Cgroup(SharedMounts):
@@ -43,6 +53,7 @@ class Cgroup(SharedMounts):
         # Set in the shim: the slot's folder, and open files of both folders.
         self._slot = ""
         self._aside = self._inside = self._events = self._kill = self._freeze = -1
+        self._opened: list[int] = []
         #: Whether the shim has moved itself out of the slot's folder.
         self._is_outside = False
 
@@ -56,8 +67,7 @@ class Cgroup(SharedMounts):
 
     def fork(self, slot: int) -> int:
         folder = self._slot_folder(slot)
-        with contextlib.suppress(FileExistsError):
-            os.mkdir(folder)
+        self._make_folders(folder)
         pid = os.fork()
         if pid == 0:
             self._slot = folder
@@ -65,22 +75,31 @@ class Cgroup(SharedMounts):
 
     def enter(self) -> None:
         become_subreaper()
-        self._aside = os.open(f"{self._shims_folder}/cgroup.procs", os.O_WRONLY)
-        self._inside = os.open(f"{self._slot}/cgroup.procs", os.O_RDWR)
-        self._events = os.open(f"{self._slot}/cgroup.events", os.O_RDONLY)
-        self._kill = os.open(f"{self._slot}/cgroup.kill", os.O_WRONLY)
-        self._freeze = os.open(f"{self._slot}/cgroup.freeze", os.O_WRONLY)
         # Move out and in once now: a shim that may not move out could not kill its attempt later.
-        os.write(self._aside, b"0")
-        os.write(self._inside, b"0")
+        self._with_files(self._move_out)
+        self._with_files(self._move_in)
 
     def check_pids(self, newest: int | None = None) -> None:
         """Does nothing: its processes have PIDs of the machine, which are unique."""
 
     def signal(self, number: int) -> None:
+        self._with_files(lambda: self._signal(number))
+
+    def is_empty(self) -> bool:
         if not self._is_outside:
-            os.write(self._aside, b"0")
-            self._is_outside = True
+            return os.pread(self._inside, 64, 0) == b"%d\n" % os.getpid()
+        # `cgroup.kill` returns before all processes have ended.
+        if b"populated 0" not in self._with_files(self._read_events):
+            return False
+        self._with_files(self._move_in)
+        return True
+
+    def kill_remaining(self, slot: int) -> bool:
+        return _is_emptied(self._slot_folder(slot))
+
+    def _signal(self, number: int) -> None:
+        if not self._is_outside:
+            self._move_out()
         if number == signal.SIGKILL:
             os.write(self._kill, b"1")
             _signal_all(number, descendants(os.getpid()))
@@ -93,23 +112,54 @@ class Cgroup(SharedMounts):
                 os.sched_yield()
             _signal_all(number, {*_pids_in(self._slot), *descendants(os.getpid())})
         finally:
-            os.write(self._freeze, b"0")
+            try:
+                os.write(self._freeze, b"0")
+            except OSError as error:
+                if error.errno not in _REMOVED:  # Repeating the step would send the signal twice.
+                    raise
 
-    def is_empty(self) -> bool:
-        if not self._is_outside:
-            return os.pread(self._inside, 64, 0) == b"%d\n" % os.getpid()
-        # `cgroup.kill` returns before all processes have ended.
-        if b"populated 0" not in self._read_events():
-            return False
+    def _move_out(self) -> None:
+        os.write(self._aside, b"0")
+        self._is_outside = True
+
+    def _move_in(self) -> None:
         os.write(self._inside, b"0")
         self._is_outside = False
-        return True
-
-    def kill_remaining(self, slot: int) -> bool:
-        return _is_emptied(self._slot_folder(slot))
 
     def _read_events(self) -> bytes:
         return os.pread(self._events, 4096, 0)
+
+    def _with_files(self, step: Callable[[], _T]) -> _T:
+        """Runs a step that uses the open files, and repeats it if a folder had been removed."""
+        repairs = 0
+        while True:
+            try:
+                if not self._opened:
+                    self._open_files()
+                return step()
+            except OSError as error:
+                if error.errno not in _REMOVED or repairs == _MAX_REPAIRS:
+                    raise
+            repairs += 1
+            while self._opened:
+                os.close(self._opened.pop())
+
+    def _open_files(self) -> None:
+        self._make_folders(self._slot)
+        self._aside = self._open_file(f"{self._shims_folder}/cgroup.procs", os.O_WRONLY)
+        self._inside = self._open_file(f"{self._slot}/cgroup.procs", os.O_RDWR)
+        self._events = self._open_file(f"{self._slot}/cgroup.events", os.O_RDONLY)
+        self._kill = self._open_file(f"{self._slot}/cgroup.kill", os.O_WRONLY)
+        self._freeze = self._open_file(f"{self._slot}/cgroup.freeze", os.O_WRONLY)
+
+    def _open_file(self, path: str, flags: int) -> int:
+        self._opened.append(os.open(path, flags))
+        return self._opened[-1]
+
+    def _make_folders(self, slot_folder: str) -> None:
+        for folder in (self.folder, self._shims_folder, slot_folder):
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(folder, 0o755)
 
     @property
     def _shims_folder(self) -> str:

@@ -53,6 +53,8 @@ class AttemptCgroup:
         try:
             for folder in self._folders:
                 os.makedirs(folder, 0o755, exist_ok=True)
+            if not self._is_v1:
+                self._restore_controllers()
             if self._memory:
                 self._limit_memory(memory)
             if self._cpu:
@@ -60,6 +62,12 @@ class AttemptCgroup:
         except OSError:
             self.remove()
             raise
+
+    def _restore_controllers(self) -> None:
+        """Enables them again in a home that was removed while it was empty, and so lost them."""
+        for name, folder in (("memory", self._memory), ("cpu", self._cpu)):
+            if folder and not os.path.exists(f"{folder}/{name}.max"):
+                write(f"{os.path.dirname(folder)}/cgroup.subtree_control", f"+{name}")
 
     def _limit_memory(self, size: int) -> None:
         write(f"{self._memory}/memory.{'limit_in_bytes' if self._is_v1 else 'max'}", size)
