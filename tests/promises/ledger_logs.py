@@ -126,11 +126,11 @@ def covering(logs):
     return sorted(chosen, key=lambda log: log.name)
 
 
-def logs_of_tests(file):
+def logs_of_tests(file, sources=SOURCES):
     if not file.exists():
-        command = [sys.executable, "-m", "pytest", "-p", "tests.unit.ledger_sums", *SOURCES]
+        command = [sys.executable, "-m", "pytest", "-p", "tests.promises.ledger_recorder", *sources]
         env = os.environ | {"LEDGER_LOGS": str(file)}
-        chosen = ["-k", "not test_ledger_released"]
+        chosen = ["-k", "not test_ledger_released and not test_ledger_hash_seeds"]
         subprocess.run([*command, *chosen], env=env, check=True)
     logs = [Log(*each) for each in msgspec.msgpack.decode(file.read_bytes())]
     return [

@@ -1,0 +1,72 @@
+"""Lets tests copy a migrated ledger instead of migrating their own.
+
+Most tests begin by raising an almost empty ledger to the newest apply version. The scripts take
+about 50 ms, and a copy of their result takes 3. A migration depends only on the content of the
+ledger, so each distinct content is still migrated, but once per process.
+
+Tests that replace the scripts keep migrating, and so do real nodes and ledger files with a history.
+"""
+
+from functools import lru_cache
+
+import apsw
+
+from grampus.ledger import versions
+from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.ledger import Ledger
+from grampus.storage.sqlite import Database, migrate
+
+_RAISE = encode_command(RaiseVersion(0, 0))[:-2]
+_HANDLERS = versions.handlers
+_MIGRATIONS = tuple(versions.migrations())
+#: Bytes 18 and 19 of a SQLite file say whether it has a WAL, which a database in memory can't have.
+_WITHOUT_WAL = b"\x01\x01"
+
+
+@lru_cache(maxsize=32)
+def _migrated(content, version):
+    connection = apsw.Connection(":memory:")
+    connection.deserialize("main", content[:18] + _WITHOUT_WAL + content[20:])
+    database = Database(connection, ":memory:")
+    database.execute("PRAGMA foreign_keys = ON")
+    with database.transaction():
+        migrate(database, _MIGRATIONS, version)
+    return connection
+
+
+def _copy_migrated(ledger, command):
+    version = ledger._decoder.decode(command).to
+    connection = ledger.database._connection
+    if (
+        ledger.apply_version == versions.FIRST < version <= ledger._newest
+        and (ledger._path == ":memory:" or ledger.applied_index == 0)
+        and not connection.in_transaction
+        and tuple(versions.migrations()) == _MIGRATIONS
+    ):
+        source = _migrated(connection.serialize("main"), version)
+        with connection.backup("main", source, "main") as backup:
+            backup.step()
+
+
+@lru_cache(maxsize=32)
+def _composed(version, *tables):
+    return _HANDLERS(version)
+
+
+def _handlers(version):
+    """Composing the handlers takes another 5 ms. Some tests change their tables, hence the key."""
+    tables = (versions.cluster_handlers.HANDLERS[version], versions.runs_handlers.HANDLERS[version])
+    composed = _composed(version, *(tuple(table.items()) for table in tables))
+    return versions.Handlers(tables[0], dict(composed.runs))
+
+
+def install():
+    apply = Ledger.apply
+
+    def apply_to_copy(ledger, index, term, commands):
+        if commands and commands[0].startswith(_RAISE) and index == ledger.applied_index + 1:
+            _copy_migrated(ledger, commands[0])
+        return apply(ledger, index, term, commands)
+
+    Ledger.apply = apply_to_copy
+    versions.handlers = _handlers
