@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import os
-import re
 import signal
-import sys
 from collections.abc import Generator
 from pathlib import Path
 
@@ -13,8 +11,11 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from grampus.system import garbage_collector
+from tests import ledger_copies
 from tests.forks import Forks
 from tests.requirements import REQUIREMENTS, requirements_of
+
+pytest_plugins = ["tests.tiers.plugin"]
 
 # Until `pytest_collection_finish`.
 garbage_collector.begin_start()
@@ -64,74 +65,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-_ALL_ARE_FAULTS = re.compile(r"^pytestmark = (\[[^]]*|.*)mark\.faults", re.MULTILINE)
-#: Packages that `make test` does not install.
-_ONLY_FOR_FAULTS = ("playwright", "pyspark")
-
-
 def pytest_configure(config: pytest.Config) -> None:
-    """Hides from `make test` what it lacks in a new clone, so that it has the same result there."""
-    if config.option.markexpr == "not faults":
-        sys.modules.update(dict.fromkeys(_ONLY_FOR_FAULTS))
+    ledger_copies.install()
     if not config.option.no_forks:
         forks = Forks()
         forks.install()
         config.add_cleanup(forks.close)
-
-
-def _is_wanted(module: Path, markers: str) -> bool:
-    if module.name.endswith("teeth.py"):
-        # Planted bugs test the simulations, not the product. They belong to `make soak`.
-        return False
-    text = module.read_text()
-    return (
-        not _ALL_ARE_FAULTS.search(text) if markers == "not faults" else f"mark.{markers}" in text
-    )
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Skips modules and folders without any test that this target of `make` wants.
-    Importing all modules takes each process of pytest ten seconds, and the `conftest.py` of a
-    folder may import a package that is not installed."""
-    markers = config.option.markexpr
-    if markers not in ("faults", "not faults", "peers"):
-        return None
-    if collection_path.is_dir():
-        modules = list(collection_path.rglob("test_*.py"))
-    elif collection_path.suffix == ".py":
-        modules = [collection_path]
-    else:
-        return None
-    return None if any(_is_wanted(module, markers) for module in modules) else True
-
-
-#: Folders whose tests take long on average, the longest first.
-_SLOW_FOLDERS = ("acceptance", "browser", "simulation", "integration", "properties")
-
-
-def _rank(module: Path) -> int:
-    folder = module.parent.name
-    return _SLOW_FOLDERS.index(folder) if folder in _SLOW_FOLDERS else len(_SLOW_FOLDERS)
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Lets each process of xdist begin with slow tests and end with quick ones, because a slow one
-    that is left would run alone at the end. At first, each process gets a part of the list, and
-    all parts have the same number of tests. Leaves out what belongs to `make soak` and to
-    `make test-peers`."""
-    others = [] if "SOAK" in os.environ else ["more_seeds"]
-    if config.option.markexpr in ("faults", "not faults"):
-        others.append("peers")
-    items[:] = [item for item in items if not any(map(item.get_closest_marker, others))]
-    processes: int = getattr(config, "workerinput", {}).get("workercount", 1)
-    if processes == 1:
-        return
-    modules: dict[Path, list[pytest.Item]] = {}
-    for item in items:
-        modules.setdefault(item.path, []).append(item)
-    order = sorted(modules, key=_rank)
-    order = [path for first in range(processes) for path in order[first::processes]]
-    items[:] = [item for path in order for item in modules[path]]
 
 
 def pytest_collection_finish() -> None:
@@ -150,12 +89,31 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             pytest.skip(reason)
 
 
+def _refuse_missing_import(report):
+    """CI runs the quick tests before it installs the extras. A test that is skipped for the lack of
+    one would never run."""
+    if _IS_CI and report.skipped and "could not import" in str(report.longrepr):
+        report.outcome = "failed"
+        report.longrepr = (
+            f"{report.longrepr[2]}. Give the test a marker from tests/requirements.py, and run:"
+            " make costs ONLY=its_file"
+        )
+
+
+@pytest.hookimpl(wrapper=True, trylast=True)
+def pytest_runtest_makereport():
+    report = yield
+    _refuse_missing_import(report)
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(
     collector: pytest.Collector,
 ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     """Skips modules that cannot import what is missing."""
     report = yield
+    _refuse_missing_import(report)
     if report.failed and not _IS_CI:
         for requirement in REQUIREMENTS.values():
             module = requirement.module

@@ -22,8 +22,10 @@ import pytest
 from tests.integration.database_servers import KINDS, missing
 
 CONSOLE = Path(__file__).parents[1] / "console"
-#: Where `make test-faults` puts the client of KServe. Beside Grampus it cannot be installed.
+#: Where `make test-all` puts the client of KServe. Beside Grampus it cannot be installed.
 KSERVE = Path(sys.prefix) / "kserve"
+#: The Python that has Airflow. By default, it is the one that `make test-all` installs.
+AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
 #: Names of the browser, in the packages of Linux distributions and of Google.
 _BROWSERS = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
 
@@ -100,6 +102,10 @@ def _missing_kubernetes() -> str | None:
     return _missing_programs(helm, "buildah", "mmdebstrap", "ip", "openssl", "rustc")
 
 
+def _missing_airflow() -> str | None:
+    return None if Path(AIRFLOW_PYTHON).exists() else "Airflow is not installed"
+
+
 def _missing_raft() -> str | None:
     return None if importlib.util.find_spec("grampus_raft") else "grampus_raft is not built"
 
@@ -109,26 +115,31 @@ REQUIREMENTS = {
     "raft": Requirement(
         _missing_raft,
         "tests of clusters",
-        "Get Rust 1.85 or newer from https://rustup.rs, then say: make raft",
+        "Get Rust 1.85 or newer from https://rustup.rs, then run: make raft",
         "grampus_raft",
     ),
     "browser": Requirement(
         _missing_browser,
         "tests of the web console in a browser",
-        "On Debian and Ubuntu: apt-get install chromium, then say: make test-faults",
+        "On Debian and Ubuntu: apt-get install chromium, then run: make test-all",
         "playwright",
     ),
     "workbench": Requirement(
         _missing_jupyter,
         "tests of the Workbench",
-        "Say: make test, or pip install -c constraints.txt -e '.[workbench]'",
+        "Run make test-all, or: pip install -c constraints.txt -e '.[workbench]'",
         "jupyter_server",
     ),
     "serving": Requirement(
         _missing_serving,
         "tests of models",
-        "Say: make test, or pip install -c constraints.txt -e '.[serving]' mlflow-skinny skops",
+        "Run make test-all, or: pip install -c constraints.txt -e '.[serving]' mlflow-skinny skops",
         "onnxruntime",
+    ),
+    "airflow": Requirement(
+        _missing_airflow,
+        "tests of Airflow DAGs",
+        "Run make test-all, or set AIRFLOW_PYTHON to a Python that has Airflow and Grampus",
     ),
     "spark": Requirement(
         _missing_spark,
@@ -138,13 +149,13 @@ REQUIREMENTS = {
     "triton": Requirement(
         _missing_triton,
         "tests of models with the client of Triton",
-        "Say: make test, or pip install -c constraints.txt 'tritonclient[http]'",
+        "Run make test-all, or: pip install -c constraints.txt 'tritonclient[http]'",
         "tritonclient",
     ),
     "kserve": Requirement(
         _missing_kserve,
         "tests of models with the client of KServe",
-        "Say: make test-faults",
+        "Run: make test-all",
     ),
     "nginx": Requirement(
         partial(_missing_programs, "nginx", "openssl"),
@@ -165,7 +176,7 @@ REQUIREMENTS = {
     "nodejs": Requirement(
         _missing_node,
         "checks of the sources of the web console",
-        "Get Node.js from https://nodejs.org, then say: make test",
+        "Get Node.js from https://nodejs.org, then run: make test-all",
     ),
     **{
         kind: Requirement(

@@ -13,12 +13,9 @@ from pathlib import Path
 
 import pytest
 
-PYTHON = os.environ.get("AIRFLOW_PYTHON")
-pytestmark = [
-    pytest.mark.peers,
-    pytest.mark.timeout(2400),
-    pytest.mark.skipif(not PYTHON, reason="needs AIRFLOW_PYTHON: run `make test-peers`"),
-]
+from tests.requirements import AIRFLOW_PYTHON as PYTHON
+
+pytestmark = [pytest.mark.airflow, pytest.mark.timeout(2400)]
 HERE = Path(__file__).parent / "airflow_peer"
 ONLY_LOOPBACK = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 #: The values of these tasks contain the path of the DAG folder, or the current time.
@@ -37,9 +34,8 @@ def run(home, *command, **env):
     assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-4000:]
 
 
-def write_project(root, env):
+def write_project(root, env, names):
     (library,) = Path(PYTHON).parents[1].glob("lib/*/site-packages/airflow")
-    names = (HERE / "examples.txt").read_text().split()
     for folder in (library / "example_dags", library / "providers/standard/example_dags"):
         shutil.copytree(folder / "sql", root / "dags/sql", dirs_exist_ok=True)
         for path in folder.glob("*.py"):
@@ -67,10 +63,12 @@ def test_every_request_and_argument_is_known_and_dates_are_equal(tmp_path):
     run(tmp_path, PYTHON, HERE / "check_tables.py")
 
 
-def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(tmp_path):
+@pytest.mark.parametrize("examples", [False, pytest.param(True, marks=pytest.mark.peers)])
+def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(tmp_path, examples):
+    names = (HERE / "examples.txt").read_text().split() if examples else []
     shop = {"conn_type": "sqlite", "host": str(tmp_path / "shop.db")}
     env = {"AIRFLOW_VAR_LIMIT": "7", "AIRFLOW_CONN_SHOP": json.dumps(shop)}
-    write_project(root := tmp_path / "project", env)
+    write_project(root := tmp_path / "project", env, names)
     run(
         root, sys.executable, "-m", "tests.acceptance.airflow_peer.on_grampus", root, tmp_path / "r"
     )
@@ -88,4 +86,4 @@ def test_states_and_xcoms_are_equal_or_the_failure_names_what_is_missing(tmp_pat
     assert ours["own_sql"]["state"] == ours["own_deferring"]["state"] == "success"
     own = [dag for dag in supported if dag.startswith("own")]
     assert len(own) == (HERE / "cases_3.py").read_text().count("with DAG(")
-    assert len(supported) - len(own) >= 50
+    assert len(supported) - len(own) >= (50 if examples else 0)

@@ -1,19 +1,15 @@
 """A repository for Airflow 2, with plugins and templates, runs on a node with Airflow's library."""
 
 import json
-import os
 from pathlib import Path
 
 import pytest
 
 from tests.acceptance.node import Ground
+from tests.requirements import AIRFLOW_PYTHON as PYTHON
 from tests.waiting import until
 
-PYTHON = os.environ.get("AIRFLOW_PYTHON")
-pytestmark = [
-    pytest.mark.peers,
-    pytest.mark.skipif(not PYTHON, reason="needs AIRFLOW_PYTHON: run `make test-peers`"),
-]
+pytestmark = pytest.mark.airflow
 HEAD = "import os, signal, time\nfrom airflow.models import DAG, Variable\n"
 FILES = {
     "airflow.yaml": f"""

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -10,12 +9,13 @@ import pytest
 
 from tests.acceptance.cluster import site
 from tests.integration import database_servers
+from tests.requirements import AIRFLOW_PYTHON
 
 pytestmark = [
-    pytest.mark.peers,
+    pytest.mark.airflow,
+    pytest.mark.raft,
     pytest.mark.database("postgresql"),
     pytest.mark.timeout(600),
-    pytest.mark.skipif("AIRFLOW_PYTHON" not in os.environ, reason="run `make test-peers`"),
 ]
 
 API_PASSWORD = "correct-horse-7"
@@ -80,7 +80,7 @@ def test_each_request_and_insert_happens_once(tmp_path, shop):
     project = tmp_path / "shop"
     (project / "dags").mkdir(parents=True)
     (project / "dags/orders.py").write_text(DAG)
-    (project / "airflow.yaml").write_text(f"airflow: 3\npython: {os.environ['AIRFLOW_PYTHON']}\n")
+    (project / "airflow.yaml").write_text(f"airflow: 3\npython: {AIRFLOW_PYTHON}\n")
     connections = {
         "shop": f"http://ada:{API_PASSWORD}@127.0.0.1:{shop.server_port}",
         "shop-db": {

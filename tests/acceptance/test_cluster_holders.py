@@ -19,7 +19,7 @@ from tests.acceptance.lock_holder import TTL
 from tests.acceptance.node import Ground, Node, until
 
 pytest.importorskip("grampus_raft")
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
 
 ROOT = Path(__file__).parents[2]
 BOOT = Path("/proc/sys/kernel/random/boot_id")

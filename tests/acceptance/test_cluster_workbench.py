@@ -15,7 +15,7 @@ from tests.acceptance.node import until
 from tests.integration.workbench_ground import Page
 
 pytest.importorskip("grampus_raft")
-pytestmark = [pytest.mark.workbench, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.raft, pytest.mark.workbench, pytest.mark.timeout(240)]
 
 WORKBENCH = "grampus.workbench"
 

@@ -28,7 +28,7 @@ from tests.acceptance.node import until
 from tests.integration.workbench_ground import Page
 
 pytest.importorskip("grampus_raft")
-pytestmark = [pytest.mark.workbench, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.raft, pytest.mark.workbench, pytest.mark.timeout(400)]
 
 NOTES_LIMIT = 4 << 20
 PATIENCE = 90

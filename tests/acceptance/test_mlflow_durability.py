@@ -15,7 +15,6 @@ from tests.acceptance.test_mlflow_address import PLAIN, cli, engines, train
 # Each of these tests starts MLflow several times.
 pytestmark = [
     pytest.mark.serving,
-    pytest.mark.peers,
     pytest.mark.timeout(900),
     pytest.mark.filterwarnings("ignore"),
 ]

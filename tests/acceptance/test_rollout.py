@@ -128,8 +128,8 @@ def has_reached(cluster: Site, step: int) -> bool:
     return info.live == 2 or (info.update is not None and info.update.step >= step)
 
 
+@pytest.mark.raft
 def test_an_update_goes_on_when_the_leader_is_killed_in_each_step(tmp_path: Path) -> None:
-    pytest.importorskip("grampus_raft")
     with site(tmp_path) as cluster:
         cluster.grow()
         cluster.worker("w")

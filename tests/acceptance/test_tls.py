@@ -20,7 +20,7 @@ from node import COMMAND, PATIENCE, Ground, until
 from tests.ports import free_ports
 
 pytest.importorskip("grampus_raft")
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
 
 HOST = "127.1"
 

@@ -40,7 +40,7 @@ from tests.acceptance.node import PATIENCE, Ground
 #: Seconds.
 GOODBYE = 0.5
 pytest.importorskip("grampus_raft")
-pytestmark = pytest.mark.timeout(180)
+pytestmark = [pytest.mark.raft, pytest.mark.timeout(180)]
 
 
 class Quiet:

@@ -4,7 +4,6 @@ import csv
 import json
 import math
 import re
-from importlib.util import find_spec
 from pathlib import Path
 
 import httpx
@@ -217,9 +216,7 @@ def iris():
 """
 
 
-@pytest.mark.skipif(
-    not (find_spec("mlflow") and find_spec("sklearn")), reason="needs mlflow-skinny"
-)
+@pytest.mark.serving
 def test_mlflow_and_its_autologging_work_unchanged(ground, client):
     run = run_of(ground, client, "iris.py", MLFLOW)
     [row] = client.metrics(run)

@@ -90,6 +90,7 @@ def test_a_param_does_not_run_in_an_inner_shell(ground, client):
     assert "part of its code" in str(run.warnings)
 
 
+@pytest.mark.workbench
 def test_a_notebook_that_times_out_is_kept_as_far_as_it_ran(ground, client):
     nbformat = pytest.importorskip("nbformat")
     cells = map(nbformat.v4.new_code_cell, ["6 * 7", "import time; time.sleep(600)"])

@@ -17,6 +17,7 @@ from tests.browser.test_workbench import PATIENCE, Notebook, notebook
 
 pytest.importorskip("grampus_raft")
 pytestmark = [
+    pytest.mark.raft,
     pytest.mark.workbench,
     pytest.mark.peers,
     pytest.mark.timeout(600),

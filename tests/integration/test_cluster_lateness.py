@@ -16,6 +16,8 @@ from grampus.errors import GrampusError
 from grampus.ledger.keys.commands import Put, encode_command
 from tests.integration.three_servers import OneServer, Three, play
 
+pytestmark = pytest.mark.raft
+
 #: Larger than what is written and synced on the event loop.
 LARGE = [encode_command(Put(1, b"/large/%d" % number, bytes(60_000))) for number in range(3)]
 

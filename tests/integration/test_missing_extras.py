@@ -24,15 +24,15 @@ runpy.run_module(sys.argv.pop(1), run_name="__main__", alter_sys=True)
     [
         ("grampus.serving", "numpy", "serving"),
         ("grampus.workbench.server", "jupyter_server", "workbench"),
-        ("grampus.workbench.server", "jupyterlab", "workbench"),
+        pytest.param(
+            "grampus.workbench.server", "jupyterlab", "workbench", marks=pytest.mark.workbench
+        ),
         ("grampus.workbench.interpreter", "jupyter_client", "workbench"),
     ],
 )
 def test_a_process_names_the_extra_in_one_line(
     module: str, package: str, extra: str, tmp_path: Path
 ) -> None:
-    if package == "jupyterlab":
-        pytest.importorskip("jupyter_server")
     output = tmp_path / "output"
     done = subprocess.run(
         [sys.executable, "-c", LAUNCHER, package, module], capture_output=True, text=True,

@@ -15,8 +15,8 @@ kernel.control_handlers["shutdown_request"] = slow
 """
 
 
+@pytest.mark.workbench
 def test_the_output_thread_outlasts_a_slow_control_thread(tmp_path):
-    pytest.importorskip("ipykernel")
     from nbformat import v4
 
     from grampus.tasks.notebook.execution import KernelPlace, execute

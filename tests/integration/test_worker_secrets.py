@@ -178,9 +178,9 @@ async def gone(scene: Scene) -> None:
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.workbench
 def test_an_executed_notebook_shows_no_secret(tmp_path: Path) -> None:
     """One that has failed is kept with masks, to see why. `os.environ` has what `env` says."""
-    pytest.importorskip("ipykernel")
 
     def note(*lines: str) -> str:
         cell = {

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import pytest
 
-pytestmark = [pytest.mark.peers, pytest.mark.serving]
+pytestmark = pytest.mark.serving
 pytest.importorskip("sklearn")
 lightgbm, xgboost = pytest.importorskip("lightgbm"), pytest.importorskip("xgboost")
 

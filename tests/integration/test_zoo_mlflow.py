@@ -15,7 +15,6 @@ from tests.zoo.served import add, in_process
 from tests.zoo.ways import Refused, post
 
 pytestmark = [
-    pytest.mark.peers,
     pytest.mark.serving,
     pytest.mark.filterwarnings("ignore"),
 ]

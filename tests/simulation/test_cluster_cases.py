@@ -24,6 +24,8 @@ from grampus.testing.cluster.machine import Settings
 from grampus.testing.cluster.server import SimServer
 from tests.simulation.cluster_ground import puts, roles, three
 
+pytestmark = pytest.mark.raft
+
 
 @pytest.mark.parametrize("size", [1, 60_000])
 def test_many_proposals_of_a_follower_do_not_hold_up_what_commits_them(

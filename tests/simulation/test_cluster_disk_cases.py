@@ -27,6 +27,8 @@ from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import roles, three
 from tests.simulation.cluster_writer import Writer, agree, put, within
 
+pytestmark = pytest.mark.raft
+
 #: Every sync runs on a thread, where it takes as long as the simulated disk.
 LIMITS = LogLimits(checkpoint_entries=50, checkpoint_idle=0.5, inline_sync=0.0)
 KEPT = Settings(LIMITS, automatic_membership=True)

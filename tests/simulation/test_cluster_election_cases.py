@@ -15,6 +15,8 @@ from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import roles, three
 from tests.simulation.cluster_writer import agree
 
+pytestmark = pytest.mark.raft
+
 #: Seconds before which no server that has heard a leader would begin an election by itself.
 SHORTEST_TIMEOUT = MIN_ELECTION_TICKS * TICK_MS / 1000
 TIMES = 9

@@ -18,6 +18,8 @@ from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import roles, three
 from tests.simulation.cluster_writer import Writer, agree, within
 
+pytestmark = pytest.mark.raft
+
 KEPT = Settings(
     LogLimits(checkpoint_entries=50, checkpoint_idle=0.5, inline_sync=0.0),
     automatic_membership=True,

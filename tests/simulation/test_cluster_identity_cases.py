@@ -19,6 +19,8 @@ from grampus.testing.cluster.server import SimServer
 from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import roles, three
 
+pytestmark = pytest.mark.raft
+
 
 def ask(cluster: SimCluster, server: SimServer, asked: ClusterRequest) -> str:
     """Returns the error that the server answers to a request, or "" if it succeeds."""

@@ -27,7 +27,7 @@ from grampus.ledger.ledger import Ledger
 from grampus.testing.cluster.simulation import run_seed
 from tests.simulation.teeth import Patch, Teeth
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.teeth, pytest.mark.raft, pytest.mark.timeout(300)]
 TEETH = Teeth(run_seed, seeds=60)
 bug = TEETH.bug
 
@@ -101,8 +101,9 @@ def leaves_the_keys_of_a_session_that_is_over(patch: Patch) -> None:
         space.db.execute("UPDATE kv SET session = 0 WHERE session = ?", (command.session,))
         return delete(space, command)
 
-    table = versions.cluster_handlers.HANDLERS[versions.FIRST]
-    patch.setitem(table, next(kind for kind in table if table[kind] is delete), careless)
+    for table in versions.cluster_handlers.HANDLERS.values():
+        for kind in [kind for kind in table if table[kind] is delete]:
+            patch.setitem(table, kind, careless)
 
 
 # -- watches ------------------------------------------------------------------------------------

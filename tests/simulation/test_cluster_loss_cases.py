@@ -26,6 +26,8 @@ from grampus.testing.cluster.server import SimServer
 from grampus.testing.cluster.simulation import SimCluster
 from tests.simulation.cluster_ground import puts, roles, three
 
+pytestmark = pytest.mark.raft
+
 
 def lose_power_when_it_begins_to_lead(tmp_path: Path) -> None:
     """Cuts the power of a sole voter that has a learner, at each change of its disk during a

@@ -7,6 +7,8 @@ pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 from grampus.domain.cluster.pace import MAX_PATIENCE
 from tests.simulation.cluster_ground import roles, three
 
+pytestmark = pytest.mark.raft
+
 
 def silence(cluster, servers, seconds):
     """Drops the Raft messages of these servers for some time."""

@@ -9,8 +9,11 @@ import pytest
 pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
 from grampus.testing.cluster.faults import FAULT_KINDS
+from grampus.testing.cluster.next_version import NEWEST, NEXT
 from grampus.testing.cluster.simulation import MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
+
+pytestmark = pytest.mark.raft
 
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 8
@@ -44,8 +47,10 @@ def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
         "changes received",
     ]
     wanted += ["compacted", "apply version raised", "marked", "mark: VersionMismatch", "downgraded"]
+    wanted += [f"ended at version {version}" for version in (1, NEWEST, NEXT)]
     assert [what for what in wanted if not seen[what]] == []
     assert seen["answered"] > 10 * seen["unknown"]
+    assert seen["ended at version 1"] <= 5
 
 
 @soaks

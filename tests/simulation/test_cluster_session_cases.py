@@ -22,6 +22,8 @@ from grampus.testing.cluster.simulation import SimCluster
 from grampus.testing.world.clock import MAX_DRIFT_PPM, SteadyClock
 from tests.simulation.cluster_ground import a_client, roles, three
 
+pytestmark = pytest.mark.raft
+
 
 def a_session_lives(cluster: SimCluster, trouble: Callable[[SimServer], None]) -> bool:
     """Returns True if a session lives for 30 s while its holder only sends keep-alives. `trouble`

@@ -31,7 +31,7 @@ from grampus.testing.cluster.simulation import run_seed
 from grampus.testing.world.disk import SimDisk
 from tests.simulation.teeth import Patch, Teeth
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.teeth, pytest.mark.raft, pytest.mark.timeout(300)]
 TEETH = Teeth(run_seed, seeds=60)
 bug = TEETH.bug
 

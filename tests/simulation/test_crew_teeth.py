@@ -15,6 +15,8 @@ from grampus.worker.registration import Registration
 from grampus.worker.warden.lease_fence import ForcedEnd, LeaseFence
 from tests.simulation.teeth import Patch, Teeth
 
+pytestmark = pytest.mark.teeth
+
 TEETH = Teeth(run_seed, seeds=150)
 bug = TEETH.bug
 

@@ -17,6 +17,8 @@ from grampus.testing.node.service_fleet import run_seed
 from grampus.worker.core.reconcile import Reconciler
 from tests.simulation.teeth import Patch, Teeth
 
+pytestmark = pytest.mark.teeth
+
 TEETH = Teeth(run_seed, seeds=60)
 bug = TEETH.bug
 

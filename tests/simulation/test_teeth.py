@@ -31,6 +31,8 @@ from grampus.worker.core.warden_state import WardenState
 from grampus.worker.journal import Journal
 from tests.simulation.teeth import Patch, Teeth
 
+pytestmark = pytest.mark.teeth
+
 TEETH = Teeth(run_seed, seeds=80)
 bug = TEETH.bug
 

@@ -182,7 +182,12 @@ def test_a_task_cannot_return_references():
 
 
 @pytest.mark.parametrize(
-    ("library", "make"), [("pandas", "DataFrame"), ("polars", "DataFrame"), ("pyarrow", "table")]
+    ("library", "make"),
+    [
+        ("pandas", "DataFrame"),
+        pytest.param("polars", "DataFrame", marks=pytest.mark.peers),
+        pytest.param("pyarrow", "table", marks=pytest.mark.serving),
+    ],
 )
 def test_the_preview_of_a_table(library, make):
     table = getattr(pytest.importorskip(library), make)({"n": [*range(30)], "s": ["a\n"] * 30})

@@ -1,0 +1,1 @@
+"""Sorts the test files into tiers by their recorded cost, and runs a tier."""

@@ -1,0 +1,198 @@
+"""The pytest plugin behind `make test`, `make test-all`, `make test-peers` and `make costs`."""
+
+import os
+import time
+import uuid
+from collections import Counter, defaultdict
+
+import pytest
+
+from tests.requirements import REQUIREMENTS
+from tests.tiers import manifest, selection
+from tests.tiers.cpu_time import CpuTime
+from tests.tiers.results import Result, Results, fingerprint
+
+_RECORDED_MARKERS = {*REQUIREMENTS, "database", *manifest.OUTSIDE_CI}
+
+
+def pytest_addoption(parser):
+    group = parser.getgroup("tiers")
+    group.addoption("--tier", choices=selection.TIERS, help="run the test files of this tier")
+    group.addoption("--only", default="", help="with --tier: only paths and tests with this word")
+    group.addoption(
+        "--resume", action="store_true", help="skip files that have passed on this very tree"
+    )
+    group.addoption("--record", action="store_true", help="write the costs into the manifest")
+
+
+def pytest_configure(config):
+    if not config.option.tier:
+        if config.option.only or config.option.resume or config.option.record:
+            raise pytest.UsageError("--only, --resume and --record need --tier, such as --tier all")
+        return
+    plan = config.workerinput["plan"] if hasattr(config, "workerinput") else _plan(config)
+    config.pluginmanager.register(TierRun(config, plan))
+
+
+def pytest_collection_modifyitems(config, items):
+    if not config.option.tier and "SOAK" not in os.environ:
+        items[:] = [item for item in items if not item.get_closest_marker("more_seeds")]
+
+
+def _manifest_of(config):
+    return config.rootpath / manifest.MANIFEST.relative_to(manifest.ROOT)
+
+
+def _plan(config):
+    """Selects the files. The main process does it once, and tells the others."""
+    root, option = config.rootpath, config.option
+    costs, results = manifest.read(_manifest_of(config)), Results(root).latest()
+    Results(root).replace(results.values())
+    files = manifest.files_with(option.only, root) if option.only else manifest.files_of_tests(root)
+    files = [file for file in files if selection.belongs_to(option.tier, file, costs.get(file))]
+    if option.only and not files:
+        raise pytest.UsageError(
+            f"no test of this tier has {option.only!r} in its path or its name;"
+            " tests/tiers/manifest.txt lists the files"
+        )
+    tree, passed = fingerprint(root), []
+    if option.resume and os.environ.get("CI") != "true":
+        passed = [file for file in files if selection.has_passed(results.get(file), tree)]
+    return {
+        "files": selection.in_order(set(files) - set(passed), costs, results),
+        "passed": len(passed),
+        "tree": tree,
+        "run": uuid.uuid4().hex[:8],
+    }
+
+
+class TierRun:
+    """Runs the planned files in their order, and notes the outcome and the cost of each."""
+
+    def __init__(self, config, plan):
+        self._config, self._plan = config, plan
+        self._root, self._option = config.rootpath, config.option
+        self._is_main = not hasattr(config, "workerinput")
+        self._places = {self._root / file: place for place, file in enumerate(plan["files"])}
+        self._folders = {folder for path in self._places for folder in path.parents}
+        self._results = Results(self._root)
+        self._cpu_time = CpuTime()
+        config.add_cleanup(self._cpu_time.close)
+        #: By file: the cases that CI runs, the markers of all cases, and what has run so far.
+        self._cases_of_ci = defaultdict(set)
+        self._markers = defaultdict(set)
+        self._finished = defaultdict(set)
+        self._cpu, self._wall = Counter(), Counter()
+        self._outcomes = {}
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_configure_node(self, node):
+        node.workerinput["plan"] = self._plan
+
+    def pytest_sessionstart(self):
+        if self._is_main and self._plan["passed"]:
+            self._config.get_terminal_writer().line(
+                f"Resuming: {self._plan['passed']} files have already passed on this tree."
+                f" To run them again, delete {self._results.path.relative_to(self._root)}."
+            )
+
+    def pytest_ignore_collect(self, collection_path):
+        is_planned = collection_path in self._places or collection_path in self._folders
+        return None if is_planned else True
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_collection_modifyitems(self, items):
+        for item in items:
+            markers = {marker.name for marker in item.iter_markers()} & _RECORDED_MARKERS
+            self._markers[self._file_of(item)] |= markers
+            if markers.isdisjoint(manifest.OUTSIDE_CI):
+                self._cases_of_ci[self._file_of(item)].add(item.nodeid)
+        for file in self._markers:
+            if not self._cases_of_ci[file]:
+                self._note(file, "incomplete")
+        result = yield
+        items[:] = sorted(filter(self._is_wanted, items), key=lambda item: self._places[item.path])
+        return result
+
+    def _is_wanted(self, item):
+        tier = self._option.tier
+        if self._option.only not in item.nodeid:
+            return False
+        if item.get_closest_marker("peers"):
+            return tier in ("peers", "all") and not self._option.record
+        if any(map(item.get_closest_marker, manifest.SOAK_MARKERS)):
+            # Cases that are only for `make soak` run with ONLY if their file has no others.
+            is_alone = not self._cases_of_ci[self._file_of(item)]
+            return tier == "soak" or (tier == "all" and is_alone and not self._option.record)
+        return tier != "peers"
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item):
+        file = self._file_of(item)
+        cpu, wall = self._cpu_time.seconds(), time.monotonic()
+        result = yield
+        if item.nodeid in self._cases_of_ci[file]:
+            self._cpu[file] += self._cpu_time.seconds() - cpu
+            self._wall[file] += time.monotonic() - wall
+            self._finished[file].add(item.nodeid)
+            if self._finished[file] == self._cases_of_ci[file]:
+                self._note(file, self._outcomes.get(file, "passed"))
+        return result
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_makereport(self, item):
+        report = yield
+        file = self._file_of(item)
+        if report.failed:
+            self._outcomes[file] = "failed"
+            self._note(file, "failed")
+        elif report.skipped and _lacks_something(report):
+            self._outcomes.setdefault(file, "incomplete")
+        return report
+
+    def _file_of(self, item):
+        return item.path.relative_to(self._root).as_posix()
+
+    def _note(self, file, outcome):
+        cases, markers = len(self._cases_of_ci[file]), tuple(sorted(self._markers[file]))
+        cost = manifest.Cost(self._cpu[file], self._wall[file], cases, markers)
+        self._results.add(Result(file, self._plan["tree"], self._plan["run"], outcome, cost))
+
+    def pytest_sessionfinish(self, session, exitstatus):
+        if not self._is_main:
+            return
+        has_nothing_to_do = not self._plan["files"] or self._option.record
+        if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and has_nothing_to_do:
+            session.exitstatus = pytest.ExitCode.OK
+        if self._option.record:
+            self._record()
+
+    def _this_run(self):
+        return [each for each in self._results.latest().values() if each.run == self._plan["run"]]
+
+    def _record(self):
+        path, existing = _manifest_of(self._config), set(manifest.files_of_tests(self._root))
+        costs = {file: cost for file, cost in manifest.read(path).items() if file in existing}
+        for result in self._this_run():
+            if result.outcome == "passed" or result.cost.cases == 0:
+                costs[result.file] = result.cost
+        path.write_text(manifest.render(costs))
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_unconfigure(self):
+        """Writes below the last line of pytest."""
+        if not self._is_main or self._option.collectonly:
+            return
+        write = self._config.get_terminal_writer().line
+        cpu = sum(result.cost.cpu for result in self._this_run())
+        if cpu:
+            write(f"Tier {self._option.tier}: these tests took {cpu:,.0f} s of CPU time.")
+        if self._option.tier == "quick" and not self._option.resume:
+            for line in selection.describe_rest(manifest.read(_manifest_of(self._config))):
+                write(line)
+
+
+def _lacks_something(report):
+    """Returns whether a test was skipped for the lack of a program that can be installed."""
+    reasons = [requirement.missing() for requirement in REQUIREMENTS.values()]
+    return any(reason and reason in str(report.longrepr) for reason in reasons)
