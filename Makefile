@@ -30,21 +30,20 @@ SPARK  := $(if $(shell command -v java),$(VENV)/spark.stamp)
 DIST   := dist
 # The tools that build the documentation site have an environment of their own.
 DOCS_VENV := $(VENV)/docs
-# It installs everything once more, which takes a minute or two: by itself only in CI.
-TRY_LOWEST = $(BIN)/python -P tests/lowest.py $(VENV)/lowest
-LOWEST = $(if $(filter true,$(CI)),$(TRY_LOWEST))
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test test-faults test-peers lowest raft generate console console-dev docs picture dist lint style format bench soak fuzz clean
+.PHONY: help demo demo-cluster test test-all test-slow test-peers costs lowest raft generate console console-dev docs picture dist lint style format bench soak fuzz clean
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
 	@echo "make demo-cluster  the same on three servers and two workers, with the leader killed in the middle (needs Rust)"
-	@echo "make test   checks and tests, three at a time (JOBS=number for more or fewer)"
-	@echo "make test-faults  the longer tests: they kill, cut off and fill up real nodes and clusters"
+	@echo "make test   ruff and the quick tests, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)"
+	@echo "make test-all  everything that CI runs: make test, then make test-slow; resumes an interrupted run"
+	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
 	@echo "make test-peers  the tests with heavy programs of others, such as Spark (needs Java; ONLY=word for some)"
-	@echo "make lowest  the lowest version of each library that is allowed, together (make test-faults does it too, in CI)"
-	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-faults does it too)"
+	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
+	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"
+	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-all does it too)"
 	@echo "make generate  rewrite all files that are generated from the code, after you add a route, command or option (needs Node.js)"
 	@echo "make console  build the page of the web console from console/, after changes there (needs Node.js 20.19 or newer)"
 	@echo "make console-dev  serve that page with a node on this machine while you work on it (SERVER=address TOKEN=file)"
@@ -77,7 +76,7 @@ $(VENV)/dev.stamp: pyproject.toml constraints.txt | $(BASE)
 	@$(INSTALL) -e '.[dev,demo]'
 	@touch $@ $(VENV)/demo.stamp
 
-# playwright drives the Chromium of this machine. It has 168 MB, so only `make test-faults` installs it.
+# playwright drives the Chromium of this machine. It has 168 MB, so `make test` doesn't install it.
 $(VENV)/browser.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 	@echo "Installing playwright, for the tests in a browser ..."
 	@$(INSTALL) -e '.[browser]'
@@ -120,11 +119,11 @@ AIRFLOW ?= 3.3.2
 $(VENV)/airflow-$(AIRFLOW).stamp: | $(VENV)/dev.stamp
 	@echo "Installing Airflow $(AIRFLOW), for the tests of DAGs (a minute, once) ..."
 	@$(BIN)/python -m venv --without-pip $(VENV)/airflow-$(AIRFLOW)
-	@$(BIN)/uv pip install -q --compile-bytecode --python $(VENV)/airflow-$(AIRFLOW)/bin/python -e . \
+	@$(BIN)/uv pip install -q --python $(VENV)/airflow-$(AIRFLOW)/bin/python -e . \
+		$(addprefix -c ,$(wildcard tests/acceptance/airflow_peer/constraints-$(AIRFLOW).txt)) \
 		apache-airflow==$(AIRFLOW) $(addprefix apache-airflow-providers-,http postgres sqlite)
 	@touch $@
-test-peers: $(VENV)/airflow-$(AIRFLOW).stamp
-test-peers: export AIRFLOW_PYTHON ?= $(abspath $(VENV))/airflow-$(AIRFLOW)/bin/python
+export AIRFLOW_PYTHON ?= $(abspath $(VENV))/airflow-$(AIRFLOW)/bin/python
 
 # A real S3 server, for the test of the bucket.
 SEAWEED := $(if $(shell command -v micromamba),$(VENV)/seaweed.stamp)
@@ -172,12 +171,12 @@ demo-cluster: $(VENV)/demo.stamp $(VENV)/raft.stamp
 	@$(BIN)/python examples/flights/cluster_demo.py
 
 lint: style
+	@$(BIN)/lint-imports --no-cache
 	@$(BIN)/mypy
 
 style: $(VENV)/dev.stamp
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
-	@$(BIN)/lint-imports --no-cache
 
 raft: $(VENV)/raft-tests.stamp
 
@@ -229,32 +228,62 @@ dist: | $(BASE)
 		maturin build -q --release --zig --compatibility manylinux2014 -m raft/Cargo.toml -o "$(DIST)"
 	@ls "$(DIST)"/grampus-*.whl "$(DIST)"/grampus_raft-*.whl
 
-# Three at a time, however many cores there are: most tests wait, and some measure how long.
-PYTEST := $(BIN)/python -m pytest --dist worksteal
+# Each process takes one file at a time, the longest first. Quick tests keep a core busy. Slow ones
+# often wait, so they get two processes per core. tests/ports.py has ports for eight.
+PYTEST := $(BIN)/python -m pytest
+CORES  := $(shell nproc 2>/dev/null || echo 2)
+in_parallel = $(PYTEST) --dist loadfile --no-loadscope-reorder --maxprocesses 8 -n $(or $(JOBS),$(1))
+QUICKLY := $(call in_parallel,$(CORES))
+SLOWLY  := $(call in_parallel,$(shell echo $$((2 * $(CORES)))))
+export DBT ?= $(wildcard $(abspath $(VENV))/dbt/bin/dbt)
 
-# Otherwise each process of the first `make test` would compile the same modules.
-$(VENV)/compiled.stamp: | $(VENV)/dev.stamp
-	@echo "Compiling Grampus and its tests (half a minute, once) ..."
-	@$(PYTEST) --collect-only -q >/dev/null 2>&1 || true
-	@touch $@
+# What the tests with each marker need. For other markers, pytest says what to install.
+needs-raft: $(RAFT)
+needs-browser: $(BROWSER)
+needs-workbench: $(VENV)/workbench.stamp
+needs-serving needs-triton: $(VENV)/serving.stamp
+needs-kserve: $(VENV)/kserve.stamp
+needs-nodejs: $(TOOLS)
+needs-airflow: $(VENV)/airflow-$(AIRFLOW).stamp
+needs-spark: $(SPARK)
+needs-kubernetes: $(KUBERNETES)
+needs-%: ;
+NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow)
+SUBMAKE = $(MAKE) --no-print-directory --silent
 
-# $(call beside,A,B) runs B while A runs, whose output comes last. Tests often wait, so both are done earlier.
-beside = $(1) >$(VENV)/beside.log 2>&1 & beside=$$!; trap "kill $$beside 2>/dev/null" INT TERM; \
-	$(2); tests=$$?; wait $$beside; other=$$?; cat $(VENV)/beside.log; exit $$((tests || other))
+ifeq ($(ONLY),)
+test: style
+	@$(QUICKLY) --tier quick $(if $(RESUME),--resume)
+else
+test: $(VENV)/dev.stamp
+	@$(SUBMAKE) needs-nothing $(addprefix needs-,$(shell $(BIN)/python -m tests.tiers.manifest "$(ONLY)"))
+	@$(QUICKLY) --tier all --only "$(ONLY)"
+endif
 
-test: style $(RAFT) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(TOOLS) $(VENV)/compiled.stamp
-	@$(call beside,$(BIN)/mypy,$(PYTEST) -n $(or $(JOBS),3) -m "not faults")
+test-all:
+	@$(SUBMAKE) --keep-going test $(if $(ONLY),,test-slow) RESUME=1
 
-test-faults: $(VENV)/dev.stamp $(RAFT:raft.stamp=raft-tests.stamp) $(BROWSER) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(VENV)/kserve.stamp $(VENV)/compiled.stamp
-	@$(call beside,$(or $(LOWEST),true),$(PYTEST) -n $(or $(JOBS),3) -m faults)
+# The other checks run beside the tests, which often wait. Their output comes last.
+CHECKS = lint docs $(if $(RAFT),raft) $(if $(filter true,$(CI)),lowest)
+test-slow: $(VENV)/dev.stamp
+	@$(SUBMAKE) --jobs 2 $(NEEDS_OF_CI)
+	@$(SUBMAKE) --keep-going $(CHECKS) >$(VENV)/checks.log 2>&1 & checks=$$!; \
+		trap "kill $$checks 2>/dev/null" INT TERM; \
+		$(SLOWLY) --tier slow $(if $(RESUME),--resume); tests=$$?; \
+		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
-# One at a time, because these programs use all cores. ONLY=word selects tests by name.
-test-peers: $(RAFT) $(BROWSER) $(VENV)/workbench.stamp $(VENV)/serving.stamp $(SPARK) $(VENV)/compiled.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
-	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) -m peers $(if $(ONLY),-k "$(ONLY)")
+# One at a time, because these programs use all cores.
+test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
+	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) --tier peers --only "$(ONLY)"
+
+# Without ONLY, it measures the files that the manifest lacks. ONLY=tests/ measures all of them.
+costs: $(VENV)/dev.stamp
+	@$(if $(ONLY),$(SUBMAKE) needs-nothing $(addprefix needs-,$(filter-out spark kubernetes,$(shell $(BIN)/python -m tests.tiers.manifest "$(ONLY)"))))
+	@$(QUICKLY) --record --tier $(if $(ONLY),all --only "$(ONLY)",new)
 
 lowest: | $(BIN)/python
 	@echo "Installing the lowest versions of all libraries into $(VENV)/lowest ..."
-	@$(TRY_LOWEST)
+	@$(BIN)/python -P tests/lowest.py $(VENV)/lowest
 
 format: $(VENV)/dev.stamp
 	@$(BIN)/ruff check --fix .
@@ -266,7 +295,7 @@ bench: $(VENV)/dev.stamp $(BROWSER) $(VENV)/workbench.stamp $(VENV)/serving.stam
 soak: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak --minutes $(or $(SOAK),10)
 	@$(BIN)/python -m tests.soak.cluster --minutes $(or $(SOAK),10)
-	@SOAK=$(or $(SOAK),10) $(BIN)/python -m pytest tests/properties tests/simulation --hypothesis-profile=soak --timeout=0
+	@SOAK=$(or $(SOAK),10) $(BIN)/python -m pytest --tier soak --hypothesis-profile=soak --timeout=0
 
 fuzz: $(VENV)/dev.stamp $(VENV)/serving.stamp
 	@$(INSTALL) atheris

@@ -56,7 +56,9 @@ def _plan(config):
             " tests/tiers/manifest.txt lists the files"
         )
     tree, passed = fingerprint(root), []
-    if option.resume and os.environ.get("CI") != "true":
+    if option.resume and option.tier == "quick" and selection.has_ended(costs, results, tree):
+        Results(root).replace([])
+    elif option.resume and os.environ.get("CI") != "true":
         passed = [file for file in files if selection.has_passed(results.get(file), tree)]
     return {
         "files": selection.in_order(set(files) - set(passed), costs, results),
@@ -73,6 +75,7 @@ class TierRun:
         self._config, self._plan = config, plan
         self._root, self._option = config.rootpath, config.option
         self._is_main = not hasattr(config, "workerinput")
+        self._is_odd = not self._is_main and int(config.workerinput["workerid"][2:]) % 2 == 1
         self._places = {self._root / file: place for place, file in enumerate(plan["files"])}
         self._folders = {folder for path in self._places for folder in path.parents}
         self._results = Results(self._root)
@@ -99,6 +102,15 @@ class TierRun:
     def pytest_ignore_collect(self, collection_path):
         is_planned = collection_path in self._places or collection_path in self._folders
         return None if is_planned else True
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_make_collect_report(self, collector):
+        """Every second process imports the files in reverse. In a fresh clone, two processes then
+        compile half of them each."""
+        report = yield
+        if self._is_odd and isinstance(collector, pytest.Directory):
+            report.result.reverse()
+        return report
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items):
@@ -174,9 +186,15 @@ class TierRun:
         path, existing = _manifest_of(self._config), set(manifest.files_of_tests(self._root))
         costs = {file: cost for file, cost in manifest.read(path).items() if file in existing}
         for result in self._this_run():
-            if result.outcome == "passed" or result.cost.cases == 0:
+            # If cases were skipped, the cost is too low, but it is better than none.
+            is_first = result.outcome == "incomplete" and result.file not in costs
+            if result.outcome == "passed" or result.cost.cases == 0 or is_first:
                 costs[result.file] = result.cost
         path.write_text(manifest.render(costs))
+        for file in sorted(set(self._plan["files"]) - set(costs)):
+            self._config.get_terminal_writer().line(
+                f"\nNot recorded: {file}. Its tests have to exist, and to pass.", yellow=True
+            )
 
     @pytest.hookimpl(trylast=True)
     def pytest_unconfigure(self):

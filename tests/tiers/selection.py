@@ -23,6 +23,13 @@ def has_passed(result, tree):
     return bool(tree) and result is not None and (result.tree, result.outcome) == (tree, "passed")
 
 
+def has_ended(costs, results, tree):
+    """Returns whether the last run ended without a failure, so that there is nothing to resume."""
+    outcomes = {file: result.outcome for file, result in results.items() if result.tree == tree}
+    files = [file for file, cost in costs.items() if tier_of(file, cost) in ("quick", "slow")]
+    return all(outcomes.get(file) in ("passed", "incomplete") for file in files)
+
+
 def in_order(files, costs, results):
     """Puts the last failures first, and then the longest files, so that none is left to run alone
     at the end."""

@@ -1,0 +1,143 @@
+"""The plugin for tiers, in a small checkout of its own."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from tests.tiers import manifest
+from tests.tiers.manifest import Cost
+
+CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n"
+HEAD = """
+import os, pathlib, subprocess, sys, pytest
+
+@pytest.fixture(autouse=True)
+def note(request):
+    with open("build/ran", "a") as file:
+        print(request.node.name, file=file)
+"""
+FILES = {
+    "cheap": """
+def test_cheap(): pass
+@pytest.mark.peers
+def test_cheap_peer(): pass
+@pytest.mark.more_seeds
+def test_cheap_seeds(): pass
+""",
+    "long": "def test_long(): pass",
+    "moody": """
+def test_first(): pass
+def test_moody():
+    if os.environ.get("MOOD") == "interrupt":
+        raise KeyboardInterrupt
+    if os.environ.get("MOOD") == "lack":
+        pytest.skip("Airflow is not installed")
+    assert "MOOD" not in os.environ
+""",
+}
+COSTS = {
+    "tests/test_cheap.py": Cost(0.1, 0.1, 1, ("more_seeds", "peers")),
+    "tests/test_long.py": Cost(90, 90, 1),
+    "tests/test_moody.py": Cost(5, 5, 2),
+}
+
+
+class Checkout:
+    def __init__(self, root):
+        self.root, self.manifest = root, root / "tests/tiers/manifest.txt"
+        self.manifest.parent.mkdir(parents=True)
+        self.manifest.write_text(manifest.render(COSTS))
+        (root / "build").mkdir()
+        (root / "pytest.ini").write_text(CONFIG)
+        (root / ".gitignore").write_text("build/\n__pycache__/\n")
+        for name, text in FILES.items():
+            self.write(name, text)
+        subprocess.run(["git", "init", "-q"], cwd=root, check=True)
+
+    def write(self, name, text):
+        (self.root / f"tests/test_{name}.py").write_text(HEAD + text)
+
+    def run(self, *options, exit_code=0, **variables):
+        """Returns the names of the tests that ran, without their prefix."""
+        (ran := self.root / "build/ran").write_text("")
+        env = {name: text for name, text in os.environ.items() if not name.startswith("PYTEST_")}
+        env |= {"PYTHONPATH": str(manifest.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ""}
+        plugins = ["-p", "tests.tiers.plugin", "-p", "xdist.plugin", "-p", "no:cacheprovider"]
+        done = subprocess.run(
+            [sys.executable, "-m", "pytest", *plugins, *options],
+            cwd=self.root,
+            env=env | variables,
+            capture_output=True,
+            text=True,
+        )
+        self.output = done.stdout + done.stderr
+        assert done.returncode == exit_code, self.output
+        return [name.removeprefix("test_") for name in ran.read_text().split()]
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    return Checkout(tmp_path)
+
+
+def test_each_tier_runs_its_own_cases_and_a_new_file_counts_as_quick(checkout):
+    checkout.write("new", "def test_new(): pass")
+    assert checkout.run("--tier", "quick") == ["cheap", "new"]
+    assert "Left to `make test-all`: 3 slower tests in 2 files" in checkout.output
+    assert checkout.run("--tier", "slow") == ["long", "first", "moody"]
+    assert checkout.run("--tier", "peers") == ["cheap_peer"]
+    assert checkout.run("--tier", "soak") == ["cheap", "cheap_seeds"]
+
+
+def test_a_word_selects_by_path_or_name_from_every_tier(checkout):
+    assert checkout.run("--tier", "all", "--only", "cheap") == ["cheap", "cheap_peer"]
+    assert checkout.run("--tier", "all", "--only", "first") == ["first"]
+    assert checkout.run("--tier", "all", "--only", "typo", exit_code=4) == []
+    assert "no test of this tier has 'typo'" in checkout.output
+
+
+def test_an_interrupted_run_resumes_but_not_in_ci_or_after_an_edit(checkout):
+    slow, everything = ("--tier", "slow", "--resume"), ["long", "first", "moody"]
+    assert checkout.run(*slow, MOOD="interrupt", exit_code=2) == everything
+    assert checkout.run(*slow) == ["first", "moody"]
+    assert checkout.run(*slow) == []
+    assert checkout.run(*slow, CI="true") == everything
+    (checkout.root / "source.py").write_text("edited")
+    assert checkout.run(*slow) == everything
+
+
+@pytest.mark.parametrize(("mood", "exit_code"), [("fail", 1), ("lack", 0)])
+def test_a_file_that_failed_or_lacked_a_program_runs_again(checkout, mood, exit_code):
+    slow = ("--tier", "slow", "--resume", "-n", "2", "--dist", "loadfile")
+    checkout.run(*slow, MOOD=mood, exit_code=exit_code, AIRFLOW_PYTHON="/nonexistent")
+    assert checkout.run(*slow[:3]) == ["first", "moody"]
+
+
+def test_a_finished_run_starts_over(checkout):
+    for _ in range(2):
+        assert checkout.run("--tier", "quick", "--resume") == ["cheap"]
+        assert checkout.run("--tier", "slow", "--resume") == ["long", "first", "moody"]
+
+
+def test_recording_counts_child_processes_and_forgets_deleted_files(checkout):
+    burn = "import time\\nwhile time.process_time() < 0.8: pass"
+    checkout.write("busy", f"def test_busy(): subprocess.run([sys.executable, '-c', '{burn}'])")
+    checkout.write("heavy", "@pytest.mark.peers\ndef test_heavy(): pass")
+    checkout.write("marked", "@pytest.mark.airflow\ndef test_marked(): pass")
+    checkout.write("broken", "def test_broken(): assert False")
+    (checkout.root / "tests/test_long.py").unlink()
+
+    assert checkout.run("--tier", "new", "--record", exit_code=1) == ["broken", "busy", "marked"]
+
+    costs = manifest.read(checkout.manifest)
+    tiers = {file[11:-3]: manifest.tier_of(file, cost) for file, cost in costs.items()}
+    assert tiers == {
+        "busy": "slow",
+        "cheap": "quick",
+        "heavy": "peers",
+        "marked": "slow",
+        "moody": "slow",
+    }
+    assert "Not recorded: tests/test_broken.py" in checkout.output

@@ -1,0 +1,87 @@
+"""Every test file has a tier, and the recorded costs of the tiers fit their budgets."""
+
+import pytest
+
+from tests.tiers import manifest, selection
+from tests.tiers.manifest import Cost, tier_of
+from tests.tiers.results import Result, Results
+
+#: Seconds of CPU time. Two cores have to finish `make test` in three minutes and `.ci/run` in 45,
+#: together with the installation, the builds and the other checks.
+QUICK_BUDGET, CI_BUDGET = 200, 70 * 60
+COSTS = manifest.read()
+
+
+def costs_of(*tiers):
+    return [cost for file, cost in COSTS.items() if tier_of(file, cost) in tiers]
+
+
+def test_the_manifest_lists_every_test_file():
+    assert sorted(COSTS) == manifest.files_of_tests(), "run: make costs"
+
+
+def test_the_tiers_in_the_manifest_follow_from_its_costs():
+    assert manifest.MANIFEST.read_text() == manifest.render(COSTS), "run: make costs"
+
+
+def test_the_quick_tier_is_large_and_fits_its_budget():
+    assert sum(cost.cases for cost in costs_of("quick")) >= 5_000
+    assert sum(cost.cpu for cost in costs_of("quick")) <= QUICK_BUDGET
+
+
+def test_ci_fits_its_budget():
+    assert sum(cost.cpu for cost in costs_of("quick", "slow")) <= CI_BUDGET
+
+
+def test_each_file_runs_in_ci_once_or_in_another_target():
+    for file, cost in COSTS.items():
+        tiers = [tier for tier in ("quick", "slow") if selection.belongs_to(tier, file, cost)]
+        assert len(tiers) == (1 if cost.cases else 0), file
+        assert tiers or any(selection.belongs_to(tier, file, cost) for tier in ("peers", "soak"))
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        "acceptance/test_airflow_peer.py",
+        "acceptance/test_airflow_project.py",
+        "acceptance/test_airflow_providers.py",
+        "acceptance/test_mlflow_durability.py",
+        "integration/test_zoo_estimators.py",
+        "integration/test_zoo_mlflow.py",
+    ],
+)
+def test_ci_runs_airflow_mlflow_and_the_model_zoo(file):
+    assert tier_of(file, COSTS[f"tests/{file}"]) == "slow"
+
+
+@pytest.mark.parametrize(
+    ("file", "cost", "tier"),
+    [
+        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5), "quick"),
+        ("tests/unit/test_a.py", Cost(3.0, 3.0, 5), "slow"),
+        ("tests/unit/test_a.py", Cost(3.0, 3.0, 500), "quick"),
+        ("tests/unit/test_a.py", Cost(0.2, 20.0, 5), "slow"),
+        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5, ("raft",)), "slow"),
+        ("tests/unit/test_a.py", Cost(0.2, 0.2, 5, ("more_seeds", "peers")), "quick"),
+        ("tests/stories/test_a.py", Cost(20.0, 30.0, 5), "quick"),
+        ("tests/unit/test_a.py", Cost(0, 0, 0, ("peers", "spark")), "peers"),
+        ("tests/unit/test_a.py", Cost(0, 0, 0, ("teeth",)), "soak"),
+    ],
+)
+def test_the_tier_follows_from_the_cost(file, cost, tier):
+    assert tier_of(file, cost) == tier
+
+
+def test_failures_run_first_and_then_the_longest_files():
+    costs = {"short": Cost(1, 1, 1), "long": Cost(1, 9, 1), "failed": Cost(0, 0, 1)}
+    results = {"failed": Result("failed", "earlier tree", "run", "failed", costs["failed"])}
+    assert selection.in_order([*costs, "new"], costs, results) == ["failed", "long", "short", "new"]
+
+
+def test_a_line_that_was_cut_off_loses_no_other_result(tmp_path):
+    results, cost = Results(tmp_path), Cost(1.0, 2.0, 3, ("raft",))
+    results.add(Result("a", "tree", "run", "passed", cost))
+    results.path.write_text(results.path.read_text()[:-5])
+    results.add(second := Result("b", "tree", "run", "passed", cost))
+    assert results.latest() == {"b": second}
