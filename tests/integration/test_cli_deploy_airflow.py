@@ -65,6 +65,27 @@ def test_refused_dags_stop_a_deployment_and_are_never_pruned(cli, monkeypatch):
     assert deployed() == ["b", "own"]
 
 
+def test_only_dags_for_airflow_3_are_said_to_run_as_they_are(cli, monkeypatch):
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: [facts("a")])
+    Path("airflow.yaml").write_text("airflow: 3")
+    _, output, error = cli("deploy", "--dry-run")
+    assert "a: runs as it is" in output
+    assert "1 as in Airflow" in output
+    assert "Airflow 2" not in output + error
+
+    Path("airflow.yaml").write_text("airflow: 2")
+    assert "a: can be deployed" in cli("deploy", "--dry-run")[1]
+    for options in (["--dry-run"], ["--strict"], []):
+        code, output, error = cli("deploy", *options)
+        assert code == 0
+        assert "as it is" not in output
+        assert "as in Airflow" not in output
+        assert "against a copy of its data" in error
+    result = json.loads(cli("deploy", "-o", "json")[1])
+    assert [(x["status"], x["findings"], x["airflow"]) for x in result["dags"]] == [("same", [], 2)]
+    assert any("psycopg 3" in note for note in result["notes"])
+
+
 @pytest.mark.parametrize(
     "line",
     ["acept: []", "accept: [late]", "paths: [../x]", "dags: none", "groups: 3", "project: /"],

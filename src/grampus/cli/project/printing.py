@@ -48,16 +48,20 @@ def print_dags(result: Deployment) -> None:
     """Prints what differs from Airflow or is refused. A plan also lists the other DAGs."""
     if not result.dags:
         return
+    # Files for Airflow 2 get another library and other providers, which no check covers.
+    is_upgraded = any(dag.airflow == 2 for dag in result.dags)
+    verdict = "can be deployed, but test it first" if is_upgraded else "runs as it is"
+    same = "without detected differences" if is_upgraded else "as in Airflow"
     for dag in result.dags:
         if result.dry_run and not dag.findings:
-            print(escape(str(Problem("runs as it is", dag.file, dag.line, dag.dag))))
+            print(escape(str(Problem(verdict, dag.file, dag.line, dag.dag))))
         for finding in dag.findings:
             if result.dry_run or not finding.accepted:
                 print(escape(str(dag.describe(finding))))
     counts = Counter(dag.status for dag in result.dags)
     left_out = sum(not dag.deployable for dag in result.dags)
     print(
-        f"DAGs: {counts['same']} as in Airflow, {counts['differs']} with differences,"
+        f"DAGs: {counts['same']} {same}, {counts['differs']} with differences,"
         f" {counts['refused']} refused ({left_out} left out)",
         flush=True,
     )

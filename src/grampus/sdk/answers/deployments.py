@@ -74,7 +74,9 @@ class DagReport(Struct, frozen=True, kw_only=True):
     """Whether an Airflow DAG can be deployed.
 
     `dag`: its id, or "" if the file can't be imported.
-    `status`: `same`, `differs` or `refused`.
+    `status`: `same` (no differences were found), `differs` or `refused`.
+    `airflow`: the version that the file was written for. Files for Airflow 2 run on the library and
+        providers of Airflow 3, so they can behave differently even if `status` is `same`.
     """
 
     dag: str
@@ -84,6 +86,7 @@ class DagReport(Struct, frozen=True, kw_only=True):
     status: str
     deployable: bool
     findings: list[DagFinding]
+    airflow: int = 3
 
     def describe(self, finding: DagFinding) -> Problem:
         """Returns one of its findings as a message with file and line."""

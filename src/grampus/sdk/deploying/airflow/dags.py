@@ -40,6 +40,13 @@ _NOT_READ = {
     "airflow.cfg": f"put the settings that your tasks need under `env` in {AIRFLOW_FILE}",
     ".env": f"put the variables that your tasks need under `env` in {AIRFLOW_FILE}",
 }
+_AIRFLOW_2_RISK = (
+    "DAGs for Airflow 2 run on Airflow 3's library and newer providers, which can change what they"
+    " do without an error. For example, PostgresHook may now use psycopg 3, which turns"
+    " `interval '%s days'` into `interval '$1 days'`, so a cleanup deletes the wrong rows. Grampus"
+    " can't detect this: read your providers' changelogs, and try each DAG against a copy of its"
+    " data before you run it in production"
+)
 
 
 @dataclass
@@ -154,6 +161,8 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
         if file.missing:
             text = f"uses defaults for variables that aren't set: {', '.join(file.missing)}"
             project.notes.append(Problem(text, display_path(str(project.root / file.path))))
+    if folder.settings.airflow == 2:
+        project.notes.append(Problem(_AIRFLOW_2_RISK))
     project.notes += map(Problem, _next_steps(verdicts, folder))
     return dags
 
@@ -177,6 +186,7 @@ def _report(verdict: Verdict, folder: Folder, file: str) -> DagReport:
         status="refused" if is_refused else "differs" if same else "same",
         deployable=verdict.workflow is not None,
         findings=list(same.values()),
+        airflow=folder.settings.airflow,
     )
 
 
