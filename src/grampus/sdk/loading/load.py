@@ -26,7 +26,7 @@ from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_work
 from grampus.sdk.loading.left_out import left_out, paths_above
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
 from grampus.sdk.loading.loaded import is_within, link_started
-from grampus.sdk.loading.module_flows import flows_of
+from grampus.sdk.loading.module_flows import declaring_files, flows_of
 from grampus.sdk.loading.modules import importing, run_file
 from grampus.sdk.loading.named_files import add_named_files
 from grampus.sdk.loading.packages import ModuleLocation, locate_module
@@ -78,6 +78,8 @@ class _Declaration(Struct, frozen=True):
     written: dict[str, str] = {}
     #: In format 2: the files of the project that importing the declaration has read.
     reads: tuple[Path, ...] = ()
+    #: See `Loaded`.
+    declared_in: dict[str, Path] = {}
 
     def location(self, found: ModuleLocation) -> ModuleLocation:
         """Returns the location of the declaring file, with the folders that it has added."""
@@ -272,6 +274,7 @@ def _loaded(
         places=read.places,
         installed=read.installed,
         written=read.written,
+        declared_in=read.declared_in,
     )
 
 
@@ -398,7 +401,12 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
     found = [
-        msgspec.structs.replace(_of_traced(each), roots=roots, reads=tuple(reads))
+        msgspec.structs.replace(
+            _of_traced(each),
+            roots=roots,
+            reads=tuple(reads),
+            declared_in=declaring_files(each.functions.values(), declared),
+        )
         for _, each in traced
     ]
     if not (is_whole or location.package) and any(

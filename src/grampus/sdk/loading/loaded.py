@@ -42,6 +42,9 @@ class Loaded(Struct, frozen=True):
     installed: tuple[str, ...] = ()
     #: By field: the text of each param of a notebook that YAML has read as a number or a boolean.
     written: dict[str, str] = {}
+    #: By name: the user's file that declares each workflow whose function it starts. Unlike
+    #: `starts`, this includes imported workflows.
+    declared_in: dict[str, Path] = {}
 
     def is_installed(self, module: str) -> bool:
         return is_within(module, self.installed)

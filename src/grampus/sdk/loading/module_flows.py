@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import os
+from collections.abc import Iterable, Sequence
+from pathlib import Path
 from types import ModuleType
 
 from grampus.errors import Problem
 from grampus.sdk.flow import WorkflowFunction
+from grampus.sdk.loading.packages import is_installed
 from grampus.sdk.service_declarations.model_service import ModelService
 from grampus.sdk.service_declarations.service import ServiceFunction
 from grampus.sdk.tracing.declared import Declared
@@ -35,6 +38,17 @@ def flows_of(
         return [*named, *(each.value for each in others)], []
     names, file = {each.name for each in named}, display_path(str(module.__file__))
     return named, [Problem(_why_left_out(x.value.name, names), file, x.line) for x in others]
+
+
+def declaring_files(functions: Iterable[object], declared: Sequence[Declared]) -> dict[str, Path]:
+    """Returns the file that creates each workflow among `functions`, by name. Workflows of
+    installed packages are left out."""
+    flows = {_identity(each): each for each in functions if isinstance(each, WorkflowFunction)}
+    if not flows:
+        return {}
+    modules = {_identity(each.value): each.namespace.get("__file__") for each in declared}
+    files = {flow.name: modules.get(key) or flow.source for key, flow in flows.items()}
+    return {name: Path(os.path.abspath(x)) for name, x in files.items() if not is_installed(x)}
 
 
 def _identity(flow: Flow) -> tuple[str, object]:

@@ -64,7 +64,8 @@ class StartOperations(WorkflowOperations, RunOperations):
         `version`: the workflow version to run. Default: the newest.
         `priority`: from -1000 to 1000. Tasks from higher-priority runs start first.
         `trial`: runs the function or file without publishing it, so the workflow's newest version
-            and schedule stay as they are.
+            and schedule stay as they are. Raises Refused if a sub-workflow in that code differs
+            from its published version.
         `tick`: runs for this tick instead of now. Pass a time such as "2026-11-21T03:00", or a date
             that has a single scheduled tick. Both are in the schedule's time zone.
         `fresh`: runs tasks with `cache` too, and replaces their cached results.
@@ -216,9 +217,15 @@ class StartOperations(WorkflowOperations, RunOperations):
         """Runs a workflow that `grampus.sdk.loading.load` has returned, without applying it.
         Uploads its files first. `like` is an earlier run: see `start_like`.
 
-        Raises VersionMismatch while a server of the cluster has a version without trials."""
+        Raises Refused if a sub-workflow in the same code differs from its published version, and
+        VersionMismatch while a server of the cluster has a version without trials."""
         from grampus.sdk.publishing.notebook_params import with_written_params
 
+        # After an upgrade, a running task may still have the `Loaded` of an earlier release.
+        if loaded.starts or getattr(loaded, "declared_in", None):
+            from grampus.sdk.publishing.sub_workflows import check_sub_workflows
+
+            check_sub_workflows(self._transport, loaded)
         self._store_bundle(loaded)
         definition = with_written_params(self._transport, loaded).workflow.content()
         body: dict[str, Any] = {
