@@ -27,6 +27,19 @@ def until(what: Callable[[], Any], within: float = PATIENCE, every: float = 0.02
     return answer
 
 
+def assert_at_once(call, seconds=0.5, tries=10):
+    """Checks that `call` doesn't wait for a timeout. A busy machine delays some calls, but a
+    timeout would delay all of them, so one quick call is enough."""
+    taken = []
+    for _ in range(tries):
+        begun = time.monotonic()
+        call()
+        taken.append(time.monotonic() - begun)
+        if taken[-1] < seconds:
+            return
+    raise AssertionError(f"every call waited: {taken}")
+
+
 @contextmanager
 def watching(condition: Callable[[], Any]) -> Iterator[list[tuple[str, object]]]:
     """Collects the results of the functions that `condition` calls. Its own result is usually just

@@ -18,6 +18,7 @@ from tests.acceptance import hanging_disk
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Node, until
 from tests.acceptance.writers import Writers
+from tests.waiting import assert_at_once
 
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
 #: Seconds of a hang; and without an answer until others lead, on a busy machine.
@@ -130,10 +131,12 @@ def _says_itself(ward: Ward, old: str, others: str) -> None:
         found = client.cluster()
         assert found.leader is None
         assert found.advice[0].startswith(f"{old}: {HANGS}")
-        begun = time.monotonic()
-        with pytest.raises(NoQuorum, match="disk of this server does not respond"):
-            client.kv.put("/k", b"v")
-        assert time.monotonic() - begun < 2.5
+
+        def put():
+            with pytest.raises(NoQuorum, match="disk of this server does not respond"):
+                client.kv.put("/k", b"v")
+
+        assert_at_once(put)
     table = ward.cli(
         "cluster", "status", "--server", f"http://{ward.address(others[0])}",
         "--token-file", str(ward.folder_of(old) / "token"),

@@ -177,7 +177,7 @@ def test_after_a_reboot_what_ran_is_lost_at_once_and_starts_again(tmp_path: Path
                 os.kill(pid, signal.SIGKILL)
             ground.worker("w1", prefix=booted(tmp_path / "boot-2", "2"))
             wanted = [AttemptState.LOST, AttemptState.RUNNING]
-            until(lambda: _states(client, run) == wanted, within=9.0)
+            until(lambda: _states(client, run) == wanted, within=40)  # before the lease ends
 
 
 def _states(client: object, run: str) -> list[AttemptState]:

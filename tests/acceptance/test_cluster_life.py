@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 import socket
 import sqlite3
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -17,6 +16,7 @@ from grampus.errors import ConditionFailed, GrampusError, NoQuorum
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
+from tests.waiting import assert_at_once
 
 pytestmark = pytest.mark.raft
 FLOW = """workflow: flow
@@ -101,10 +101,8 @@ def test_two_of_three_gone_refuses_writes_at_once_and_heals_by_itself(ground: Si
             raise AssertionError("a minority has taken a write")
 
         until(refused)
-        begun = time.monotonic()
-        for _ in range(5):
-            assert refused()
-        assert time.monotonic() - begun < 5.0  # they take no time; the machine may be busy
+        assert all(refused() for _ in range(5))
+        assert_at_once(refused)
         with pytest.raises(NoQuorum):
             list(client.workflows())
         said = client.cluster()
@@ -157,7 +155,7 @@ def test_two_empty_folders_of_three_found_no_second_cluster(ground: Site) -> Non
         assert not (ground.folder_of(name) / "generation").exists()
     with ground.client(servers=left, stale=True) as client:
         assert client.kv.get("/k").value == b"kept"
-        until(lambda: client.cluster().leader is None, 10)
+        until(lambda: client.cluster().leader is None)
 
 
 def _put(client: object) -> bool:
@@ -175,15 +173,16 @@ def test_a_leader_whose_followers_stand_still_refuses_at_once(ground: Site) -> N
     for name in ground.others(left):
         ground.hold(name)
     with ground.client(servers=left) as client:
-        until(lambda: client.cluster().leader is None, 10)
-        until(lambda: client.cluster().led > 2_000, 10)
-        begun = time.monotonic()
-        for _ in range(5):
+        until(lambda: client.cluster().leader is None)
+        until(lambda: client.cluster().led > 2_000)
+
+        def write_and_read():
             with pytest.raises(NoQuorum):
                 client.kv.put("/k", b"x")
             with pytest.raises(NoQuorum):
                 client.kv.get("/k")
-        assert time.monotonic() - begun < 5.0
+
+        assert_at_once(write_and_read)
         done = ground.cli("kv", "put", "/k", "x", "--server", f"http://{ground.address(left)}")
         assert done.returncode == 3, done.stderr
         assert "no server leads" in done.stderr
@@ -257,8 +256,8 @@ def test_a_lost_folder_is_refused_under_its_name_and_replaced(ground: Site) -> N
     ground.settled(3)
     with ground.client(servers=lost) as client:
         assert client.kv.get("/k").value == b"kept"
-        until(lambda: blobs_of(ground, lost) == {blob}, 10)
-        until(lambda: all(m.cpu is not None for m in client.cluster().members), 10)
+        until(lambda: blobs_of(ground, lost) == {blob})
+        until(lambda: all(m.cpu is not None for m in client.cluster().members))
         assert all(m.lacks == 0 and (m.memory or 0) > 0 for m in client.cluster().members)
 
 

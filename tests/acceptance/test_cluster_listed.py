@@ -36,9 +36,9 @@ def test_the_keys_tell_who_leads_and_how_large_each_machine_is(ground: Site) -> 
     first = ground.leader()
     second = ground.others(first)[0]
     with ground.client() as client:
-        until(lambda: len(listed(client)) == 3 and leads(client) == first, 15)
+        until(lambda: len(listed(client)) == 3 and leads(client) == first)
         for each in listed(client):
             assert 0 < each["memory"] < each["total_memory"]
             assert each["cpus"] > 0
         client.change_member(second, "transfer")
-        until(lambda: leads(client) == second, 15)
+        until(lambda: leads(client) == second)

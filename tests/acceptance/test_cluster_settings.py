@@ -76,4 +76,4 @@ def test_two_empty_servers_of_three_found_no_second_cluster(ground: Site) -> Non
             shutil.rmtree(ground.folder_of(name))
     with ground.client(servers=left, stale=True) as client:
         assert client.kv.get("/k", stale=True).value == b"kept"
-        until(lambda: client.cluster().leader is None, 10)
+        until(lambda: client.cluster().leader is None)

@@ -219,9 +219,9 @@ def test_a_disk_that_does_not_answer_is_told_and_waited_for(tmp_path: Path, firs
             place.write_text("hang")
             with pytest.raises(ServerUnreachable):
                 client.submit("one")
-            until(lambda: "the disk of the log has not responded for" in node.said(), 15)
+            until(lambda: "the disk of the log has not responded for" in node.said())
             place.write_text(first)
-            until(lambda: "the disk of the log responds again" in node.said(), 15)
+            until(lambda: "the disk of the log responds again" in node.said())
             last = client.submit("one").id
             for run in (*before, last):
                 assert client.wait(run, timeout=30).state is RunState.SUCCEEDED

@@ -29,7 +29,7 @@ NEXT = [sys.executable, "-m", "next_grampus"]
 #: The apply version of this program. The next one has one more.
 NOW = versions.newest()
 #: Seconds that an election may take on a machine with much else to do.
-ELECTION = 4.0
+ELECTION = 15.0
 
 
 class Upgraded(Site):

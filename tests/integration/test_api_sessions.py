@@ -11,6 +11,7 @@ import pytest
 
 from grampus.api.routes.keys import kv_sessions
 from tests.integration.api_node import Node, play, problem_of
+from tests.waiting import PATIENCE
 
 SESSIONS, KEY = "/api/v1/sessions", "/api/v1/kv/%2Fa"
 LOCK = "/api/v1/locks/job"
@@ -66,7 +67,7 @@ def test_a_session_lives_as_long_as_it_is_kept(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         session, silent = await begin(node, ttl=1_000), await begin(node, ttl=1_000)
         await node.client.put(KEY, params={"session": session}, content=b"")
-        async with asyncio.timeout(8):
+        async with asyncio.timeout(PATIENCE):
             while True:  # until the other one is over
                 kept = await node.client.post(f"{SESSIONS}/{session}/keep-alive")
                 assert kept.status_code == 204

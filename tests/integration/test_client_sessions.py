@@ -26,6 +26,7 @@ from grampus.errors import (
     SessionUnknown,
 )
 from grampus.sdk.client import Client
+from tests.waiting import PATIENCE
 
 COMMAND = [sys.executable, "-m", "grampus.cli.main", "kv", "lock"]
 
@@ -91,9 +92,9 @@ def test_who_is_not_confirmed_lets_go_though_nobody_says_so(client: Client, node
     session = client.kv.session("s", ttl=3.0)
     client.kv.put("/mine", "1", session=session)
     node.cut_off = True
-    within(10, lambda: not session.lives)
+    within(PATIENCE, lambda: not session.lives)
     node.cut_off = False
-    within(10, lambda: "/mine" not in [key.key for key in client.kv.range("/mine")])
+    within(PATIENCE, lambda: "/mine" not in [key.key for key in client.kv.range("/mine")])
     with pytest.raises(SessionUnknown):
         session.lock("job")
     session.close()

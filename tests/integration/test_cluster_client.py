@@ -36,6 +36,7 @@ from grampus.ledger.keys.commands import (
     encode_command,
 )
 from grampus.rpc.wire.calls import ConnectionLost
+from tests.waiting import PATIENCE
 
 pytestmark = pytest.mark.raft
 
@@ -188,7 +189,7 @@ def test_a_session_survives_its_leader_and_ends_with_its_client(tmp_path: Path) 
         assert (await other.get(b"/mine")).item is not None
         client.close()  # as if the process had died
         assert not session.lives
-        async with asyncio.timeout(10), aclosing(other.watch(b"/mine", first)) as pieces:
+        async with asyncio.timeout(PATIENCE), aclosing(other.watch(b"/mine", first)) as pieces:
             async for piece in pieces:
                 if any(change.value is None for fact in piece.facts for change in fact.changes):
                     break

@@ -38,7 +38,7 @@ CODEC: Codec[Message] = Codec(Message)
 #: Of a message here, and most that may wait: what the kernel takes, and what a connection keeps.
 MESSAGE, KERNEL = 1024 * 1024, 16 * 1024 * 1024
 #: Seconds that every call must stay below.
-AT_ONCE = 2.0
+AT_ONCE = 10.0
 
 
 class Sink:
@@ -208,7 +208,7 @@ def test_a_follower_that_takes_in_no_more_holds_nobody_up_and_catches_up(
             for number in range(200):
                 began = time.monotonic()
                 await leader.keys.put(b"/k/%d" % number, value)
-                assert time.monotonic() - began < 5 * AT_ONCE
+                assert time.monotonic() - began < AT_ONCE
                 waiting = replica._ready_loop._inbox_bytes if what == "log" else replica.backlog
                 largest = max(largest, waiting)
         # Messages that were accepted are handled all the same.

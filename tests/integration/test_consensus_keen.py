@@ -8,6 +8,8 @@ from pathlib import Path
 
 from three_servers import Three, play
 
+from tests.waiting import PATIENCE
+
 
 def test_the_leader_tells_who_waits_before_it_applies(tmp_path: Path) -> None:
     async def scenario(ground: Three) -> None:
@@ -30,7 +32,7 @@ def test_the_leader_tells_who_waits_before_it_applies(tmp_path: Path) -> None:
             await follower.waited()
             before.append(leader.sent.count(follower.member.id))
             await writer.put(b"/watched", b"%d" % turn)
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(PATIENCE):
                 await change
         # The follower reports its waiting client with the first response at the latest.
         messages = [after - first for first, after in zip(before, by_then, strict=True)][1:]

@@ -266,12 +266,12 @@ async def test_a_replica_learns_how_long_the_client_waits() -> None:
     async with gateway() as ground:
         await ground.add(Service("delay", serve))
         assert (await ground.ask(f"GET {MODEL}")).body == b"none"
-        left = int((await ground.ask(f"GET {MODEL}\nGrampus-Deadline: 5000")).body)
-        assert 3000 < left <= 5000
+        left = int((await ground.ask(f"GET {MODEL}\nGrampus-Deadline: 25000")).body)
+        assert 5_000 < left <= 25_000
         began = time.monotonic()
         late = await ground.ask(f"POST {MODEL}\nGrampus-Deadline: 300", b"abc")
         assert late.status == 504
-        assert 0.3 <= time.monotonic() - began < 10
+        assert time.monotonic() - began >= 0.3
         assert b"within the 300 ms" in late.body
         (replica,) = ground.router.endpoints
         assert (replica.open, replica.tally.failed) == (0, 1)

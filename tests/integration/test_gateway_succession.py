@@ -53,5 +53,5 @@ async def test_a_gateway_ends_when_the_folder_of_its_node_is_gone(folder: Path) 
         waiting = asyncio.create_task(next_parent(meeting_point, address, clients))
         await asyncio.sleep(0)
         shutil.rmtree(folder)
-        async with asyncio.timeout(10):  # It would wait for a minute.
+        async with asyncio.timeout(40):  # It would wait for a minute.
             assert await waiting is None

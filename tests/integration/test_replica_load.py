@@ -24,6 +24,7 @@ from tests.integration.replica_ground import (
     sums,
 )
 from tests.looped import looped
+from tests.waiting import PATIENCE
 
 
 async def until_called(model: FunctionModel, times: int = 1) -> None:
@@ -84,7 +85,7 @@ async def test_a_model_that_panics_answers_the_next_request(
             raise error("index out of bounds")
         return sums(inputs)
 
-    async with replica(FunctionModel(THREE, panic), kind=kind) as client, asyncio.timeout(5):
+    async with replica(FunctionModel(THREE, panic), kind=kind) as client, asyncio.timeout(PATIENCE):
         failed = await client.post(INFER, json=rows([7, 2, 3]))
         assert (failed.status_code, "index out of bounds" in failed.text) == (500, True)
         assert (await client.post(INFER, json=rows([1, 2, 3]))).status_code == 200
@@ -157,7 +158,7 @@ async def test_a_replica_that_computes_for_long_is_ready_only_while_a_client_wai
         await asyncio.sleep(0.1)
         assert await status() == 200
         first.cancel()
-        async with asyncio.timeout(5):
+        async with asyncio.timeout(PATIENCE):
             while await status() == 200:  # noqa: ASYNC110
                 await asyncio.sleep(0.001)
         answer = await client.get("/services/delay/ready")

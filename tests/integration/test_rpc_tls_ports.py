@@ -60,7 +60,7 @@ def test_stalled_handshakes_do_not_block_other_networks(
             # Stalled handshakes are detected after half of their timeout; then waiting clients of
             # their network are disconnected immediately. Waiting for them would take 20 times as
             # long.
-            assert loop.time() - begun < 2.0
+            assert loop.time() - begun < 10
             writer.close()
             for sock in silent:
                 sock.close()

@@ -22,6 +22,7 @@ from warden_ground import (
 from grampus.worker.process import cgroup
 from grampus.worker.process.process_tree import MARK, children, descendants, find_marked
 from grampus.worker.process.warden_messages import Ready
+from tests.waiting import PATIENCE
 
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 #: A main process, a child, and two daemons, one of them without the mark. All ignore TERM.
@@ -57,7 +58,7 @@ def shim_of(ground: Ground, slot: int) -> int:
     raise AssertionError(f"slot {slot} has no shim with anything in it")
 
 
-async def all_gone(pids: list[int], within: float = 10) -> None:
+async def all_gone(pids: list[int], within: float = PATIENCE) -> None:
     await until(lambda: not any(map(is_alive, pids)), f"{pids} are gone", within)
 
 
@@ -160,7 +161,7 @@ def test_leaves_no_process_when_the_warden_is_killed(kind: str, tmp_path: Path) 
         shims = children(ground.client.pid)
         instance = ground.client.instance
         os.kill(ground.client.pid, signal.SIGKILL)
-        await asyncio.wait_for(ground.gone.wait(), 5)
+        await asyncio.wait_for(ground.gone.wait(), PATIENCE)
         await ground.start()
         assert find_marked(instance) == []
         await all_gone([*pids, *shims])
@@ -191,7 +192,7 @@ def test_next_warden_ends_what_a_killed_warden_and_its_shims_left(
             os.kill(pid, signal.SIGSTOP)  # Neither can react to the death of the other.
         for pid in (*shims, ground.client.pid):
             os.kill(pid, signal.SIGKILL)
-        await asyncio.wait_for(ground.gone.wait(), 5)
+        await asyncio.wait_for(ground.gone.wait(), PATIENCE)
         await ground.start()
         await all_gone(pids)
         assert "killing what an earlier warden left" in (ground.folder / "warden.log").read_text()

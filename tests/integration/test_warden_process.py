@@ -19,6 +19,7 @@ from warden_ground import (
 
 from grampus.worker.process.process_tree import children, descendants
 from grampus.worker.warden_client import MAX_LOG_BYTES, WardenClient, WardenFailed
+from tests.waiting import PATIENCE
 
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 
@@ -29,7 +30,7 @@ def test_ends_all_attempts_at_sigterm(kind: str, tmp_path: Path) -> None:
         ground.sh(1, "trap 'echo saved; exit 0' TERM; echo up; while :; do sleep 0.02; done")
         await ground.written(ground.live(await ground.slot_of(1)), "up")
         os.kill(ground.client.pid, signal.SIGTERM)
-        await asyncio.wait_for(ground.gone.wait(), 5)
+        await asyncio.wait_for(ground.gone.wait(), PATIENCE)
         end = await ground.ended(1)
         assert (end.cause, end.exit) == ("end", 0)
         assert ground.file(1, "out").read_text() == "up\nsaved\n"
@@ -62,7 +63,7 @@ def test_closes_the_connection_after_invalid_data(tmp_path: Path, garbage: bytes
         transport = ground.client._transport
         assert transport is not None
         transport.write(garbage)
-        await asyncio.wait_for(ground.gone.wait(), 5)
+        await asyncio.wait_for(ground.gone.wait(), PATIENCE)
         ground.client.detach()
         await ground.attach()
         assert [running.n for running in ground.client.running] == [1]

@@ -12,6 +12,7 @@ from warden_ground import ALL_KINDS, is_alive, until
 from warm_house import FAMILY, SPARE, House, family, tell
 
 from grampus.worker.process.process_tree import children
+from tests.waiting import PATIENCE
 
 
 @pytest.mark.parametrize("kind", ALL_KINDS)
@@ -90,7 +91,7 @@ def test_leaves_no_fork_server_when_the_warden_is_killed(tmp_path: Path, kind: s
         await house.warm_up()
         _, pids = await family(house)
         os.kill(house.ground.client.pid, signal.SIGKILL)
-        await asyncio.wait_for(house.ground.gone.wait(), 5)
+        await asyncio.wait_for(house.ground.gone.wait(), PATIENCE)
         await until(lambda: not any(map(is_alive, pids)), "all of it is gone")
         await house.ground.start()
 

@@ -27,6 +27,7 @@ from grampus.worker import driver, warden_supervisor
 from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
+from tests.waiting import PATIENCE
 
 
 def test_a_shell_task_is_reported_with_its_output_and_logs(tmp_path: Path) -> None:
@@ -42,7 +43,7 @@ def test_a_shell_task_is_reported_with_its_output_and_logs(tmp_path: Path) -> No
         kept = scene.folder / "worker/attempts" / RUN
         assert kept.exists()
         server.send(Forget([RUN]))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             while kept.exists():  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
 
@@ -274,7 +275,7 @@ def test_a_kill_ends_a_running_attempt_whose_log_can_be_read(tmp_path: Path) -> 
         server = scene.server
         server.assign(1, Shell("echo started; exec sleep 600"))
         await server.until(lambda: any(r.state == AttemptState.RUNNING for r in server.reports))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             while not (chunk := await server.log(1)).data:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
         assert chunk == LogChunk(0, b"started\n", False, size=8)
@@ -327,7 +328,7 @@ def test_a_dead_warden_is_replaced_and_its_attempts_are_lost(tmp_path: Path) -> 
         assert report.error == "the warden died"
         marker.unlink(missing_ok=True)
         await server.until(lambda: server.session == 2)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             await scene.worker.registered.wait()
         server.assign(1, Shell("echo again"))
         await server.until(
@@ -352,7 +353,7 @@ def test_a_new_session_for_the_same_warden_replaces_the_warden(tmp_path: Path) -
         assert server.control is not None
         server.control.close("the session was ended")
         await server.until(lambda: server.session == 3)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             await scene.worker.registered.wait()
         assert server.registrations[-1].instance != first.instance
         assert find_marked(first.instance) == []

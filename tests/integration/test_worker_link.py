@@ -40,6 +40,7 @@ from grampus.scheduler.workers.reports import ReportWriter
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker import server_link
 from grampus.worker.server_link import ServerLink
+from tests.waiting import PATIENCE
 from tests.waiting_async import until
 
 SESSION = 7
@@ -163,7 +164,7 @@ class FakeCluster:
     async def settled(self, leader: int) -> float:
         """Waits for both connections to `leader`. Returns the seconds until the registration."""
         begun = time.monotonic()
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             await self.registered.wait()
             taken = time.monotonic() - begun
             assert WorkerConnected(SESSION, offer=ANY) in self.leaderships[leader].events
@@ -342,7 +343,7 @@ def test_a_keep_alive_counts_from_when_it_was_sent_and_only_if_it_is_answered(
         count = len(cluster.confirmed)
         cluster.registered.clear()
         # Without a confirmation the connection is closed. The next registration counts as one.
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             await cluster.registered.wait()
         assert len(cluster.confirmed) == count + 1
 

@@ -21,6 +21,8 @@ from grampus.worker.warden_client import WardenClient
 from tests.waiting_async import until as until
 
 KINDS = ("pid-namespace", "subreaper")
+#: Seconds. It is shorter than the sleeps and grace periods that tests expect to be cut short.
+PATIENCE = 45.0
 #: For tests whose result may depend on the kind of containment.
 ALL_KINDS = ("pid-namespace", "cgroup", "subreaper")
 Said = TypeVar("Said", Started, Ended, Stuck)
@@ -91,7 +93,7 @@ class Ground:
     def end(self, n: int) -> None:
         self.client.send(End(n))
 
-    async def wait(self, kind: type[Said], n: int, within: float = 15) -> Said:
+    async def wait(self, kind: type[Said], n: int, within: float = PATIENCE) -> Said:
         async with asyncio.timeout(within):
             while True:
                 for notice in self.said:
@@ -100,7 +102,7 @@ class Ground:
                 self._news.clear()
                 await self._news.wait()
 
-    async def ended(self, n: int, within: float = 15) -> Ended:
+    async def ended(self, n: int, within: float = PATIENCE) -> Ended:
         return await self.wait(Ended, n, within)
 
     def count(self, kind: type[WardenNotice], n: int) -> int:
@@ -109,7 +111,7 @@ class Ground:
     def file(self, n: int, suffix: str) -> Path:
         return self.attempts / "run" / f"task.{n}.{suffix}"
 
-    async def written(self, path: Path, text: str = "", within: float = 15) -> str:
+    async def written(self, path: Path, text: str = "", within: float = PATIENCE) -> str:
         """Waits until a file has (at least) this in it."""
         return await until(lambda: _content(path, text), f"{text!r} in {path}", within)
 

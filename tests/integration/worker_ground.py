@@ -58,6 +58,7 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.driver import Worker
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.offer import Offer
+from tests.waiting import PATIENCE
 
 RUN = "aaaaaaaaaaaa"
 Peer = Connection[Message]
@@ -240,7 +241,7 @@ class Scene:
 
     async def stop(self) -> None:
         await self.worker.stop(500)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             await self.running
 
     async def restart(self) -> None:

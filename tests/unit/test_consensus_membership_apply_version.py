@@ -20,6 +20,7 @@ from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.protocol import PROTOCOL_VERSION, Goodbye, Hello, Welcome, version_mismatch_reason
 from grampus.scheduler.version_upgrade import VersionUpgrade
 from grampus.server.node_port.peer_handler import PeerHandler
+from tests.waiting import PATIENCE
 
 NAMES = {1: "a", 2: "b", 3: "c", 4: "d"}
 
@@ -135,7 +136,7 @@ def test_the_clerk_raises_once_everybody_knows_and_tries_again(
         assert log.proposed == []
         common[0] = 3
         log.failures = [NotLeader("not now")]
-        async with asyncio.timeout(5), asyncio.TaskGroup() as group:
+        async with asyncio.timeout(PATIENCE), asyncio.TaskGroup() as group:
             group.create_task(clerk.run(1))
             await log.done.wait()
             version[0] = 3

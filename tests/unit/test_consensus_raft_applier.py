@@ -18,6 +18,7 @@ from grampus.domain.cluster.member import Member
 from grampus.storage.sqlite import StorageFailed
 from grampus.storage.wal.record import CHANGE_V2, NORMAL
 from tests.looped import looped
+from tests.waiting import PATIENCE
 
 A, B = Member(1, "a", "::1", 1, 2), Member(2, "b", "::1", 3, 4)
 
@@ -324,4 +325,4 @@ async def test_what_the_first_part_of_a_checkpoint_raises_comes_out() -> None:
     applier = Applier(story, story, limits, None, story.thread)
     applier.put([entry(1, b"x")])
     with pytest.raises(StorageFailed, match="the disk is full"):
-        await asyncio.wait_for(applier.run(), 10)
+        await asyncio.wait_for(applier.run(), PATIENCE)

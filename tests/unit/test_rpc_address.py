@@ -10,6 +10,7 @@ from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import UsageError
 from grampus.rpc.address import CannotResolve, names_of, resolve
 from tests.looped import busy_threads
+from tests.waiting import PATIENCE
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "192.0.2.1", "::", "8.8.8.8"])
@@ -29,7 +30,7 @@ def test_loopback_needs_no_tls_and_unknown_hosts_are_reported() -> None:
 def test_a_numeric_address_is_found_while_all_threads_wait_for_a_disk(host: str) -> None:
     async def find() -> None:
         with busy_threads():
-            assert await asyncio.wait_for(resolve(host, encrypted=False), 10) == [host]
+            assert await asyncio.wait_for(resolve(host, encrypted=False), PATIENCE) == [host]
 
     asyncio.run(find())
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from grampus.worker.endpoints import relay
+from tests.waiting import PATIENCE
 
 
 class FailsOnce:
@@ -26,7 +27,7 @@ def test_a_relay_runs_again_after_an_error(monkeypatch) -> None:
     async def check() -> None:
         failing = FailsOnce()
         task = asyncio.create_task(relay._run(failing))
-        await asyncio.wait_for(failing.runs.wait(), 10)
+        await asyncio.wait_for(failing.runs.wait(), PATIENCE)
         task.cancel()
 
     asyncio.run(check())

@@ -29,6 +29,7 @@ from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.preparation import Preparation, StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
+from tests.waiting import PATIENCE
 
 
 def held(
@@ -96,7 +97,7 @@ def test_each_attempt_gets_an_empty_folder_of_its_own(tmp_path: Path) -> None:
         three.slot = 1
         preparation.release(three)
         assert begin(5)[1] not in (first, second, fourth)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             while first.exists():  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
 
@@ -117,7 +118,7 @@ def test_a_preparation_that_fails_on_this_machine_is_retried(
             await asyncio.sleep(0)
         assert not waiting.done()
         (tmp_path / "worker").unlink()
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             return await waiting
 
     assert asyncio.run(scenario()) is True
@@ -156,7 +157,7 @@ def test_an_environment_that_this_machine_cannot_write_is_not_awaited_forever(
     environments.touch()  # As on a full disk, no folder can be made there.
 
     async def scenario() -> bool | PrepareFailed:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             return await preparation.prepare(needing(spec=msgspec.json.encode(task)))
 
     failed = asyncio.run(scenario())
@@ -212,7 +213,7 @@ def test_an_attempt_waits_for_servers_that_may_have_its_input(
 
     async def scenario() -> bool | PrepareFailed:
         waiting = asyncio.create_task(preparation.prepare(needing(inputs={"load": LARGE})))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(PATIENCE):
             while not preparation._shared.waiting():  # noqa: ASYNC110
                 await asyncio.sleep(0)
         assert preparation._shared.waiting() == {1: text}
