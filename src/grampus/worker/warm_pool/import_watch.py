@@ -7,8 +7,8 @@ Such modules must start cold.
 Only calls by the user's code count, direct or through functions that it calls. The imports of
 libraries are not watched and run at full speed, and calls that only write to a log are ignored.
 Calls by compiled code (numpy, pandas) are invisible to the profile function. To detect them, the
-user's code is searched for names of clocks, and the position of numpy's random number generator is
-compared before and after the import.
+user's code is searched for names of clocks, and the global random number generators of numpy and
+PyTorch are compared before and after the import.
 
 Files that the user's code reads during the import are recorded with their state: when one has
 changed, attempts start cold.
@@ -23,6 +23,8 @@ import time
 from importlib.machinery import SourceFileLoader
 from types import CodeType, FrameType, ModuleType
 from typing import Any
+
+from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR
 
 _VOLATILE: tuple[tuple[Any, str], ...] = (
     (os, "getpid getppid urandom"),
@@ -82,9 +84,12 @@ class ImportWatch:
                 run(loader, module)
             finally:
                 sys.setprofile(before)
+            if module.__name__ == "torch":
+                TORCH_GENERATOR.record_state()
 
         _LOADER.exec_module = exec_module
         self._position = _numpy_position()
+        TORCH_GENERATOR.record_state()
         sys.addaudithook(self._on_audit_event)  # An audit hook cannot be removed.
         return self
 
@@ -93,6 +98,8 @@ class ImportWatch:
         del _LOADER.exec_module  # Restores the inherited method.
         if _numpy_position() not in (self._position, _UNUSED_POSITION):
             self._named = self._named or "numpy.random"
+        if TORCH_GENERATOR.check_import():
+            self._named = self._named or "PyTorch's generator"
         self.volatile_call = self.volatile_call or self._named
 
     def _is_own(self, file: str, name: str | None) -> bool:

@@ -35,6 +35,7 @@ from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.import_watch import FileState, file_state
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
+from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR
 
 #: Signal numbers with the handlers that the module's import has installed.
 Handlers = list[tuple[int, Callable[[int, FrameType | None], object] | int]]
@@ -180,6 +181,7 @@ class WarmShim(Shim):
             for number, handler in self._handlers:
                 _signal.signal(number, handler)
             _reseed_numpy()
+            TORCH_GENERATOR.reseed()
             spec, arguments, streams = begin()
             for stream, fd in enumerate(streams[:2], 1):
                 os.dup2(fd, stream)
