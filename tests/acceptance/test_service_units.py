@@ -19,8 +19,10 @@ from pathlib import Path
 import httpx
 import pytest
 
+from grampus.system.uv_program import find_uv
 from tests.acceptance.node import Ground, Node, until
 from tests.ports import free_port
+from tests.wheels import make_wheel
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/operations/systemd.md").read_text()
@@ -156,6 +158,49 @@ def test_the_unit_of_a_node(machine: Machine) -> None:
             assert node.stop().endswith("stopped\n")
         finally:
             node.kill()
+
+
+PACKAGES_FLOW = """
+workflow: packages
+requires: [./rates-1.0-py3-none-any.whl]
+tasks:
+  use: {shell: 'python -c "import rates" && mkdir ~/made && test -d made', cwd: "~"}
+"""
+PROJECT = """
+[project]
+name = "report"
+version = "1"
+requires-python = ">=3.11"
+dependencies = ["rates"]
+[tool.uv.sources]
+rates = {path = "rates-1.0-py3-none-any.whl"}
+"""
+
+
+def test_the_account_installs_packages_without_a_home(machine: Machine) -> None:
+    project, uv = machine.tmp / "report", find_uv()
+    make_wheel(project, "rates", "print('imported rates')")
+    (project / "flow.yaml").write_text(PACKAGES_FLOW)
+    (project / "pyproject.toml").write_text(PROJECT)
+    lock = [uv, "lock", "--offline", "--no-cache", "--no-config", "--python", sys.executable]
+    subprocess.run(lock, cwd=project, env={}, check=True)
+    machine.env["PATH"] += f":{os.path.dirname(uv)}"
+    machine.env["GRAMPUS_LISTEN"] = f"127.0.0.1:{free_port()}"
+    machine.env["UV_OFFLINE"] = "1"
+    node = machine.service("grampus")
+    try:
+        node.ready()
+        done = machine.command("run", "start", str(project / "flow.yaml"), "--wait")
+        assert done.returncode == 0, done.stderr
+        assert (machine.lib / "grampus/worker/home/made").is_dir()
+        done = machine.command(
+            "submit", "--folder", str(project), "--", "python", "-c", "import rates"
+        )
+        assert "imported rates" in done.stdout, done.stderr
+        assert "uv couldn't" not in done.stderr
+        node.stop()
+    finally:
+        node.kill()
 
 
 @pytest.mark.raft

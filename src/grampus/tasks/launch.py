@@ -250,7 +250,7 @@ def prepare(
     env = {**common, **task_plan.plain_env, **identity_variables(invocation)}
     if isinstance(task.action, Notebook) or is_interpreter(invocation.workflow):
         env[SETTINGS] = settings.installer
-    cwd = _cwd(task, scope, folder)
+    cwd = _cwd(task, scope, folder, None if task.image else common.get("HOME"))
     import_folder = None if bundle is None else folder
     if isinstance(task.action, Wait) and (path := wait.path_in(invocation.seen)):
         # Only the first check has to render the path.
@@ -330,7 +330,7 @@ def _date(tick: int, tz: str) -> str:
     return str(tick_scope(tick, tz)["date"])
 
 
-def _cwd(task: Task, scope: dict[str, Any] | None, default: str) -> str:
+def _cwd(task: Task, scope: dict[str, Any] | None, default: str, home: str | None) -> str:
     if task.cwd is None:
         return default
     cwd = task.cwd
@@ -338,6 +338,8 @@ def _cwd(task: Task, scope: dict[str, Any] | None, default: str) -> str:
         if scope is None:
             return default  # The runner renders the template, and changes the folder.
         cwd = render_simple(cwd, scope, quote=False)
+    if home and cwd.partition("/")[0] == "~":  # Tasks may have another home than the worker.
+        cwd = home + cwd[1:]
     return os.path.join(default, os.path.expanduser(cwd))
 
 

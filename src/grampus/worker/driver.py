@@ -67,6 +67,7 @@ from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempts import StagedAttempts
+from grampus.worker.staging.task_home import with_installer_cache, with_task_home
 from grampus.worker.staging.unused_copies import remove_unused_copies
 from grampus.worker.staging.waiting_results import WaitingResults
 from grampus.worker.staging.work_folders import WorkFolders
@@ -150,7 +151,9 @@ class Worker:
         for part in ("", "attempts", "bundles", "metrics"):
             (folder / part).mkdir(mode=0o700, parents=True, exist_ok=True)
         self._copies = (folder / COPIES_FOLDER).absolute()
-        env = task_environment(os.environ, sys.executable, state, pass_env)
+        environ = with_task_home(os.environ, folder)
+        for_installers = with_installer_cache(environ, folder)
+        env = task_environment(environ, sys.executable, state, pass_env)
         env |= {COPIES_VARIABLE: str(self._copies), WORKER_VARIABLE: name}
         self._clock, offer = SystemClock(), offer or Offer()
         self._gpus = GpuMonitor(
@@ -162,7 +165,7 @@ class Worker:
             in_use=offer.gpu_in_use,
         )
         env |= self._gpus.hiding_variables()
-        settings = LaunchSettings(env=env, warm=warm, installer=pack_settings(os.environ))
+        settings = LaunchSettings(env=env, warm=warm, installer=pack_settings(for_installers))
         checkpoints = CheckpointDirectory(folder / "checkpoints", folder_id or name)
         if offer.checkpoint_dir is not None:
             checkpoints = CheckpointDirectory.open_shared(Path(offer.checkpoint_dir), cluster)
@@ -171,7 +174,7 @@ class Worker:
         self._logs = AttemptLogs(folder / "attempts", scratch=folder / "scratch", also=checkpoints)
         history = WriteHistory(folder / "habits")
         transfer = self._transfer = BlobTransfer(blobs, self._request)
-        installer = installer_environment(settings.env, os.environ)
+        installer = installer_environment(settings.env, for_installers)
         self._shared = SharedFolders(
             folder, installer, self._clock, transfer.path, lambda: self._send_health()
         )

@@ -17,7 +17,7 @@ from grampus.domain.definition.project_lines import LOCK, PROJECT_FILES, PYPROJE
 from grampus.system.portable import relative_name
 from grampus.system.text_files import decode_text
 from grampus.system.toml_limits import load_toml
-from grampus.system.uv_program import find_uv
+from grampus.system.uv_program import find_uv, has_uv_cache
 
 _TIMEOUT_S = 120
 #: Returns the content of a file in a project's folder, or b"" if there is no such file.
@@ -165,6 +165,8 @@ def _run_uv(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     env = {
         name: text for name, text in os.environ.items() if name not in ("UV_FROZEN", "UV_LOCKED")
     }
+    if not has_uv_cache(env):
+        env["UV_NO_CACHE"] = "1"
     try:
         return subprocess.run(
             argv, cwd=folder, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True,

@@ -1,0 +1,44 @@
+"""Gives tasks a home folder, and uv a cache, if the worker's account lacks them.
+
+Both are in the worker's folder, which tasks can see even if the node's data is hidden. A read-only
+home remains the home of tasks, because it may have their settings, keys and models.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from grampus.system.user_folders import home_folder, is_usable
+from grampus.system.uv_program import has_uv_cache
+
+_HOME = "home"
+
+
+def with_task_home(environ: Mapping[str, str], folder: Path) -> Mapping[str, str]:
+    """Returns the worker's variables with a HOME for tasks. Makes it in the worker's `folder` if
+    the account has none. Raises OSError."""
+    if _is_home(home_folder(environ)):
+        return environ
+    home = (folder / _HOME).absolute()
+    home.mkdir(mode=0o700, exist_ok=True)
+    return {**environ, "HOME": str(home)}
+
+
+def with_installer_cache(environ: Mapping[str, str], folder: Path) -> Mapping[str, str]:
+    """Returns the worker's variables with a cache for installers. `folder` is the worker's."""
+    if has_uv_cache(environ):
+        return environ
+    # Unlike UV_CACHE_DIR, this doesn't override `cache-dir` in a uv.toml.
+    return {**environ, "XDG_CACHE_HOME": str((folder / _HOME / ".cache").absolute())}
+
+
+def _is_home(home: Path | None) -> bool:
+    root = Path("/")
+    if home is None:
+        return False
+    # Containers set HOME=/ for a user without a name.
+    if home != root and home.is_dir():
+        return True
+    # Root could make `/nonexistent`, but shouldn't.
+    return (home == root or home.parent != root) and is_usable(home, to_write=True)

@@ -1,0 +1,51 @@
+"""Which home folder tasks get, and which cache uv gets."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from grampus.worker.staging.task_home import with_installer_cache, with_task_home
+
+
+@pytest.fixture
+def read_only(tmp_path, monkeypatch):
+    """A home in which nobody can write, not even root. The same goes for `/`."""
+    home, access = tmp_path / "account", os.access
+    (home / ".cache/uv").mkdir(parents=True)
+
+    def may(path, mode):
+        is_protected = str(path) == "/" or str(path).startswith(str(home))
+        return access(path, mode) and not (is_protected and mode & os.W_OK)
+
+    monkeypatch.setattr(os, "access", may)
+    return str(home)
+
+
+@pytest.mark.parametrize("home", ["/nonexistent", "/dev/null", "{read_only}/x", "relative", "/"])
+def test_replaces_a_missing_home(tmp_path, read_only, home):
+    home = home.format(read_only=read_only)
+    found = with_task_home({"HOME": home}, tmp_path)
+    assert found == with_installer_cache(found, tmp_path) == {"HOME": str(tmp_path / "home")}
+    assert (tmp_path / "home").is_dir()
+
+
+@pytest.mark.parametrize("name", [".", "not-made-yet"])
+def test_keeps_a_good_home_and_its_cache(tmp_path, name):
+    environ = {"HOME": str(tmp_path / name)}
+    assert with_task_home(environ, tmp_path) == with_installer_cache(environ, tmp_path) == environ
+    assert not (tmp_path / "home").exists()
+
+
+def test_moves_only_the_cache_out_of_a_read_only_home(tmp_path, read_only):
+    environ = {"HOME": read_only}
+    assert with_task_home(environ, tmp_path) == environ
+    cache = str(tmp_path / "home/.cache")
+    assert with_installer_cache(environ, tmp_path) == {**environ, "XDG_CACHE_HOME": cache}
+
+
+@pytest.mark.parametrize("name", ["UV_CACHE_DIR", "XDG_CACHE_HOME"])
+def test_keeps_a_cache_that_the_user_chose(tmp_path, read_only, name):
+    environ = {"HOME": read_only, name: "/srv/cache"}
+    assert with_installer_cache(environ, tmp_path) == environ
