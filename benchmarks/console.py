@@ -3,7 +3,7 @@
 The results are the time until a failure and its cause are visible, and the load of an open page on
 the browser.
 
-It needs playwright and Chromium, which `make test` installs. An empty page is measured for
+It needs playwright and Chromium, which `make bench` installs. An empty page is measured for
 comparison. The run of 10,000 tasks and the cluster that starts 1,000 runs a minute do not exist:
 their requests are answered with generated data before they leave the browser.
 """

@@ -2,7 +2,7 @@
 
 It also measures the list of 500 workflows. The runs are real, and come from a backfill. Every round
 opens a new tab, and measures from the start of the navigation until the content is painted.
-It needs playwright and Chromium, which `make test` installs.
+It needs playwright and Chromium, which `make bench` installs.
 """
 
 from __future__ import annotations
