@@ -9,9 +9,14 @@ from grampus.domain.workflow import Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.notes.sync_queries import released_blobs
-from grampus.ledger.outputs.commands import KeepListed, ReleaseListed, ReportFullDisk
+from grampus.ledger.outputs.commands import (
+    KeepListed,
+    ReleaseListed,
+    ReleaseOutputs,
+    ReportFullDisk,
+)
 from grampus.ledger.outputs.queries import next_release
-from grampus.ledger.runs.commands import DeleteRun, RetryRun
+from grampus.ledger.runs.commands import CancelRun, DeleteRun, RetryRun
 from grampus.ledger.runs.events import TaskReady
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_of_attempt
@@ -152,3 +157,42 @@ def test_a_full_disk_raises_an_alert():
     book = Book()
     book.do(AddAlertRule(1, ("worker",), "*", "run:w", "ann"), ReportFullDisk(2, "a"))
     assert AlertRaised in map(type, book.events)
+
+
+@pytest.mark.parametrize("state", ["RUNNING", "FAILED", "CANCELLED"])
+def test_keep_releases_nothing_from_a_retry_until_it_has_succeeded(state):
+    book = Book(reader("a"), reader("b", "a"))
+    finish(book, "r1", 1)
+    book.start("r1", 1)
+    book.end(2)
+    book.do(RetryRun(20, "r1", "b", "ann"))
+    if state == "FAILED":
+        book.start("r1", 1, attempt=2)
+        book.end(3, AttemptState.FAILED)
+    elif state == "CANCELLED":
+        book.do(CancelRun(30, "r1", "ann"))
+    assert book.state("r1") == state
+    assert needed_at(book, 70_000) == [LIST]
+    assert book.queries.value("r1", 0) == LARGE
+
+
+def test_keep_counts_again_from_the_end_of_a_retry():
+    book = Book(Task("a", Shell("x"), keep=1_000))
+    finish(book, "r1", 1)
+    book.do(RetryRun(30, "r1", "a", "ann"))
+    book.start("r1", attempt=2)
+    book.end(2, output=LARGE, at=5_000, when=5_000)
+    book.do(ReleaseOutputs(5_999))
+    assert needed_at(book, 5_999) == [LIST]
+    assert needed_at(book, 6_000) == []
+
+
+def test_keep_leaves_the_results_and_files_of_other_tasks():
+    book = Book(*(Task(name, Shell("x"), keep=1 if name == "b" else None) for name in "abc"))
+    book.submit("r1")
+    sql = "INSERT INTO outcome (run, task, attempt, hash) VALUES ('r1', ?, 1, ?)"
+    for index, name in enumerate("abc"):
+        book.start("r1", index)
+        book.end(index + 1, output=Value("pickle", None, name * 64, 20_000))
+        book.queries.database.execute(sql, (index, str(index + 1) * 64))
+    assert needed_at(book, 70_000) == [name * 64 for name in "13ac"]

@@ -12,6 +12,7 @@ from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import ApplyWorkflow, RetryRun, SubmitTrial, pack_definition
 from grampus.protocol import Invocation
 from grampus.scheduler.workers.cache_offers import make_offer
+from tests.family import begun
 from tests.unit.runs_book import Book
 
 HOUR, DAY = 3_600_000, 86_400_000
@@ -263,3 +264,12 @@ def test_the_oldest_entries_are_left_out_of_an_offer_that_is_too_large():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("grampus.scheduler.workers.cache_offers._MAX_OFFER_BYTES", 6_000)
         assert cache.offered() == ["r2"]
+
+
+@pytest.mark.parametrize("request_", ["x", "fresh:x"])
+def test_a_sub_run_is_as_fresh_as_its_parent(request_):
+    family = begun()
+    db = family.ledger.database
+    db.execute("UPDATE run SET request = ? WHERE id = 'top'", (request_,))
+    offer = make_offer(db, invocation(run=family.child()), False, b"s", 0)
+    assert ("--fresh" in offer.reason) == (request_ != "x")

@@ -167,10 +167,13 @@ def test_logs_of_deleted_runs_go(tmp_path: Path) -> None:
 
 def test_only_the_newest_attempts_of_a_task_are_kept(tmp_path: Path) -> None:
     files = files_in(tmp_path)
+    other_task = NamedLogPart(RUN, "other", 1, 1_000_000, LogPart(1, "stdout", 0, b"one", 5_000))
+    files.add([other_task, part(0, b"one", OTHER)])
     for attempt in range(1, MAX_ATTEMPTS + 11):
         files.add([part(0, b"one", attempt=attempt, end=True)])
     kept = [n for n in range(1, MAX_ATTEMPTS + 11) if read(files, attempt=n) is not None]
     assert kept == list(range(11, MAX_ATTEMPTS + 11))
+    assert read(files, task="other") == read(files, run=OTHER) == LogChunk(0, b"one", False, 0, 3)
 
 
 def test_a_damaged_file_is_removed(tmp_path: Path) -> None:

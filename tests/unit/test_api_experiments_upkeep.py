@@ -1,0 +1,36 @@
+"""Who deletes old experiments, and when."""
+
+import asyncio
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from grampus.api.experiments import upkeep
+from tests.looped import looped
+
+NOW, RETENTION = 10**12, 10**9
+
+
+@pytest.mark.parametrize(
+    ("leads", "is_running", "doubt", "drops_curves", "expires_runs"),
+    [
+        (True, True, "", True, True),
+        (False, True, "", False, True),
+        (True, False, "", True, False),
+        (True, True, "the clock has jumped", False, False),
+    ],
+)
+@looped
+async def test_one_round(monkeypatch, leads, is_running, doubt, drops_curves, expires_runs):
+    journal, drop = AsyncMock(), AsyncMock()
+    journal.process.is_running = is_running
+    ticks = Mock(side_effect=[0, NOW, NOW, asyncio.CancelledError])
+    journal.backend.clock = Mock(now=lambda: NOW, ticks=ticks, doubt=doubt)
+    monkeypatch.setattr(upkeep, "INTERVAL_S", 0)
+    monkeypatch.setattr(upkeep, "keep_curves", AsyncMock())
+    monkeypatch.setattr(upkeep, "drop_curves", drop)
+    with pytest.raises(asyncio.CancelledError):
+        await upkeep.keep_up(journal, RETENTION, lambda: leads)
+    before = NOW - RETENTION
+    assert [call.args[1] for call in drop.await_args_list] == [before] * drops_curves
+    assert [call.args[0] for call in journal.expire.await_args_list] == [before] * expires_runs
