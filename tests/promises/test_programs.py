@@ -27,8 +27,9 @@ from tests.promises.make_folders import PYTHON, YAML
 
 pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
-#: Of the first one there are servers and workers too.
-FIRST, *_ = RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d")
+RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9")
+#: The releases that come with their servers and workers, and their apply versions.
+COMPLETE = {"373c609": 1, "09e5bd9": 9}
 
 PROGRAM = """
 import asyncio, os, sys
@@ -174,13 +175,16 @@ def upgraded(tmp_path: Path) -> Iterator[Upgraded]:
 
 
 @pytest.mark.timeout(900)
-def test_a_cluster_goes_from_the_first_release_to_today_without_a_stop(
-    upgraded: Upgraded, programs: Path
+@pytest.mark.parametrize("release", COMPLETE)
+def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
+    release: str, upgraded: Upgraded, programs: Path
 ) -> None:
     """The first upgraded server goes back once. The worker keeps the program of the release."""
-    released = [*python_of(programs, FIRST), *COMMAND[1:]]
+    released = [*python_of(programs, release), *COMMAND[1:]]
     upgraded.three(released)
     prepare(upgraded)
+    with upgraded.client() as client:
+        until(lambda: client.cluster().apply_version == COMPLETE[release])
     upgraded.worker("w", prefix=released[:-3])
     # Commands of today, and servers of the release.
     ask(upgraded, "workflow apply {folder}/letters.py")
@@ -191,7 +195,7 @@ def test_a_cluster_goes_from_the_first_release_to_today_without_a_stop(
         ("a", COMMAND), ("a", released), ("a", COMMAND), ("b", COMMAND), ("c", COMMAND),
     ):  # fmt: skip
         with upgraded.client() as client:
-            assert client.cluster().apply_version == 1
+            assert client.cluster().apply_version == COMPLETE[release]
             run = client.submit("letters").id
         upgraded.servers[name].stop()
         upgraded.begin(name, command).ready(within=300)

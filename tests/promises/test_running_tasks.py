@@ -36,7 +36,7 @@ print("goes on")
 """
 
 
-@pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d"])
+@pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9"])
 def test_a_running_task_can_use_grampus_after_an_upgrade(release: str, tmp_path: Path) -> None:
     with tarfile.open(HERE / "programs.tar.xz") as archive:
         archive.extractall(
