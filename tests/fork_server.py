@@ -9,6 +9,7 @@ import gc
 import importlib
 import json
 import os
+import runpy
 import socket
 import sys
 import time
@@ -39,8 +40,11 @@ def become(request, streams):
     show_in_proc(request["args"], request["env"])
     os.environ.update(request["env"])
     time.tzset()
-    sys.path.insert(0, request["cwd"])
-    sys.argv = ["grampus", *request["args"][3:]]
+    if request["args"][1] == "-m":
+        sys.path.insert(0, request["cwd"])
+        sys.argv = ["grampus", *request["args"][3:]]
+    else:
+        sys.argv = request["args"][1:]
 
 
 def serve(control):
@@ -81,4 +85,7 @@ if __name__ == "__main__":
         # Python warns if a process with threads forks.
         warnings.simplefilter("error")
         serve(socket.socket(fileno=int(sys.argv[1])))
-    main()
+    if sys.argv[0] == "grampus":
+        main()
+    else:
+        runpy.run_path(sys.argv[0], run_name="__main__")

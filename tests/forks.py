@@ -3,9 +3,9 @@
 Importing takes a server two seconds of processor time, and the tests start about a thousand. The
 forked process is a real child of the test: it has its own ID, signals, streams and exit code.
 
-Only the plain `python -m grampus.cli.main` is forked. With another interpreter, a wrapper, a
-terminal, or variables that change how Python starts, the program starts from scratch. So does
-every program with `pytest --no-forks`.
+Only `python -m grampus.cli.main` and the scripts in `_SCRIPTS` are forked. With another
+interpreter, a wrapper, a terminal, or variables that change how Python starts, the program starts
+from scratch. So does every program with `pytest --no-forks`.
 """
 
 import ctypes
@@ -20,6 +20,11 @@ import threading
 from pathlib import Path
 
 COMMAND = [sys.executable, "-m", "grampus.cli.main"]
+#: Scripts that patch Grampus and then call its `main`. Their patches work after the import.
+_SCRIPTS = [
+    str(Path(__file__).parent / f"acceptance/{name}.py")
+    for name in ("aged", "buggy", "forged", "hanging_disk", "slow_office")
+]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"
 _API = "grampus.api.app grampus.api.http.listener"
 #: What is imported in advance, by the first arguments. A process gets only what it would import.
@@ -42,6 +47,17 @@ _SPECIAL = ("executable", "preexec_fn", "pass_fds", "shell", "gid", "gids", "uid
 
 def _start_variables(environment):
     return {name: text for name, text in environment.items() if text and _READ_AT_START.match(name)}
+
+
+def _can_be_forked(args):
+    return args[:3] == COMMAND or any(args[:2] == [sys.executable, each] for each in _SCRIPTS)
+
+
+def _kind_of(args):
+    """Returns the key of `_MODULES`. A script may have one argument of its own."""
+    starts = [3] if args[:3] == COMMAND else [2, 3]
+    commands = [" ".join(args[start:]) for start in starts]
+    return next(kind for kind in _MODULES if any(each.startswith(kind) for each in commands))
 
 
 class Forks:
@@ -70,7 +86,7 @@ class Forks:
     def _fork(self, process, given):
         """Returns False if this program has to start from scratch."""
         args = given["args"]
-        if not isinstance(args, list | tuple) or list(args[:3]) != COMMAND:
+        if not isinstance(args, list | tuple) or not _can_be_forked(list(args)):
             return False
         args = [os.fsdecode(each) for each in args]
         wanted = os.environ if given["env"] is None else given["env"]
@@ -94,8 +110,7 @@ class Forks:
             "session": given["start_new_session"],
             "umask": int(umask, 8),
         }
-        kind = next(each for each in _MODULES if " ".join(args[3:]).startswith(each))
-        process.pid = self._ask(kind, request, streams)
+        process.pid = self._ask(_kind_of(args), request, streams)
         process._child_created = True
         names = ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")
         process._close_pipe_fds(*(given[name] for name in names))

@@ -1,4 +1,4 @@
-"""Clients that write without a pause while a cluster is hurt: what was answered, and when."""
+"""Clients that keep writing while a cluster is hurt: what was answered, and when."""
 
 from __future__ import annotations
 
@@ -19,7 +19,11 @@ PLACE = "/w/"
 class Writers:
     """So many at once; each writes a new key each time, so that no write hides another one."""
 
-    def __init__(self, open_client: Callable[[], Client], count: int = 3, size: int = 16) -> None:
+    def __init__(
+        self, open_client: Callable[[], Client], count: int = 3, size: int = 16, pause: float = 0
+    ) -> None:
+        """Without a `pause` between its writes, in seconds, a writer takes all the CPU it can."""
+        self._pause = pause
         self._open = open_client
         self._size = size
         self._over = threading.Event()
@@ -56,7 +60,7 @@ class Writers:
         try:
             with self._open() as client:
                 number = 0
-                while not self._over.is_set():
+                while not self._over.wait(self._pause):
                     number += 1
                     self._write(client, f"{PLACE}{me}/{number}")
         except BaseException as failure:
