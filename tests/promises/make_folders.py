@@ -1,13 +1,14 @@
 """Makes the data folders that every later version has to open, with the program of today.
 
-    python -m tests.promises.make_folders OUT
+    AIRFLOW_PYTHON=PATH python -m tests.promises.make_folders OUT
 
 It is run with a released program, and its results are `COMMIT/*.tar.xz`; `test_folders.py` says
 what is in them. 373c609 is the first release, without what `fill_services` adds. ee7786e has apply
 version 3, without what `fill_vault` adds. e246d57 has version 4, without `flows.py`. 9c57266 has
 version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, both without `team.py`.
-ce5ea6d has version 8, and a snapshot of its node. A new format version gets folders of its own.
-A task in them waits for two minutes, so they pass only after that.
+ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd9 is 0.2.0, with
+version 9. A new format version gets folders of its own. A task in them waits for two minutes, so
+they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -31,14 +32,17 @@ import httpx
 from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Ground, until
+from tests.ports import free_ports
 from tests.promises.alerts import fill_alerts
+from tests.promises.analytics import evict_large_blobs, fill_analytics, provide_airflow
 from tests.promises.flows import fill_flows
 from tests.promises.team import fill_team
 
 #: Of the three servers, which must not meet those of other tests.
-ADDRESSES = {name: f"127.84.71.{number}:8470" for number, name in enumerate("abc", 1)}
+HOSTS = {name: f"127.84.71.{number}" for number, name in enumerate("abc", 1)}
+READY = r"ready (http://[0-9.]+:\d+)\n"
 #: Enough for all attempts that wait for the file `go` at the same time.
-SLOTS = 8
+SLOTS = 10
 PYTHON = """
 import datetime
 
@@ -177,15 +181,24 @@ def post_order(client: Client, order: int) -> None:
     assert client.result(run.id, "send") == {"order": str(order)}
 
 
-def pack(folders: dict[str, Path], out: Path) -> None:
+def listen_at(site: Site, port: int) -> None:
+    site.ports = dict.fromkeys(HOSTS, port)
+    site.address = lambda name: f"{HOSTS[name]}:{port}"  # type: ignore[method-assign]
+
+
+def pack(folders: dict[str, Path], others: list[Path], out: Path) -> None:
     for folder in folders.values():
+        evict_large_blobs(folder)
         identity = folder / "node.toml"
         identity.write_text(re.sub(r"(?m)^(machine|place) = .*\n", "", identity.read_text()))
-        for leftover in ("lock", "ledger/ledger.db-shm"):
+        # The last one has paths of this machine, and is written again at each start.
+        for leftover in ("lock", "ledger/ledger.db-shm", "hidden-paths.json"):
             (folder / leftover).unlink(missing_ok=True)
     with tarfile.open(out, "w:xz") as archive:
         for name, folder in folders.items():
             archive.add(folder, name)
+        for path in others:
+            archive.add(path, path.name)
 
 
 def main(out: Path) -> None:
@@ -193,40 +206,49 @@ def main(out: Path) -> None:
     with tempfile.TemporaryDirectory(prefix="grampus-folders-") as temporary:
         ground = Ground(Path(temporary, "lone"))
         ground.env["GRAMPUS_WORKBENCH"] = "0"
-        node = ground.start(slots=SLOTS)
+        provide_airflow(ground)
+        with contextlib.chdir(ground.folder):
+            node = ground.start(slots=SLOTS)
         try:
             node.ready()
-            with ground.client() as client:
+            ground.wait_for_version()
+            with ground.client(60) as client:
+                fill_analytics(client, ground, [ground.data])
                 fill(client, ground)
                 client.save_snapshot(ground.folder / "backup.tar")
         finally:
             node.kill()
             _end(ground)
-        pack({"node": ground.data}, out / "node.tar.xz")
+        pack({"node": ground.data}, [ground.folder / "bucket"], out / "node.tar.xz")
         with tarfile.open(out / "snapshot.tar.xz", "w:xz") as archive:
             for name in ("backup.tar", "backup.tar.key"):
                 archive.add(ground.folder / name, name)
 
         site = Site(Path(temporary, "cluster"), "abc")
-        site.ports = dict.fromkeys("abc", 8470)
-        site.address = ADDRESSES.__getitem__  # type: ignore[method-assign]
+        (port,) = free_ports(1)
+        listen_at(site, port)
+        provide_airflow(site)
         try:
             for name in "abc":
                 by = (
                     ("--init",)
                     if name == "a"
-                    else ("--join", ADDRESSES["a"], "--token-file", site.token())
+                    else ("--join", site.address("a"), "--token-file", site.token())
                 )
-                site.launch(name, *by).ready(pattern=r"ready (http://[0-9.]+:8470)\n")
+                with contextlib.chdir(site.folder):
+                    site.launch(name, *by).ready(pattern=READY)
             site.settled(3)
             site.worker("w", "--slots", str(SLOTS))
-            with site.client() as client:
+            site.wait_for_version()
+            with site.client(60) as client:
+                fill_analytics(client, site, [site.folder_of(name) for name in "abc"])
                 fill(client, site)
         finally:
             for name in (*site.workers, *site.servers):
                 site.kill(name)
             _end(site)
-        pack({name: site.folder_of(name) for name in "abcw"}, out / "cluster.tar.xz")
+        others = [site.folder / "bucket", site.write("port", str(port))]
+        pack({name: site.folder_of(name) for name in "abcw"}, others, out / "cluster.tar.xz")
 
 
 def _end(ground: Ground) -> None:

@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import datetime
 import json
+import os
 import tarfile
 from collections.abc import Iterator
 from fcntl import LOCK_EX, flock
 from pathlib import Path
 from tempfile import gettempdir
+from zoneinfo import ZoneInfo
 
 import httpx
 import pytest
@@ -21,19 +23,34 @@ from grampus.sdk.client import Client
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Ground, until
 from tests.promises.alerts import check_alerts
+from tests.promises.analytics import check_analytics, check_dag_runs, provide_airflow
 from tests.promises.flows import check_flows
-from tests.promises.make_folders import ADDRESSES, MODEL, PYTHON, YAML, post_order
+from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
 from tests.promises.team import check_team
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "node.tar.xz").exists())
-OLDEST, NEWEST = "373c609", "ce5ea6d"
+NEWEST = "09e5bd9"
 WITHOUT_SERVICES = {"373c609"}
 WITHOUT_VAULT = {"373c609", "ee7786e"}
 WITHOUT_FLOWS = {*WITHOUT_VAULT, "e246d57"}
 WITHOUT_ALERTS = {*WITHOUT_FLOWS, "9c57266"}
 WITHOUT_TEAM = {*WITHOUT_ALERTS, "cef9340", "277d7d1"}
-READY = r"ready (http://[0-9.]+:8470)\n"
+WITHOUT_ANALYTICS = {*WITHOUT_TEAM, "ce5ea6d"}
+
+
+def with_marks(releases):
+    """Reading experiments needs MLflow."""
+    return [
+        pytest.param(each, marks=() if each in WITHOUT_ANALYTICS else pytest.mark.serving)
+        for each in releases
+    ]
+
+
+@pytest.fixture(autouse=True)
+def beside_the_bucket(tmp_path, monkeypatch):
+    """Servers look for the bucket in their working directory."""
+    monkeypatch.chdir(tmp_path)
 
 
 def unpack(release: str, name: str, folder: Path) -> None:
@@ -45,13 +62,13 @@ def prepare(ground: Ground) -> None:
     """The task that ran when its machine died waits for a file when it runs again; and the runs are
     older than those that a node keeps by itself."""
     (ground.tmp / "go").touch()
-    ground.env["GRAMPUS_RETENTION"] = "3650d"
+    ground.env |= {"GRAMPUS_RETENTION": "3650d", "GRAMPUS_EXPERIMENT_RETENTION": "3650d"}
 
 
-def check_all(release: str, client: Client, ground: Ground, *, has_logs: bool = True) -> None:
+def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool = False) -> None:
     # Without NTP, a node doubts a clock that is over a day ahead of its folder.
     client.trust_clock()
-    check_what_was_there(client, ground, has_logs)
+    check_what_was_there(client, ground, has_logs=not is_restored)
     if release not in WITHOUT_SERVICES:
         check_services(client)
     if release not in WITHOUT_VAULT:
@@ -61,7 +78,9 @@ def check_all(release: str, client: Client, ground: Ground, *, has_logs: bool = 
     if release not in WITHOUT_ALERTS:
         check_alerts(client)
     if release not in WITHOUT_TEAM:
-        check_team(client, ground, has_logs=has_logs)
+        check_team(client, ground, has_logs=not is_restored)
+    if release not in WITHOUT_ANALYTICS:
+        check_analytics(client, ground, is_restored=is_restored)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
@@ -73,7 +92,7 @@ def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None
     (letters,), (yearly,), (broken,), gates = by_workflow.values()
     assert (letters.state, yearly.state, broken.state) == ("SUCCEEDED", "SUCCEEDED", "FAILED")
     assert letters.params == {"name": "Zoë"}
-    assert yearly.params == {"day": str(yearly.created.date())}
+    assert yearly.params == {"day": str(yearly.created.astimezone(ZoneInfo("Europe/Paris")).date())}
     assert client.result(letters.id, "count") == 5
     assert client.result(letters.id, "large") == "whale " * 100_000
     assert client.result(letters.id, "moment", unpickle=True) == (datetime.date(2026, 12, 18), 7)
@@ -132,16 +151,25 @@ def check_vault(client: Client, folder: Path) -> None:
     assert [path.read_text() for path in folder.rglob("delay.py")] == [MODEL]
 
 
-@pytest.mark.parametrize(
-    "release",
-    RELEASES,
-)
+@pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folder_of_a_lone_node_opens_and_its_runs_go_on(release: str, tmp_path: Path) -> None:
     unpack(release, "node", tmp_path)
     ground = Ground(tmp_path, tmp_path / "node")
     prepare(ground)
     with ground.up(), ground.client() as client:
         check_all(release, client, ground)
+
+
+@pytest.mark.peers
+@pytest.mark.skipif("AIRFLOW_PYTHON" not in os.environ, reason="run `make test-peers`")
+def test_a_deployed_airflow_dag_runs_again(tmp_path):
+    unpack(NEWEST, "node", tmp_path)
+    ground = Ground(tmp_path, tmp_path / "node")
+    prepare(ground)
+    provide_airflow(ground)
+    with ground.up(), ground.client() as client:
+        client.trust_clock()
+        check_dag_runs(client, ground)
 
 
 @pytest.fixture
@@ -155,8 +183,6 @@ def alone() -> Iterator[None]:
 @pytest.fixture
 def site(tmp_path: Path, alone: None) -> Iterator[Site]:
     made = Site(tmp_path, "abc")
-    made.ports = dict.fromkeys("abc", 8470)
-    made.address = ADDRESSES.__getitem__  # type: ignore[method-assign]
     try:
         yield made
     finally:
@@ -164,9 +190,11 @@ def site(tmp_path: Path, alone: None) -> Iterator[Site]:
 
 
 @pytest.mark.raft
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Site) -> None:
     unpack(release, "cluster", site.folder)
+    port = site.folder / "port"
+    listen_at(site, int(port.read_text()) if port.exists() else 8470)
     prepare(site)
     for name in "abc":
         site.launch(name)

@@ -4,7 +4,7 @@ import pytest
 
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
-from tests.promises.test_folders import NEWEST, check_all, prepare, unpack
+from tests.promises.test_folders import NEWEST, check_all, prepare, unpack, with_marks
 
 
 def without_rust(folder):
@@ -20,15 +20,16 @@ def restore(ground, file, *options):
     return done.stderr
 
 
-def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(tmp_path):
-    unpack(NEWEST, "snapshot", tmp_path)
+@pytest.mark.parametrize("release", with_marks(["ce5ea6d", NEWEST]))
+def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
+    unpack(release, "snapshot", tmp_path)
     ground = without_rust(tmp_path / "first")
     prepare(ground)
     assert f"Start it: grampus up --data {ground.data}\n" in restore(
         ground, tmp_path / "backup.tar"
     )
     with ground.up(), ground.client() as client:
-        check_all(NEWEST, client, ground, has_logs=False)
+        check_all(release, client, ground, is_restored=True)
         runs, before = {run.id for run in client.runs()}, client.cluster().history
         client.save_snapshot(tmp_path / "again.tar")
 
