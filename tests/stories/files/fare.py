@@ -1,0 +1,2 @@
+def predict(distance):
+    return {"price": 5 + 2 * distance}

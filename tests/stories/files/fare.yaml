@@ -1,0 +1,2 @@
+service: fares
+model: fare@prod

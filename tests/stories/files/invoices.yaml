@@ -1,0 +1,3 @@
+workflow: invoices
+tasks:
+  send: {shell: "exit 3"}

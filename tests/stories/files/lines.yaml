@@ -1,0 +1,4 @@
+workflow: lines
+params: {path: {type: str}}
+tasks:
+  count: {shell: "echo lines=$(wc -l < {{ params.path }}) >> $GRAMPUS_OUTPUT", cache: true}

@@ -1,0 +1,3 @@
+workflow: pooled
+tasks:
+  query: {shell: "true", pool: warehouse}
