@@ -41,7 +41,8 @@ def notebooks(folder: Path) -> dict[str, Path]:
         subprocess.run([*command, "-d", str(folder), package], check=True, timeout=200)
     for archive in list(folder.glob("*.tar.gz")):
         with tarfile.open(archive) as packed:
-            packed.extractall(folder, filter="data")
+            packed.extraction_filter = getattr(tarfile, "data_filter", None)
+            packed.extractall(folder)
     return {path.stem: path for path in folder.rglob("*.ipynb")}
 
 

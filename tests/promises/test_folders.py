@@ -55,7 +55,8 @@ def beside_the_bucket(tmp_path, monkeypatch):
 
 def unpack(release: str, name: str, folder: Path) -> None:
     with tarfile.open(HERE / release / f"{name}.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(folder)
 
 
 def prepare(ground: Ground) -> None:

@@ -76,7 +76,8 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Returns a folder with the programs of all releases."""
     folder = tmp_path_factory.mktemp("programs")
     with tarfile.open(HERE / "programs.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(folder)
     return folder
 
 

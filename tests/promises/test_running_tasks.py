@@ -39,10 +39,10 @@ print("goes on")
 @pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9"])
 def test_a_running_task_can_use_grampus_after_an_upgrade(release: str, tmp_path: Path) -> None:
     with tarfile.open(HERE / "programs.tar.xz") as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
         archive.extractall(
             tmp_path,
             [each for each in archive if each.name.startswith(f"{release}/")],
-            filter="data",
         )
     today = Path(__file__).parents[2] / "src"
     done = subprocess.run(
