@@ -14,13 +14,19 @@ PATIENCE = 90.0
 _MAX_LINES, _MAX_LENGTH = 20, 2_000
 
 
+def pause_after(waited):
+    """Returns the seconds until the next look. Most looks are requests, and at full speed a long
+    wait would take a fifth of a core."""
+    return min(waited / 20, 0.15)
+
+
 def until(what: Callable[[], Any], within: float = PATIENCE, every: float = 0.02) -> Any:
     """Calls `what` until its result is true, and returns that result."""
-    end = time.monotonic() + within
-    while time.monotonic() < end:
+    begun = time.monotonic()
+    while (waited := time.monotonic() - begun) < within:
         if answer := what():
             return answer
-        time.sleep(every)
+        time.sleep(max(every, pause_after(waited)))
     with watching(what) as seen:
         answer = what()
     assert answer, describe(f"not within {within:g} s", what, answer, seen)

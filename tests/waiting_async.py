@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from tests.waiting import PATIENCE, describe, watching
+from tests.waiting import PATIENCE, describe, pause_after, watching
 
 
 async def until(ask: Callable[[], Any], what: str = "true", within: float = PATIENCE) -> Any:
@@ -18,12 +18,12 @@ async def until(ask: Callable[[], Any], what: str = "true", within: float = PATI
         result = ask()
         return await result if inspect.isawaitable(result) else result
 
-    end, answer = time.monotonic() + within, None
+    begun, answer = time.monotonic(), None
     try:
-        while time.monotonic() < end:
+        while time.monotonic() - begun < within:
             if answer := await look():
                 return answer
-            await asyncio.sleep(0.005)
+            await asyncio.sleep(max(0.005, pause_after(time.monotonic() - begun)))
     except asyncio.CancelledError as error:  # The time limit of the whole test came first.
         error.add_note(describe(f"still not: {what}", ask, answer, []))
         raise
