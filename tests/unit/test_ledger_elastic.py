@@ -116,7 +116,9 @@ def test_a_reusable_token_takes_over_no_name_and_can_be_revoked():
         assert isinstance(fleet.do(CreateReusableToken(1, token, "")), Refusal)
 
 
-def test_a_thousand_workers_leave_nothing_behind():
+# The short one fits into the recorded logs of a release.
+@pytest.mark.parametrize("waves", [1, 50])
+def test_workers_that_come_and_go_leave_nothing_behind(waves):
     fleet, sessions = Fleet(), []
 
     def come_and_go(wave):
@@ -139,13 +141,13 @@ def test_a_thousand_workers_leave_nothing_behind():
 
     come_and_go(0)
     before = after_retention()
-    for wave in range(1, 51):
+    for wave in range(1, waves + 1):
         fleet.submit(f"r{wave}")
         come_and_go(wave)
     assert fleet.queries().tasks("r1")[0].attempts[0].worker == "l-1-0"
     assert fleet.db.value("SELECT count(*) FROM worker_key") == 0
     assert after_retention() == before
-    assert len(set(sessions)) == 1020
+    assert len(set(sessions)) == 20 * (waves + 1)
 
 
 def test_a_run_names_what_a_vanished_worker_took_along():

@@ -236,7 +236,10 @@ def test_processes_with_other_hash_seeds_have_the_same_members_and_versions() ->
         ("DROP TABLE pool", "pool"),
     ],
 )
-def test_a_folder_of_another_build_of_an_unreleased_version_is_refused(tmp_path, change, named):
+def test_a_folder_of_another_build_of_an_unreleased_version_is_refused(
+    tmp_path, monkeypatch, change, named
+):
+    monkeypatch.setattr(versions, "RELEASED", versions.newest() - 1)
     path = tmp_path / "ledger.db"
     ledger = Ledger(path)
     ledger.apply(1, 1, [commands.encode_command(RaiseVersion(1, versions.newest()))])
