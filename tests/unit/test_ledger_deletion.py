@@ -21,6 +21,7 @@ from grampus.ledger.services import old_versions
 from tests.unit.runs_book import Book, refused
 from tests.unit.test_ledger_bookings import Jobs
 from tests.unit.test_ledger_models import Models, manifest
+from tests.unit.test_ledger_runs_trials import Trials
 
 A, B, C = "a" * 64, "b" * 64, "c" * 64
 #: For each table that keeps a blob for a run: a row, with the run and the hash as parameters.
@@ -156,3 +157,10 @@ def test_an_old_version_of_a_service_stays_while_it_is_in_use(monkeypatch, use, 
     db.execute(use)
     book.do(Retain(200, 100, 50))
     assert column(book, "SELECT version FROM workflow_version") == [1] * stays
+
+
+def test_a_refused_deletion_leaves_the_definition_of_a_trial():
+    book = Trials()
+    book.attempt("trial")
+    refused(book.do(DeleteRun(9, "trial")), "conflict")
+    assert book.versions() == [1, 2]

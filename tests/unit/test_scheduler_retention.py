@@ -6,6 +6,7 @@ import asyncio
 import os
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -255,3 +256,14 @@ def test_the_leader_forgets_old_audit_rows_and_tokens_that_ended_long_ago(
     assert len(kept()) == 8
     site.look()
     assert kept() == ["399", "expired", "valid"]
+
+
+@pytest.mark.parametrize("is_trusted", [True, False])
+def test_nothing_is_deleted_while_the_clock_is_in_doubt(monkeypatch, is_trusted) -> None:
+    monkeypatch.setattr(retention, "INTERVAL_S", 0)
+    clock = Mock(is_trusted=Mock(side_effect=[is_trusted, asyncio.CancelledError]))
+    rounds = Retention(Mock(), Mock(), Mock(), clock, KEEP)
+    rounds.run_once = AsyncMock()
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(rounds.run())
+    assert rounds.run_once.await_count == is_trusted

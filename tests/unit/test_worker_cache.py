@@ -412,3 +412,27 @@ def test_a_record_that_would_reveal_a_secret_is_not_stored(worker):
     use = worker.store(secret="input")
     assert use.record == ""
     assert "contains a secret" in use.reason
+
+
+def test_a_record_follows_a_file_into_the_folder_of_another_worker(attempt):
+    record = attempt.record(paths=seen(attempt.write("node/worker/packages/a", "1")))
+    attempt.write("node/worker/packages/a", "22")
+    attempt.write("other/worker/packages/a", "1")
+    attempt.worker = attempt.folder / "other" / "worker"
+    assert attempt.change(record) == ""
+
+
+def test_the_target_of_a_link_above_an_outside_folder_counts(attempt):
+    for name in ("v1", "v2"):
+        attempt.write(f"{name}/data/a", name)
+    link = attempt.folder / "current"
+    link.symlink_to("v1")
+    record = attempt.record(paths=seen(f"{link}/data"))
+    link.unlink()
+    link.symlink_to("v2")
+    assert attempt.change(record).endswith("current/data changed")
+
+
+def test_code_in_a_folder_named_grampus_is_searched_like_any_other(attempt):
+    with pytest.raises(NotCacheable, match="may depend on the time"):
+        attempt.record(paths=seen(attempt.write("grampus/job.py", "date.today()")))

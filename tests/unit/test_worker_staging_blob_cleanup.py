@@ -37,3 +37,12 @@ def test_unused_blobs_are_removed_and_those_given_to_an_attempt_are_kept(
     assert Path(exchange.path(wanted)).read_bytes() == b"wanted"
     assert BlobCleanup(blobs, Clock()).remove_unused() == 1
     assert [blobs.size(hash) for hash in (old, wanted, young)] == [-1, 6, 5]
+
+
+def test_a_full_disk_leaves_the_blobs_that_are_in_use_or_were_just_used(tmp_path: Path) -> None:
+    blobs = LocalBlobStore(tmp_path)
+    idle, in_use, recent = (blobs.put(data) for data in (b"idle", b"in use", b"recent"))
+    for hash, age in (idle, 61), (in_use, 61), (recent, 59):
+        os.utime(blobs.path(hash), (NOW - age,) * 2)
+    BlobCleanup(blobs, Clock()).remove_unused({in_use}, wanted=1 << 62)
+    assert {hash for hash, _ in blobs.hashes()} == {in_use, recent}

@@ -90,3 +90,13 @@ def test_a_folder_that_somebody_has_deleted_is_forgotten(tmp_path: Path, clock: 
     os.unlink(tmp_path / "a.1/complete")
     kept.release("a")
     assert "a" not in kept
+
+
+def test_a_second_release_does_not_count_against_the_next_user(
+    tmp_path: Path, clock: Clock
+) -> None:
+    kept = KeptFolders(tmp_path, clock, max_bytes=0)
+    add(kept, "a")
+    kept.release("a")
+    kept.acquire("a")
+    assert old(kept) == []
