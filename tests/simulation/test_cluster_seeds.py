@@ -10,7 +10,8 @@ pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
 from grampus.testing.cluster.faults import FAULT_KINDS
 from grampus.testing.cluster.next_version import NEWEST, NEXT
-from grampus.testing.cluster.simulation import MODULE, run_seed
+from grampus.testing.cluster.simulation import MODULE, choose_settings, run_seed
+from grampus.testing.world.world import World
 from tests.simulation.play import Seeds, soaks
 
 pytestmark = pytest.mark.raft
@@ -47,10 +48,19 @@ def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
         "changes received",
     ]
     wanted += ["compacted", "apply version raised", "marked", "mark: VersionMismatch", "downgraded"]
-    wanted += [f"ended at version {version}" for version in (1, NEWEST, NEXT)]
     assert [what for what in wanted if not seen[what]] == []
     assert seen["answered"] > 10 * seen["unknown"]
-    assert seen["ended at version 1"] <= 5
+    assert seen[f"ended at version {NEXT}"] > seen["ended at version 1"]
+
+
+def test_a_cluster_of_the_newest_version_agrees_and_answers() -> None:
+    seen = SEEDS.end_well([102])
+    assert seen[f"ended at version {NEWEST}"] + seen[f"ended at version {NEXT}"] == 1
+
+
+def test_most_seeds_of_a_soak_begin_at_the_newest_version() -> None:
+    versions = [choose_settings(World(seed)).initial_version for seed in range(101, 133)]
+    assert (versions.count(NEWEST), versions.count(1)) == (24, 8)
 
 
 @soaks

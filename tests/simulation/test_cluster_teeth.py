@@ -187,4 +187,6 @@ def stores_ids_as_raft_lists_them(patch: Patch) -> None:
 
 @pytest.mark.parametrize("name", TEETH.names())
 def test_some_seed_catches(name: str, monkeypatch: Patch) -> None:
+    # The checks are the same for all apply versions, and the first one is the cheapest.
+    monkeypatch.setattr("grampus.testing.cluster.simulation.initial_version", lambda seed: 1)
     TEETH.bite(name, monkeypatch)

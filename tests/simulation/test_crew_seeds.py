@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.ledger.versions import newest
 from grampus.testing.node.worker_fleet import FAULT_KINDS, MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 
@@ -32,8 +33,10 @@ def test_the_seeds_reach_what_they_are_for() -> None:
         "lost as fenced",
         "machine was suspended",
         "WorkerMarkedSilent",
+        "ended at version 1",
     ]
     assert [what for what in wanted if not seen[what]] == []
+    assert seen[f"ended at version {newest()}"] >= 20
 
 
 @soaks

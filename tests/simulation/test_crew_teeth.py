@@ -70,7 +70,7 @@ def counts_from_before_its_office(patch: Patch) -> None:
     patch.setattr(Leases, "add_session", early)
 
 
-@bug(14)
+@bug(4)
 def loses_what_is_kept(patch: Patch) -> None:
     begin = Leases.add_attempt
 

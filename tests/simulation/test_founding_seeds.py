@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.ledger.versions import newest
 from grampus.server.bootstrap import assembly_rules
 from grampus.testing.cluster.founding import MODULE, FoundingCluster, run_seed
 from grampus.testing.world.seed_runner import play
@@ -16,6 +17,7 @@ SEEDS = Seeds(run_seed, MODULE)
 def test_servers_found_one_cluster_and_replace_emptied_ones():
     seen = SEEDS.end_well([1, 3, 4, 7, 10])
     assert all(seen[event] for event in ("founded", "replaced", "majority lost"))
+    assert seen[f"ended at version {newest()}"] > seen["ended at version 1"]
 
 
 class LonelyFounder(FoundingCluster):

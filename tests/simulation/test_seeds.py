@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.ledger.versions import newest
 from grampus.testing.node.simulation import FAULT_KINDS, MODULE, run_seed
 from tests.simulation.play import Seeds, soaks
 
@@ -41,8 +42,11 @@ def test_the_seeds_reach_what_they_are_for() -> None:
         "flows",
         "TaskWork",
         "TaskCancelling",
+        "upgraded",
+        "ended at version 1",
     ]
     assert [what for what in wanted if not seen[what]] == []
+    assert seen[f"ended at version {newest()}"] - seen["upgraded"] >= 30
 
 
 @soaks

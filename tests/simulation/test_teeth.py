@@ -134,7 +134,7 @@ def believes_any_clock_at_the_start(patch: Patch) -> None:
     patch.setattr(ClockCheck, "compare_with_ledger", lambda self, newest: None)
 
 
-@bug(246)
+@bug(72)
 def forgets_the_time_with_its_process(patch: Patch) -> None:
     patch.setattr(TrustedClock, "_save", lambda self: None)
 
@@ -168,7 +168,7 @@ def leaves_missed_ticks_without_a_word(patch: Patch) -> None:
 # -- ledger -------------------------------------------------------------------------------------
 
 
-@bug(10)
+@bug(20)
 def pauses_in_name_only(patch: Patch) -> None:
     def pause(change: Any, command: Any) -> Any:
         answer = control.pause_run(change, command)
@@ -197,7 +197,7 @@ def lets_the_attempts_of_an_ended_session_live(patch: Patch) -> None:
     patch.setattr(worker_sessions, "report_attempt", lambda change, report: "done")
 
 
-@bug(3)
+@bug(12)
 def gives_a_new_warden_the_session_of_the_old_one(patch: Patch) -> None:
     original = worker_sessions.open_session
 
@@ -217,7 +217,7 @@ def throws_dice_in_apply(patch: Patch) -> None:
     patch.setattr(attempts, "retry_delay", lambda *args: delay(*args) + dice.randrange(100))
 
 
-@bug(1)
+@bug(4)
 def cancels_only_what_runs(patch: Patch) -> None:
     """A cancel is answered, and what had not started goes on."""
     _handler(patch, "cancel_run", lambda change, command: RunState.CANCELLING)
@@ -258,7 +258,7 @@ def does_not_mark_a_number_killed_before_it_came(patch: Patch) -> None:
     patch.setattr(Reconciler, "_kill", careless)
 
 
-@bug(17)
+@bug(36)
 def ignores_next_n_of_a_sync(patch: Patch) -> None:
     patch.setattr(Reconciler, "_close", lambda self, next_n, live: None)
 

@@ -27,6 +27,7 @@ from grampus.testing.cluster.peer_server import PeerServer, has_data
 from grampus.testing.cluster.server import SimServer
 from grampus.testing.cluster.simulation import NAMES, RECOVERY_TIMEOUT_S, SimCluster, simulated
 from grampus.testing.world.seed_runner import Outcome, play, report
+from grampus.testing.world.versions import initial_version
 
 MODULE = "grampus.testing.cluster.founding"
 #: There are users, but no clients with sessions.
@@ -36,7 +37,12 @@ _FAULTS = [kind for kind in FAULT_KINDS if kind not in ("client", "stale")]
 class FoundingCluster(SimCluster):
     def __init__(self, seed: int, folder: Path) -> None:
         super().__init__(seed, folder)
-        self.settings = replace(self.settings, automatic_membership=True, upgrade=False)
+        self.settings = replace(
+            self.settings,
+            automatic_membership=True,
+            upgrade=False,
+            initial_version=initial_version(seed),
+        )
         self.initial_voters = self.world.rng.choice([3, 3, 3, 5])
         for place in range(self.initial_voters):
             port = 7000 + 10 * place

@@ -27,6 +27,7 @@ from grampus.server.maintenance.ledger_audit import INTERVAL_S
 from grampus.storage.generation import Generation
 from grampus.storage.wal.log import DurableLog
 from grampus.testing.cluster.invariants import ClusterInvariants
+from grampus.testing.cluster.next_version import NEXT
 from grampus.testing.world.disk import SimDisk
 from grampus.testing.world.world import World
 
@@ -51,6 +52,8 @@ class Settings(Struct, frozen=True):
     compaction_interval: float = COMPACTION_INTERVAL_S
     #: Whether the next version is installed during the simulation.
     upgrade: bool = False
+    #: The newest apply version that the programs support until then.
+    initial_version: int = FIRST
 
 
 class SimLedger(Ledger):
@@ -76,7 +79,7 @@ class SimLedger(Ledger):
         self._machine.disk.check_room()
         before = self.apply_version
         answers, events = super().apply(index, term, commands)
-        if self.apply_version != before:
+        if before != self.apply_version == NEXT:
             self._machine.invariants.on_upgraded(Members.decode(self.members))
         self._machine.invariants.on_applied(self._machine.member.name, index, term, tuple(commands))
         self._machine.invariants.keys.on_applied(index, events)
@@ -123,7 +126,7 @@ class SimMachine:
         self.settings = settings
         self.disk = SimDisk(world.rng)
         #: The newest apply version that the installed program supports.
-        self.program_version = FIRST
+        self.program_version = settings.initial_version
         #: An older program was installed over a newer one.
         self.was_downgraded = False
         #: A test has damaged the ledger, or replaced the folder by an earlier copy.

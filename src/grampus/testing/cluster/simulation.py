@@ -27,6 +27,7 @@ from grampus.consensus.peers import link as peer_link
 from grampus.consensus.raft.log_retention import LogRetention
 from grampus.domain.cluster.member import Member
 from grampus.ledger.keys import keyspace
+from grampus.ledger.versions import FIRST
 from grampus.rpc import server as rpc_server
 from grampus.server.maintenance import ledger_audit
 from grampus.testing.cluster import next_version
@@ -41,11 +42,15 @@ from grampus.testing.cluster.users import Users
 from grampus.testing.linearizability.checker import assert_linearizable
 from grampus.testing.world.network import Port
 from grampus.testing.world.seed_runner import Outcome, play, report
+from grampus.testing.world.versions import initial_version
 from grampus.testing.world.world import World
 
 #: Virtual seconds within which the cluster must recover after the last fault.
 RECOVERY_TIMEOUT_S = 90.0
 MODULE = "grampus.testing.cluster.simulation"
+#: Seeds up to this one begin with the first apply version, which takes a third of the time. Half of
+#: them are upgraded midway.
+LAST_CHEAP_SEED = 100
 NAMES = "abcdefghijklmnopqrstuvwxyz"
 
 
@@ -96,6 +101,7 @@ def choose_settings(world: World) -> Settings:
         audit_interval=rng.choice([1.0, 4.0, 20.0]),
         compaction_interval=3.0,
         upgrade=rng.random() < 0.5,
+        initial_version=FIRST if world.seed <= LAST_CHEAP_SEED else initial_version(world.seed),
     )
 
 
@@ -371,6 +377,8 @@ class SimCluster:
             self.invariants.check_checksum(
                 self.servers[id].name, ledger.applied_index, ledger.checksum()
             )
+        assert leader.ledger is not None
+        self.invariants.counts[f"ended at version {leader.ledger.apply_version}"] += 1
         assert_linearizable(self.users.known_operations())
 
 

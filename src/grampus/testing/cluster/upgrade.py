@@ -7,9 +7,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
-from grampus.ledger.versions import FIRST
 from grampus.testing.cluster.invariants import ClusterInvariants
-from grampus.testing.cluster.machine import SimMachine
+from grampus.testing.cluster.machine import Settings, SimMachine
 from grampus.testing.cluster.next_version import NEXT
 from grampus.testing.cluster.server import SimServer
 from grampus.testing.world.world import World
@@ -25,6 +24,7 @@ class UpgradedCluster(Protocol):
 
     world: World
     invariants: ClusterInvariants
+    settings: Settings
     #: All machines, and the servers that run on them, by member id.
     machines: dict[int, SimMachine]
     servers: dict[int, SimServer]
@@ -36,15 +36,19 @@ class Upgrade:
     def __init__(self, cluster: UpgradedCluster) -> None:
         self._cluster = cluster
         self._world = cluster.world
-        #: The released version, which new machines have from the start.
-        self.newest_version = FIRST
+        self._is_released = False
+
+    @property
+    def newest_version(self) -> int:
+        """The released version, which new machines have from the start."""
+        return NEXT if self._is_released else self._cluster.settings.initial_version
 
     def schedule_release(self) -> None:
         self._world.call_after(self._world.rng.uniform(0, MAX_RELEASE_TIME_S), self._release)
 
     def _release(self) -> None:
         self._world.record("the next version is released")
-        self.newest_version = NEXT
+        self._is_released = True
         self._upgrade_next()
 
     def _upgrade_next(self) -> None:
@@ -65,7 +69,7 @@ class Upgrade:
     def _downgrade(self, machine: SimMachine) -> None:
         machine.was_downgraded = True
         self._cluster.invariants.counts["downgraded"] += 1
-        self._install_version(machine, FIRST)
+        self._install_version(machine, self._cluster.settings.initial_version)
         self._world.call_after(
             self._world.rng.uniform(0, MAX_DOWNGRADE_S),
             lambda: self._install_version(machine, NEXT),

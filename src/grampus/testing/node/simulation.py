@@ -24,6 +24,7 @@ from grampus.testing.node.processes import SimServer, SimWorker, simulated
 from grampus.testing.node.replicated_log import Disk
 from grampus.testing.node.user import User
 from grampus.testing.world.seed_runner import Outcome, play, report
+from grampus.testing.world.versions import initial_version
 from grampus.testing.world.world import ProcessLoop, World
 
 MODULE = "grampus.testing.node.simulation"
@@ -40,7 +41,7 @@ FAULT_KINDS = (
     "overload", "depose", "clock", "clock-at-start", "away",
 )  # fmt: skip
 _DAY = 86_400_000
-#: Share of the simulated nodes that are upgraded.
+#: Share of the nodes with the first apply version that are upgraded. The others keep it.
 UPGRADE_SHARE = 0.3
 #: Errors of the wall clock in ms. None is between a few minutes and a day, because after a boot
 #: nothing reveals a clock that is less than a day ahead.
@@ -58,6 +59,7 @@ class SimNode:
         self.folder = folder
         self.machine = Machine(self.world, self.invariants, folder / "worker")
         self.disk = Disk(self.world, self.invariants)
+        self.disk.program_version = initial_version(seed)
         self.user = User(self.world, self._leading_server, self.invariants.live_attempts)
         self.invariants.delete_requested = self.user.delete_requested
         #: Whether server and worker are one process, as in `grampus up`.
@@ -169,22 +171,25 @@ class SimNode:
             at += rng.uniform(0, rng.choice([0.01, 0.5, 8.0]))
             if at >= FAULT_PERIOD_S:
                 break
-        self._schedule_upgrade(random.Random(f"trials {world.seed}"))
+        self._schedule_newer_features(random.Random(f"trials {world.seed}"))
 
-    def _schedule_upgrade(self, rng: random.Random) -> None:
-        """Lets some nodes begin with the first apply version and install the newest one later."""
-        if rng.random() < UPGRADE_SHARE:
+    def _schedule_newer_features(self, rng: random.Random) -> None:
+        """Plans the requests that need the newest apply version, and an old node's upgrade."""
+        if self.disk.program_version != newest():
+            if rng.random() >= UPGRADE_SHARE:
+                return
             self.world.call_after(rng.uniform(0, FAULT_PERIOD_S / 2), self._upgrade)
-            for _ in range(rng.randint(2, 12)):
-                self.world.call_after(rng.uniform(1, FAULT_PERIOD_S), self._submit_trial)
-            for _ in range(rng.randint(0, 3)):
-                self.world.call_after(rng.uniform(1, FAULT_PERIOD_S), self._apply_deadline)
-            flows = random.Random(f"flows {self.world.seed}")
-            for _ in range(flows.randint(4, 24)):
-                self.world.call_after(flows.uniform(1, FAULT_PERIOD_S), self._use_flows)
+        for _ in range(rng.randint(2, 12)):
+            self.world.call_after(rng.uniform(1, FAULT_PERIOD_S), self._submit_trial)
+        for _ in range(rng.randint(0, 3)):
+            self.world.call_after(rng.uniform(1, FAULT_PERIOD_S), self._apply_deadline)
+        flows = random.Random(f"flows {self.world.seed}")
+        for _ in range(flows.randint(4, 24)):
+            self.world.call_after(flows.uniform(1, FAULT_PERIOD_S), self._use_flows)
 
     def _upgrade(self) -> None:
         self.world.record("the newest version is installed")
+        self.invariants.counts["upgraded"] += 1
         self.disk.program_version = newest()
         self._kill(True, True)
 
@@ -331,6 +336,7 @@ class SimNode:
         ledger = self.disk.ledger
         left = self._find_unfinished()
         assert not left, f"after {RECOVERY_TIMEOUT_S:g} s without faults: {left}"
+        self.invariants.counts[f"ended at version {ledger.apply_version}"] += 1
         check_end(ledger)
         self.invariants.schedules.check_end(ledger)
         check_deadlines(ledger)

@@ -21,7 +21,6 @@ from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.errors import GrampusError
 from grampus.ledger.runs.commands import ApplyWorkflow, Command, SubmitRun, pack_definition
 from grampus.ledger.services.commands import ServiceCommand
-from grampus.ledger.versions import FIRST, newest
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.testing.node.invariants.node import NodeInvariants, at_rest, check_end, equal_to_replay
 from grampus.testing.node.machine import Machine
@@ -29,6 +28,7 @@ from grampus.testing.node.processes import NODE_PORT, SimServer, SimWorker, simu
 from grampus.testing.node.replaced_leader import ElectedLog, Election, ElectionDirectory
 from grampus.testing.node.replicated_log import Disk
 from grampus.testing.world.seed_runner import Outcome, play, report
+from grampus.testing.world.versions import initial_version
 from grampus.testing.world.world import World, current
 
 MODULE = "grampus.testing.node.worker_fleet"
@@ -66,8 +66,8 @@ class WorkerFleet:
         self.world = World(seed)
         self.invariants = self.make_invariants(self.world)
         self.disk = Disk(self.world, self.invariants)
-        # The other seeds play a released leader: leases do not grow, and no late success counts.
-        self.disk.program_version = newest() if seed % 2 else FIRST
+        # With the first version, leases do not grow, and no late success counts.
+        self.disk.program_version = initial_version(seed)
         self.election = Election(self.disk)
         self.folder = folder
         duration = self.world.rng.choice(self.durations)
@@ -96,6 +96,7 @@ class WorkerFleet:
                 world.run(until, lambda: not self._find_unfinished())
                 left = self._find_unfinished()
                 assert not left, f"after {self.recovery_timeout_s:g} s without faults: {left}"
+                self.invariants.counts[f"ended at version {self.disk.ledger.apply_version}"] += 1
                 self._check_end()
                 equal_to_replay(self.disk.ledger, self.disk.entries)
             finally:

@@ -1,0 +1,13 @@
+"""Chooses the apply version with which a seed begins."""
+
+from __future__ import annotations
+
+from grampus.ledger.versions import FIRST, newest
+
+#: One seed in this many begins with the first apply version.
+OLD_SEED_INTERVAL = 4
+
+
+def initial_version(seed: int) -> int:
+    """Returns the newest version, which users run, for most seeds, and the first for the others."""
+    return newest() if seed % OLD_SEED_INTERVAL else FIRST
