@@ -15,11 +15,12 @@ PROGRAM_LIMITS = (
     f" {_TOKENS_LIMIT} names, values and operators"
 )
 #: Matches a name, number, text, comment, operator or opening bracket.
+#: Before Python 3.11.5, a possessive group matches wrongly unless it ends with `|(?!)`.
 _TOKEN = re.compile(
     rb"""
     [0-9][\w.]*+ | [\w\x80-\xff]++ | \#[^\n]*+
-    | (?P<long>"{3}|'{3}) (?:[^"'\\]++ | \\. | (?!(?P=long))["'])*+ (?P=long)?
-    | "(?:[^"\\\n]++|\\.)*+"? | '(?:[^'\\\n]++|\\.)*+'?
+    | (?P<long>"{3}|'{3}) (?:[^"'\\]++ | \\. | (?!(?P=long))["']|(?!))*+ (?P=long)?
+    | "(?:[^"\\\n]++|\\.|(?!))*+"? | '(?:[^'\\\n]++|\\.|(?!))*+'?
     | [^\s,:)\]}]
     """,
     re.VERBOSE | re.DOTALL,

@@ -24,7 +24,8 @@ _MAX_DEPTH = 3
 _MIN_LONG_BYTES = 16
 
 _NAME = r"""(?P<name>[\w.:/-]{1,100}?)["']?"""
-_QUOTED = r"""(?P<quoted>"(?:[^"\\]|\\.)*+"|'(?:[^']|'')*+'|`[^`]*+`)"""
+#: Before Python 3.11.5, a possessive group matches wrongly unless it ends with `|(?!)`.
+_QUOTED = r"""(?P<quoted>"(?:[^"\\]|\\.|(?!))*+"|'(?:[^']|''|(?!))*+'|`[^`]*+`)"""
 #: A line with a setting, or with an item of a list in YAML. A quoted value may have several lines.
 _LINE = re.compile(
     r"^[ \t]*+(?:(?:export[ \t]++|set[ \t]++|-[ \t]++|\$)?"
@@ -51,7 +52,7 @@ _HEADER_VALUE = re.compile(r"(?:Bearer|Basic|Token) +(\S+)", re.IGNORECASE)
 _PGPASS = re.compile(r"^[^\s:]++:(?:\d++|\*):[^\s:]++:[^\s:]++:(.+)$", re.MULTILINE)
 _LOGIN = re.compile(r"[\w.@-]++:(?!//)(\S+)")
 #: Several keys with commas between them.
-_LIST = re.compile(r"[\w.+/-]++=*+(?:, ?[\w.+/-]++=*+)++")
+_LIST = re.compile(r"[\w.+/-]++=*+(?:, ?[\w.+/-]++=*+|(?!))++")
 _COMMENT = re.compile(r"[ \t][#;]")
 _ESCAPE = re.compile(r"""\\([nrt"'\\$`/]|u[0-9a-fA-F]{4})""")
 _ESCAPED = {"n": "\n", "r": "\r", "t": "\t"}

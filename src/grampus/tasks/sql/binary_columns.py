@@ -14,7 +14,8 @@ import sqlalchemy
 
 from grampus.tasks.run_warnings import warn
 
-_BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
+#: Before Python 3.11.5, a possessive group matches wrongly unless it ends with `|(?!)`.
+_BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4}|(?!))*+(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 _TARGET = re.compile(r"\bINTO\s+([^()]+?)\s*(?:\(([^()]*)\)\s*)?VALUES\s*\Z", re.IGNORECASE)
 _BINARY = re.compile("BLOB|BINARY|BYTEA")
 

@@ -22,12 +22,13 @@ Kind = Literal["code", "quoted", "comment", "param", "colon", "end"]
 
 #: Patterns of quoted parts. They end at the same quote, which is doubled within them, or at the end
 #: of the text.
-_SINGLE = r"'[^']*+(?:''[^']*+)*+(?:'|\Z)"
-_DOUBLE = r'"[^"]*+(?:""[^"]*+)*+(?:"|\Z)'
-_BACKTICK = r"`[^`]*+(?:``[^`]*+)*+(?:`|\Z)"
-_BRACKET = r"\[[^\]]*+(?:\]\][^\]]*+)*+(?:\]|\Z)"
-_SINGLE_ESCAPED = r"'[^'\\]*+(?:(?:''|\\.)[^'\\]*+)*+(?:'|\\?\Z)"
-_DOUBLE_ESCAPED = r'"[^"\\]*+(?:(?:""|\\.)[^"\\]*+)*+(?:"|\\?\Z)'
+#: Before Python 3.11.5, a possessive group matches wrongly unless it ends with `|(?!)`.
+_SINGLE = r"'[^']*+(?:''[^']*+|(?!))*+(?:'|\Z)"
+_DOUBLE = r'"[^"]*+(?:""[^"]*+|(?!))*+(?:"|\Z)'
+_BACKTICK = r"`[^`]*+(?:``[^`]*+|(?!))*+(?:`|\Z)"
+_BRACKET = r"\[[^\]]*+(?:\]\][^\]]*+|(?!))*+(?:\]|\Z)"
+_SINGLE_ESCAPED = r"'[^'\\]*+(?:(?:''|\\.)[^'\\]*+|(?!))*+(?:'|\\?\Z)"
+_DOUBLE_ESCAPED = r'"[^"\\]*+(?:(?:""|\\.)[^"\\]*+|(?!))*+(?:"|\\?\Z)'
 _DOLLAR = r"(?<![\w$])(?P<tag>\$(?:[^\W\d]\w*)?\$).*?(?:(?P=tag)|\Z)"
 #: The quotes of Oracle with a delimiter of choice, such as q'[it's]'.
 _CHOSEN = "|".join(
@@ -89,7 +90,7 @@ def _pattern(dialect: str, end: str) -> re.Pattern[str]:
         "comment": "|".join(comments),
         "param": _PARAM,
         "colon": r"\\:",
-        "code": rf"(?:[^'\"`:\\/\#$\[\-{stops}]++|(?!{ends})(?:-(?!-)|/(?!\*)))++|.",
+        "code": rf"(?:[^'\"`:\\/\#$\[\-{stops}]++|(?!{ends})(?:-(?!-)|/(?!\*))|(?!))++|.",
     }
     parts = (f"(?P<{kind}>{pattern})" for kind, pattern in kinds.items())
     return re.compile("|".join(parts), re.DOTALL)
