@@ -114,11 +114,15 @@ def run_file(path: Path, location: ModuleLocation) -> tuple[ModuleType | None, l
     return module, []
 
 
-def _encoding_fault(error: SyntaxError, path: Path) -> Problem | None:
+def _encoding_fault(error: Exception, path: Path) -> Problem | None:
     """Returns the problem of a module with a wrong encoding that `path` imports. Python does not
     name the file in its error if that contains NUL characters."""
+    # Before Python 3.11.4, NUL characters cause a ValueError.
+    if not isinstance(error, SyntaxError) and "null bytes" not in str(error):
+        return None
+    named = error.filename if isinstance(error, SyntaxError) else None
     beside = [path.parent / f"{name.replace('.', '/')}.py" for name in imported_modules(path)]
-    for file in [Path(error.filename)] if error.filename else beside:
+    for file in [Path(named)] if named else beside:
         if file.is_file() and (fault := python_fault(file.read_bytes(), display_path(str(file)))):
             return fault
     return None
@@ -127,7 +131,7 @@ def _encoding_fault(error: SyntaxError, path: Path) -> Problem | None:
 def _failure(error: Exception, path: Path, location: ModuleLocation) -> Problem:
     """Returns an exception of the import of `path` as a problem, at the innermost line of the
     user's files."""
-    if isinstance(error, SyntaxError) and (fault := _encoding_fault(error, path)):
+    if isinstance(error, SyntaxError | ValueError) and (fault := _encoding_fault(error, path)):
         return fault
     problem = exception_problem(error, location.root)
     place = (problem.file, problem.line) if problem.file else (display_path(str(path)), None)
