@@ -298,3 +298,12 @@ async def test_clones_with_one_history_keep_each_others_objects(tmp_path):
             await original.clean_after(4)
         assert len(original.objects()) == 2
         assert len(list(original.bucket.glob("first/claims/*"))) == 1
+
+
+@looped
+async def test_an_upload_whose_command_may_still_come_is_not_retired(tmp_path):
+    async with serving(tmp_path) as server:
+        await server.store()
+        (server.bucket / "first/blobs/unrecorded").touch()
+        await server.clean_after(0)
+        assert (await server.service.show()).retired == 0

@@ -85,3 +85,14 @@ def test_a_released_blob_stays_while_something_needs_it(server):
     assert unneeded in server.clean()
     server.blobs.backups = 0
     assert server.clean() & {saved_again, uploaded_again, unneeded} == {saved_again, uploaded_again}
+
+
+def test_a_server_that_is_behind_catches_up_before_it_removes_a_blob(server):
+    saved_again, *_ = (server.rewrite(b"%d" % n) for n in range(4))
+    server.time += KEEP_MS + 1000
+
+    async def catch_up():
+        server.do(SaveNote(server.time, "kept", saved_again, 1, ANY, "", "ann"))
+
+    asyncio.run(ReleasedBlobs(server.blobs, server.reads, catch_up, server).run_once())
+    assert server.blobs.size(saved_again) == 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import shutil
 from collections.abc import Callable
 from pathlib import Path
 
@@ -223,3 +224,16 @@ def test_more_than_the_rate_waits() -> None:
     rate.delay_s(1_500, 11_000_000)
     assert rate.is_exceeded(1_500)
     assert not rate.is_exceeded(5_000)
+
+
+def test_an_older_file_stays_while_it_has_output_of_another_run(tmp_path: Path) -> None:
+    files = files_in(tmp_path)
+    files.add([part(0, b"one"), part(0, b"two", OTHER)])
+    files.close()
+    shutil.copy(tmp_path / "00000001.db", tmp_path / "00000002.db")
+    files = files_in(tmp_path)
+    files.remove_runs([RUN])
+    assert read(files) is None
+    assert (tmp_path / "00000001.db").exists()
+    files.remove_runs([OTHER])
+    assert not (tmp_path / "00000001.db").exists()
