@@ -141,12 +141,15 @@ def test_a_sub_workflow_from_another_file_is_compared_too(cli, project):
     succeeds(cli, *TRIAL)
 
 
-def test_a_file_that_only_the_published_version_has_counts(cli):
-    Path("rates.txt").write_text("1")
+@pytest.mark.parametrize("head", [b"", b"\0\xff", b"x" * 2**20], ids=["text", "binary", "large"])
+def test_a_file_that_only_the_published_version_has_counts(cli, head):
+    Path("rates.dat").write_bytes(head + b"1")
     succeeds(cli, "workflow", "apply", ".")
     succeeds(cli, *TRIAL)
-    Path("rates.txt").write_text("2")
-    assert "clean: rates.txt has changed" in refusal(cli, *TRIAL)
+    Path("rates.dat").write_bytes(head + b"2")
+    assert "clean: rates.dat has changed" in refusal(cli, *TRIAL)
+    Path("rates.dat").unlink()
+    assert "clean: rates.dat has changed" in refusal(cli, *TRIAL)
 
 
 def test_yaml_workflows_of_one_file_are_compared(cli):

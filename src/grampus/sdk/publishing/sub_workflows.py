@@ -18,6 +18,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from grampus import ids
 from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Notebook, Task, Workflow, read_workflow
 from grampus.errors import Forbidden, InvalidInput, NotFound, Refused, VersionMismatch
@@ -26,6 +27,7 @@ from grampus.sdk.checkout.file_rule import listed
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
 from grampus.sdk.http.transport import Transport, time_to_check
+from grampus.sdk.loading.bundle import fits_bundle, pack
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.used_code import used_code
@@ -147,7 +149,8 @@ def _changed_files(
     """Yields the files that differ. A task can read any of them, so they all count, except for the
     parts of the tried file that the sub-workflow doesn't use."""
     api, bundle = Documents(transport), _code_of(sub.bundle)
-    for file in _compare_bundles(Server(transport), sub):
+    server, unread = Server(transport), list[str]()
+    for file in _compare_bundles(server, sub):
         if _is_tried_file(file, bundle, tried):
             old = "" if file.change == "added" else _published_text(api, info, file.path)
             # Without its name: a graph's own function doesn't run on workers.
@@ -156,13 +159,29 @@ def _changed_files(
                 before = used_code(file.path, definition, bundle | {file.path: old.encode()})
                 if before == used_code(file.path, definition, {file.path: b""} | bundle):
                     continue
-        elif file.change == "removed":
+        elif file.change == "removed" and fits_bundle(path := sub.source.parent / file.path):
             # Applying a folder publishes more files than loading one workflow finds.
+            published = _published_text(api, info, file.path)
+            if published is None:
+                unread.append(file.path)
+                continue
             with suppress(OSError, UnicodeDecodeError):
-                text = (sub.source.parent / file.path).read_bytes().decode("utf-8-sig")
-                if text == _published_text(api, info, file.path):
+                if path.read_bytes().decode("utf-8-sig") == published:
                     continue
         yield file.path
+    if unread:
+        yield from _changed_on_disk(server, sub, unread)
+
+
+def _changed_on_disk(server: Server, sub: Loaded, paths: list[str]) -> list[str]:
+    """The server doesn't return binary or large files, so it gets a bundle of them to compare."""
+    folder = sub.source.parent
+    bundle, _ = pack(folder, (folder / path for path in paths), sub.source)
+    if bundle is None:
+        return paths
+    workflow = replace(sub.workflow, bundle=ids.content_hash(bundle))
+    files = _compare_bundles(server, replace(sub, workflow=workflow, bundle=bundle))
+    return [file.path for file in files if file.path in paths]
 
 
 def _compare_bundles(server: Server, sub: Loaded) -> list[FileDiff]:
