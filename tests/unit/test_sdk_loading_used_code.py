@@ -63,3 +63,18 @@ def test_everything_counts_if_names_are_computed_or_the_file_is_a_script():
     source = SOURCE.replace("scale(n)\n", "globals()['re' + 'port']()\n")
     assert notices("return 4", "return 5", source=source)
     assert notices("n=5", "n=6", "sh run-all.sh", others={"run-all.sh": b"python flows.py"})
+
+
+@pytest.mark.parametrize(
+    ("code", "is_script"),
+    [
+        ("run([sys.executable, __file__])", True),
+        ("run(f'torchrun {__file__}')", True),
+        ("run('python -m flows')", True),
+        ("run(['python', '-m', 'project.flows'])", True),
+        ("run('python -m workflows')", False),
+        ("Path(__file__).parent", False),
+    ],
+)
+def test_the_main_block_counts_if_a_task_runs_its_own_file(code, is_script):
+    assert notices("n=5", "n=6", source=SOURCE.replace("scale(n)\n", f"{code}\n")) == is_script

@@ -40,7 +40,9 @@ def used_code(path: str, definition: str, files: Mapping[str, bytes]) -> list[st
         pieces = [(name, text) for name, text in pieces if name not in words]
         texts += reached
         words.update(*map(_words, reached))
-    if any(PurePosixPath(path).name in text for text in texts):
+    # Its name, `python -m module`, or `__file__` in a list of arguments or in an f-string.
+    as_file = rf"{re.escape(PurePosixPath(path).name)}|-m\W+[\w.]*\b{module}\b|__file__[],}}]"
+    if any(re.search(as_file, text) for text in texts):
         return whole  # It's read, or run as a script.
     if path.endswith(".py") and not _LOOKUPS.isdisjoint(words):
         return whole
