@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -20,6 +21,7 @@ def read_only(tmp_path, monkeypatch):
         return access(path, mode) and not (is_protected and mode & os.W_OK)
 
     monkeypatch.setattr(os, "access", may)
+    monkeypatch.setattr(Path, "glob", lambda *_: [Path("/.dockerenv")])
     return str(home)
 
 
@@ -43,6 +45,11 @@ def test_moves_only_the_cache_out_of_a_read_only_home(tmp_path, read_only):
     assert with_task_home(environ, tmp_path) == environ
     cache = str(tmp_path / "home/.cache")
     assert with_installer_cache(environ, tmp_path) == {**environ, "XDG_CACHE_HOME": cache}
+
+
+def test_keeps_the_root_folder_if_a_container_has_settings_there(tmp_path, read_only, monkeypatch):
+    monkeypatch.setattr(Path, "glob", lambda *_: [Path("/.dockerenv"), Path("/.aws")])
+    assert with_task_home({"HOME": "/"}, tmp_path) == {"HOME": "/"}
 
 
 @pytest.mark.parametrize("name", ["UV_CACHE_DIR", "XDG_CACHE_HOME"])

@@ -13,6 +13,8 @@ from grampus.system.user_folders import home_folder, is_usable
 from grampus.system.uv_program import has_uv_cache
 
 _HOME = "home"
+#: Hidden files in `/` that the system has put there.
+_NOT_SETTINGS = {".dockerenv", ".dockerinit", ".autorelabel", ".snapshots"}
 
 
 def with_task_home(environ: Mapping[str, str], folder: Path) -> Mapping[str, str]:
@@ -38,7 +40,12 @@ def _is_home(home: Path | None) -> bool:
     if home is None:
         return False
     # Containers set HOME=/ for a user without a name.
-    if home != root and home.is_dir():
+    if home.is_dir() and (home != root or _has_settings(home)):
         return True
     # Root could make `/nonexistent`, but shouldn't.
     return (home == root or home.parent != root) and is_usable(home, to_write=True)
+
+
+def _has_settings(home: Path) -> bool:
+    """Returns True if somebody has put a hidden file or folder there, such as `.aws`."""
+    return any(path.name not in _NOT_SETTINGS for path in home.glob(".*"))
