@@ -121,6 +121,19 @@ def test_a_finished_run_starts_over(checkout):
         assert checkout.run("--tier", "slow", "--resume") == ["long", "first", "moody"]
 
 
+def test_a_finished_run_starts_over_even_if_a_module_was_skipped(checkout):
+    checkout.write("long", "pytest.importorskip('not_installed')")
+    for _ in range(2):
+        assert checkout.run("--tier", "quick", "--resume") == ["cheap"]
+        assert checkout.run("--tier", "slow", "--resume") == ["first", "moody"]
+
+
+def test_a_file_has_not_passed_if_only_some_of_its_tests_ran(checkout):
+    checkout.run("--tier", "slow", "tests/test_moody.py::test_first", exit_code=4)
+    assert checkout.run("--tier", "all", "--only", "first") == ["first"]
+    assert checkout.run("--tier", "slow", "--resume") == ["long", "first", "moody"]
+
+
 def test_recording_counts_child_processes_and_forgets_deleted_files(checkout):
     burn = "import time\\nwhile time.process_time() < 0.8: pass"
     checkout.write("busy", f"def test_busy(): subprocess.run([sys.executable, '-c', '{burn}'])")

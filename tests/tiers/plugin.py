@@ -30,6 +30,9 @@ def pytest_configure(config):
         if config.option.only or config.option.resume or config.option.record:
             raise pytest.UsageError("--only, --resume and --record need --tier, such as --tier all")
         return
+    if any("::" in argument for argument in config.args):
+        # A part of a file would count as the whole.
+        raise pytest.UsageError("--tier runs whole files; select single tests with --only")
     plan = config.workerinput["plan"] if hasattr(config, "workerinput") else _plan(config)
     config.pluginmanager.register(TierRun(config, plan))
 
@@ -106,8 +109,11 @@ class TierRun:
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(self, collector):
         """Every second process imports the files in reverse. In a fresh clone, two processes then
-        compile half of them each."""
+        compile half of them each. A module that is skipped as a whole is noted here, because it
+        has no cases."""
         report = yield
+        if report.skipped and collector.path in self._places and not self._option.record:
+            self._note(self._file_of(collector), "incomplete")
         if self._is_odd and isinstance(collector, pytest.Directory):
             report.result.reverse()
         return report

@@ -1,5 +1,7 @@
 """Every test file has a tier, and the recorded costs of the tiers fit their budgets."""
 
+import ast
+
 import pytest
 
 from tests.tiers import manifest, selection
@@ -22,6 +24,32 @@ def test_the_manifest_lists_every_test_file():
 
 def test_the_tiers_in_the_manifest_follow_from_its_costs():
     assert manifest.MANIFEST.read_text() == manifest.render(COSTS), "run: make costs"
+
+
+def has_tests_for_ci(source):
+    """Reads the markers without importing the file, which may need a heavy program."""
+
+    def is_outside(nodes):
+        texts = [ast.unparse(node) for node in nodes]
+        return any(f"mark.{name}" in text for name in manifest.OUTSIDE_CI for text in texts)
+
+    tree = ast.parse(source)
+    assignments = [each for each in tree.body if isinstance(each, ast.Assign)]
+    if is_outside(each for each in assignments if ast.unparse(each.targets[0]) == "pytestmark"):
+        return False
+    return any(
+        each.name.startswith("test") and not is_outside(each.decorator_list)
+        for each in ast.walk(tree)
+        if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef)
+    )
+
+
+def test_no_test_hides_in_a_file_that_ci_never_collects():
+    assert has_tests_for_ci("@pytest.mark.peers\ndef test_a(): pass\ndef test_b(): pass")
+    for file, cost in COSTS.items():
+        if cost.cases == 0:
+            source = (manifest.ROOT / file).read_text()
+            assert not has_tests_for_ci(source), f"run: make costs ONLY={file}"
 
 
 def test_the_quick_tier_is_large_and_fits_its_budget():
