@@ -6,8 +6,9 @@ import sys
 
 import pytest
 
-from tests.tiers import manifest
+from tests.tiers import manifest, selection
 from tests.tiers.manifest import Cost
+from tests.tiers.results import Result, fingerprint
 
 CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n"
 HEAD = """
@@ -106,6 +107,18 @@ def test_an_interrupted_run_resumes_but_not_in_ci_or_after_an_edit(checkout):
     assert checkout.run(*slow, CI="true") == everything
     (checkout.root / "source.py").write_text("edited")
     assert checkout.run(*slow) == everything
+
+
+def test_editing_an_existing_file_changes_the_fingerprint(checkout):
+    before = fingerprint(checkout.root)
+    checkout.write("long", "def test_long(): fail")
+    assert fingerprint(checkout.root) != before
+
+
+def test_nothing_is_skipped_outside_a_git_checkout(tmp_path, monkeypatch):
+    monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
+    tree = fingerprint(tmp_path)
+    assert not selection.has_passed(Result("a", tree, "run", "passed", Cost(0, 0, 1)), tree)
 
 
 @pytest.mark.parametrize(("mood", "exit_code"), [("fail", 1), ("lack", 0)])

@@ -78,3 +78,7 @@ def test_everything_counts_if_names_are_computed_or_the_file_is_a_script():
 )
 def test_the_main_block_counts_if_a_task_runs_its_own_file(code, is_script):
     assert notices("n=5", "n=6", source=SOURCE.replace("scale(n)\n", f"{code}\n")) == is_script
+
+
+def test_a_function_that_python_calls_by_itself_counts():
+    assert notices("return 7", "return 8", source=SOURCE + "def __getattr__(name): return 7")

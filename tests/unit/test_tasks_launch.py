@@ -29,7 +29,7 @@ def process(
         spec=msgspec.json.encode(task), params=b"{}", tick=0, tz="UTC", bundle="b", inputs={},
         secrets=SECRETS,
     )  # fmt: skip
-    settings = LaunchSettings({"PATH": "/usr/bin"})
+    settings = LaunchSettings({"PATH": "/usr/bin", "HOME": "/worker/home"})
     return prepare(invocation, settings, "/bundle", str, "/work", environment=environment)
 
 
@@ -101,3 +101,8 @@ def test_the_first_file_of_an_attempt_can_run_another_module(tmp_path: Path) -> 
     argv = [sys.executable, boot, str(tmp_path), "own_program", "-x", "y"]
     done = subprocess.run(argv, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (3, "__main__ ['-x', 'y']\n"), done.stderr
+
+
+@pytest.mark.parametrize("rest", ["", "/jobs"])
+def test_a_tilde_in_cwd_is_the_home_of_tasks(rest: str) -> None:
+    assert process(Shell("true"), cwd=f"~{rest}").cwd == f"/worker/home{rest}"
