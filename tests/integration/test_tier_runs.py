@@ -136,6 +136,11 @@ def test_a_finished_run_starts_over(checkout):
 
 def test_a_finished_run_starts_over_even_if_a_module_was_skipped(checkout):
     checkout.write("long", "pytest.importorskip('not_installed')")
+    (folder := checkout.root / "tests/browser").mkdir()
+    (folder / "conftest.py").write_text("import pytest\npytest.importorskip('not_installed')")
+    (folder / "test_page.py").write_text("def test_page(): pass")
+    costs = COSTS | {"tests/browser/test_page.py": Cost(5, 5, 1)}
+    checkout.manifest.write_text(manifest.render(costs))
     for _ in range(2):
         assert checkout.run("--tier", "quick", "--resume") == ["cheap"]
         assert checkout.run("--tier", "slow", "--resume") == ["first", "moody"]

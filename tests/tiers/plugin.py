@@ -109,11 +109,13 @@ class TierRun:
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(self, collector):
         """Every second process imports the files in reverse. In a fresh clone, two processes then
-        compile half of them each. A module that is skipped as a whole is noted here, because it
-        has no cases."""
+        compile half of them each. A module or folder that is skipped as a whole is noted here,
+        because it has no cases."""
         report = yield
-        if report.skipped and collector.path in self._places and not self._option.record:
-            self._note(self._file_of(collector), "incomplete")
+        if report.skipped and not self._option.record:
+            for file in self._plan["files"]:
+                if (self._root / file).is_relative_to(collector.path):
+                    self._note(file, "incomplete")
         if self._is_odd and isinstance(collector, pytest.Directory):
             report.result.reverse()
         return report
