@@ -8,6 +8,7 @@ import tempfile
 import tracemalloc
 from dataclasses import dataclass
 from decimal import Decimal
+from importlib.util import find_spec
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -181,11 +182,14 @@ def test_a_task_cannot_return_references():
         read_output(io.BytesIO(b"\0grampus pickle\n" + REFERRING), shell=False)
 
 
+needs_polars = pytest.mark.skipif(not find_spec("polars"), reason="needs: pip install polars")
+
+
 @pytest.mark.parametrize(
     ("library", "make"),
     [
         ("pandas", "DataFrame"),
-        pytest.param("polars", "DataFrame", marks=pytest.mark.peers),
+        pytest.param("polars", "DataFrame", marks=needs_polars),
         pytest.param("pyarrow", "table", marks=pytest.mark.serving),
     ],
 )
