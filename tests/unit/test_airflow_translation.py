@@ -15,6 +15,9 @@ from grampus.domain.airflow.facts import (
     name_of,
 )
 from grampus.domain.workflow import Length, PoolClaim, Retry
+from grampus.errors import InvalidInput
+from grampus.sdk.answers import DagReport
+from grampus.sdk.deploying.airflow.dags import Dags
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 
 DAY = 86_400_000
@@ -110,3 +113,23 @@ def test_a_tick_that_differs_late_in_the_year_is_found():
 def test_code_that_needs_the_database_is_reported():
     code = "f(include_prior_dates=False)\nrequests.Session()\nsettings.Session()"
     assert [each.line for each in tables.likely_failures(ast.parse(code))] == [3]
+
+
+def dags_with(workflow, deployable):
+    report = DagReport(
+        dag=workflow, workflow=workflow, file="d.py", line=1, status="same",
+        deployable=deployable, findings=[],
+    )  # fmt: skip
+    return Dags(reports=[report], files={"d.py"})
+
+
+@pytest.mark.parametrize("refused", ["a", ""], ids=["the DAG", "a file that can't be imported"])
+def test_a_dag_that_may_only_be_refused_is_not_pruned(refused):
+    with pytest.raises(InvalidInput, match="--prune would delete a,"):
+        dags_with(refused, deployable=False).check_gone([("a", "d.py")])
+
+
+@pytest.mark.parametrize(("workflow", "deployable"), [("a", True), ("other", False)])
+def test_pruning_goes_on_to_check_the_files_that_were_not_read_as_dags(workflow, deployable):
+    gone = [("a", "d.py"), ("b", "b.yaml")]
+    assert dags_with(workflow, deployable).check_gone(gone) == [("b", "b.yaml")]

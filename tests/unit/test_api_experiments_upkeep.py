@@ -1,11 +1,14 @@
 """Who deletes old experiments, and when."""
 
 import asyncio
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from grampus.api.experiments import upkeep
+from grampus.api.experiments.journal import FOLD_BYTES, Journal
+from grampus.ids import content_hash
 from tests.looped import looped
 
 NOW, RETENTION = 10**12, 10**9
@@ -34,3 +37,24 @@ async def test_one_round(monkeypatch, leads, is_running, doubt, drops_curves, ex
     before = NOW - RETENTION
     assert [call.args[1] for call in drop.await_args_list] == [before] * drops_curves
     assert [call.args[0] for call in journal.expire.await_args_list] == [before] * expires_runs
+
+
+@pytest.mark.parametrize(
+    ("first", "later", "folds"),
+    [
+        (0, FOLD_BYTES - 1, False),
+        (0, FOLD_BYTES, True),
+        (8 * FOLD_BYTES, 2 * FOLD_BYTES - 1, False),
+        (8 * FOLD_BYTES, 2 * FOLD_BYTES, True),
+    ],
+)
+@looped
+async def test_only_a_long_journal_is_folded(tmp_path, first, later, folds):
+    backend = AsyncMock(clock=Mock())
+    backend.reads.query.return_value = first, later
+    journal = Journal(backend, tmp_path)
+    journal.turn = nullcontext
+    journal.ask = AsyncMock(side_effect=[Mock(change=piece) for piece in (b"one", b"two", b"")])
+    await journal.fold()
+    folded = [call.args[0].change.parts for call in backend.propose.await_args_list]
+    assert folded == [(content_hash(b"one"), content_hash(b"two"))] * folds

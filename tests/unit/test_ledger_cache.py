@@ -1,8 +1,16 @@
 """The ledger's cache entries, and the definitions that use them."""
 
+import msgspec
 import pytest
 
-from grampus.domain.cache.entries import MAX_ENTRIES, CachedResult, CacheUse
+from grampus.domain.cache.entries import (
+    MAX_ENTRIES,
+    MAX_KEY_PARTS,
+    MAX_PART_NAME,
+    CachedResult,
+    CacheUse,
+    KeyParts,
+)
 from grampus.domain.cache.keys import key_of, key_parts
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.worker_task import needed_definitions
@@ -58,6 +66,26 @@ def test_a_slow_attempt_does_not_replace_the_result_of_a_later_one():
 def test_every_one_of_many_inputs_counts():
     values = {f"the result of t{number}": 0 for number in range(50)}
     assert len({key_of(key_parts(values | {name: 1}, b"")) for name in values}) == 50
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        [f"t{number}" for number in range(MAX_KEY_PARTS + 1)],
+        ["x" * MAX_PART_NAME + n for n in "12"],
+    ],
+    ids=["many", "long"],
+)
+def test_inputs_beyond_the_limits_count_in_a_key_that_can_be_sent(names):
+    values = dict.fromkeys(names, 0)
+    parts = key_parts(values, b"")
+    assert msgspec.convert(parts, KeyParts) == parts
+    assert all(key_of(key_parts(values | {name: 1}, b"")) != key_of(parts) for name in names)
+
+
+def test_inputs_within_the_limits_have_a_part_each():
+    names = ["x" * MAX_PART_NAME, *(f"t{number}" for number in range(MAX_KEY_PARTS - 2))]
+    assert list(key_parts(dict.fromkeys(names, 0), b"")) == names
 
 
 @pytest.mark.parametrize("cache", [True, 6 * 3_600_000])

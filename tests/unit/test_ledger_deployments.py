@@ -5,9 +5,11 @@ import pytest
 
 from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
+from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.deployments import files_versions
 from grampus.ledger.deployments.commands import (
     Deployment,
     Outcome,
@@ -21,6 +23,7 @@ from grampus.ledger.runs.commands import (
     DeleteWorkflow,
     PauseWorkflow,
     SubmitRun,
+    SubmitTrial,
     apply_workflow_command,
     pack_definition,
 )
@@ -233,3 +236,27 @@ def test_old_unused_versions_that_only_changed_files_are_deleted(is_whole):
     kept = [1, 3, 5, 7, *range(11, 31)] if is_whole is True else range(1, 31)
     assert site.query("SELECT version FROM workflow_version ORDER BY 1") == [(v,) for v in kept]
     assert site.query("SELECT version FROM schedule") == [(30,)]
+
+
+def deploy_files(site, text, number):
+    """Deploys the same definition with other files."""
+    assert not site.deploy(f"{text}\nbundle: a{number:063}", is_whole=True).refusals
+    return [version for (version,) in site.query("SELECT version FROM workflow_version ORDER BY 1")]
+
+
+def test_versions_of_a_service_are_not_deleted_for_changing_only_files(monkeypatch):
+    monkeypatch.setattr(files_versions, "KEPT_VERSIONS", 1)
+    site = Site()
+    for number in range(4):
+        kept = deploy_files(site, "service: s\nshell: x\nreplicas: 0", number)
+    assert kept == [1, 2, 3, 4]
+
+
+def test_trials_do_not_count_among_the_newest_versions_that_stay(monkeypatch):
+    monkeypatch.setattr(files_versions, "KEPT_VERSIONS", 2)
+    site, text = Site(), "workflow: w\ntasks: {a: {shell: x}}"
+    for number in range(3):
+        deploy_files(site, text, number)
+    packed = pack_definition(Workflow("w", (Task("a", Shell("y")),)).content())
+    site.do(SubmitTrial(1, "k3v9x2m4q7ab", "w", 2, packed, b"{}", "request", 0, 1))
+    assert deploy_files(site, text, 3) == [1, 3, 4, 5]

@@ -6,7 +6,7 @@ import pytest
 
 from grampus.domain.note_sync import Move
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.notes import history, queries, sync_apply, sync_queries
+from grampus.ledger.notes import history, queries, sync_apply, sync_queries, versions_kept
 from grampus.ledger.notes.commands import (
     ANY,
     AddNotePiece,
@@ -140,6 +140,32 @@ def test_programs_do_not_push_the_version_of_a_person_out_of_the_history():
     released = sync_queries.released_blobs(book.queries, 1)
     assert len(released) == 59
     assert not set(released) & set(map(hash_of, kept))
+
+
+def test_a_blob_is_not_released_while_another_note_has_it():
+    book = Notes()
+    book.write("other", "shared")
+    for text in ("shared", "1", "2", "3"):
+        book.write("n", text)
+    assert book.versions("n") == ["3", "2", "1"]
+    assert sync_queries.released_blobs(book.queries, 1) == []
+    assert book.size == len("shared123")
+
+
+def test_the_limit_for_programs_does_not_apply_to_the_versions_of_a_person():
+    book, texts = Notes(), list("12345")
+    for text in texts:
+        book.type("n", text)
+    assert book.versions("n") == texts[::-1]
+
+
+def test_versions_of_programs_do_not_count_against_the_limit_for_people(monkeypatch):
+    monkeypatch.setattr(versions_kept, "KEEP_NEWEST", 1)
+    monkeypatch.setattr(versions_kept, "KEEP_DAYS", 0)
+    book = Notes()
+    book.type("n", "typed")
+    book.write("n", "written")
+    assert book.versions("n") == ["written", "typed"]
 
 
 def test_what_programs_have_deleted_is_forgotten_first(monkeypatch):

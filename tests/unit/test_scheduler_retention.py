@@ -263,7 +263,7 @@ def test_nothing_is_deleted_while_the_clock_is_in_doubt(monkeypatch, is_trusted)
     monkeypatch.setattr(retention, "INTERVAL_S", 0)
     clock = Mock(is_trusted=Mock(side_effect=[is_trusted, asyncio.CancelledError]))
     rounds = Retention(Mock(), Mock(), Mock(), clock, KEEP)
-    rounds.run_once = AsyncMock()
+    rounds.run_once = AsyncMock(side_effect=[0, asyncio.CancelledError])
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(rounds.run())
     assert rounds.run_once.await_count == is_trusted

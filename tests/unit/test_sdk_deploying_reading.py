@@ -159,6 +159,15 @@ def test_a_skipped_file_prevents_pruning(write, files):
         check_gone(project, loaded, [("b", "b.py")])
 
 
+def test_a_workflow_behind_a_condition_prevents_pruning_in_format_1(write):
+    hidden = python("b").replace("@workflow\ndef b():\n", "if False:\n  @workflow\n  def b():\n")
+    project = open_project(write({"a.yaml": yaml("a"), "b.py": hidden}))
+    loaded = load_project(project)
+    assert project.root / "b.py" in project.sources
+    with pytest.raises(InvalidInput, match="has declared b, and is now skipped"):
+        check_gone(project, loaded, [("b", "b.py")])
+
+
 def test_a_submodule_that_was_not_fetched_prevents_pruning(write):
     root = write({"a.yaml": yaml("a")})
     subprocess.run(["git", "init", "-q", root], check=True)

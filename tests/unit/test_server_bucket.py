@@ -5,6 +5,7 @@ import os
 import sys
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -18,11 +19,12 @@ from grampus.ledger.outputs.commands import KeepListed
 from grampus.protocol import GetBlob, HasBlob
 from grampus.rpc.wire.remote_errors import from_details, to_details
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.server.api_backend.snapshot_source import existing_objects
 from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import SMALL_BYTES, Transfers
 from grampus.storage.blob_store import LocalBlobStore
-from grampus.storage.bucket import Bucket
+from grampus.storage.bucket import MARKER, Bucket
 from grampus.storage.bucket_access import check_url, read_options
 from grampus.worker.staging.needed_blobs import NeededBlob, NeededBlobs
 from tests.looped import looped
@@ -36,7 +38,7 @@ class Server:
     """It is also the clock, the proposer and the readers of its service."""
 
     def __init__(self, folder, history, book):
-        self.book, self.ahead, self.doubt = book, 0, ""
+        self.book, self.ahead, self.doubt, self.leads = book, 0, "", True
         self.bucket, self.local = folder / "bucket", LocalBlobStore(folder / history)
         self.bucket.mkdir(exist_ok=True)
         (folder / "bucket.toml").write_text(f'shared_folder = "{self.bucket}"')
@@ -44,7 +46,7 @@ class Server:
         self.disks = SingleDisk(self.local)
         self.service = BucketService(
             self.transfers, self.disks, folder, None,
-            server="a", cache_limit=1, leads=lambda: True, clock_doubt=lambda: self.doubt,
+            server="a", cache_limit=1, leads=lambda: self.leads, clock_doubt=lambda: self.doubt,
         )  # fmt: skip
         self.blobs = self.service.blobs
         self.answer = BlobHandler(self.local, self.blobs, self.blobs).answer
@@ -69,6 +71,9 @@ class Server:
 
     def objects(self, hash="", history="*"):
         return sorted(self.bucket.glob(f"{history}/blobs/{hash}*"))
+
+    def files(self):
+        return sorted(path for path in self.bucket.rglob("*") if path.is_file())
 
     async def store(self, data=LARGE, referenced=True):
         hash = self.local.put(data)
@@ -307,3 +312,110 @@ async def test_an_upload_whose_command_may_still_come_is_not_retired(tmp_path):
         (server.bucket / "first/blobs/unrecorded").touch()
         await server.clean_after(0)
         assert (await server.service.show()).retired == 0
+
+
+@looped
+async def test_nothing_is_written_to_a_bucket_without_its_marker(tmp_path):
+    """Such as the empty folder below a share that isn't mounted."""
+    async with serving(tmp_path) as server:
+        (server.bucket / MARKER).unlink()
+        await server.service.health.check(server.setting)
+        assert "has lost the object" in reported_problem(server.book.queries, "a")[0]
+        with pytest.raises(BucketUnavailable, match="has lost the object"):
+            await server.store()
+        server.service.snapshots.create = AsyncMock(return_value=(1, b"x", Mock(missing=[])))
+        with pytest.raises(Refused, match="no snapshot was written"):
+            await server.service.save_snapshot()
+        assert server.files() == []
+
+
+@looped
+async def test_no_object_counts_as_lost_in_a_bucket_without_its_marker(tmp_path):
+    async with serving(tmp_path) as server:
+        stored = await server.transfers.find(await server.store())
+        bucket = await server.transfers.connect(server.setting.url)
+        for file in server.files():
+            file.unlink()
+        with pytest.raises(BucketUnavailable):
+            await bucket.size(stored.name)
+        with pytest.raises(BucketUnavailable):
+            await existing_objects(bucket, {stored.hash: stored})
+
+
+@pytest.mark.parametrize("referenced", [True, False], ids=["a claim", "a retired object"])
+@looped
+async def test_nothing_is_deleted_from_a_bucket_without_its_marker(tmp_path, referenced):
+    async with serving(tmp_path) as server:
+        await server.store(referenced=referenced)
+        await server.clean_after(2)
+        (server.bucket / MARKER).unlink()
+        before = server.files()
+        with pytest.raises(BucketUnavailable):
+            await server.clean_after(15)
+        assert server.files() == before
+
+
+@looped
+async def test_a_foreign_file_among_the_claims_is_left_alone(tmp_path):
+    async with serving(tmp_path) as server:
+        await server.store(referenced=False)
+        await server.clean_after(2)
+        (foreign := server.bucket / "first/claims/notes.txt").touch()
+        await server.clean_after(15)
+        assert (server.objects(), foreign.exists()) == ([], True)
+
+
+@pytest.mark.parametrize("change", ["deposed", "set again", "abandoned"])
+@looped
+async def test_moving_back_stops_when_it_is_no_longer_wanted(tmp_path, change):
+    copied = []
+
+    async def replicate(hash):
+        copied.append(hash)
+
+    async def propose(command):
+        answer = server.book.do(command)
+        if change == "deposed":
+            server.leads = False
+        else:
+            server.book.do(UnsetBucket(0, True) if change == "abandoned" else SetBucket(0, url))
+        return [answer]
+
+    async with serving(tmp_path) as server:
+        hashes, url = [await server.store(LARGE * n) for n in (1, 2)], server.setting.url
+        server.book.do(UnsetBucket(0, False))
+        server.disks.replicate, server.propose = replicate, propose
+        await server.service.move(server.setting)
+        assert copied == [min(hashes)]
+
+
+@looped
+async def test_a_deposed_leader_stops_moving_blobs_into_the_bucket(tmp_path):
+    async def propose(command):
+        server.leads = False
+        return [server.book.do(command)]
+
+    async with serving(tmp_path) as server:
+        hashes = tuple(server.local.put(LARGE * n) for n in (1, 2))
+        server.book.do(KeepListed(0, "r", 0, "owner", hashes))
+        server.propose = propose
+        await server.service.move(server.setting)
+        assert len(server.objects()) == 1
+
+
+@looped
+async def test_no_copy_is_evicted_while_blobs_move_back_to_the_servers(tmp_path):
+    async with serving(tmp_path) as server:
+        hash = await server.store()
+        server.book.do(UnsetBucket(0, False))
+        await server.evict()
+        assert server.local.size(hash) == len(LARGE)
+
+
+@looped
+async def test_a_copy_is_not_evicted_during_its_upload(tmp_path):
+    async with serving(tmp_path) as server:
+        busy, _ = [await server.store(LARGE * n) for n in (1, 2)]
+        server.transfers.is_uploading = lambda hash: hash == busy
+        await server.evict()
+        assert [hash for hash, _ in server.local.hashes()] == [busy]

@@ -367,6 +367,9 @@ def test_after_a_failed_call_the_log_is_closed_for_good_and_opens_with_what_was_
         with pytest.raises(StorageFailed) as again:
             log.append([entry(acknowledged + 1)])
         assert again.value is failure
+        with pytest.raises(StorageFailed) as again:
+            log.compact(acknowledged)
+        assert again.value is failure
         log.close()
     log = DurableLog.open(folder, segment_size=300)
     assert acknowledged <= log.last_index <= acknowledged + 1

@@ -325,6 +325,7 @@ def test_a_task_counts_if_other_code_can_reach_it(code):
     [
         "from celery import task\n@task\ndef unused(): return 1",
         "from .grampus import task\n@task\ndef unused(): return 1",
+        "from grampus import task as job\nfrom celery import task\n@task\ndef unused(): return 1",
         "from grampus import context as task\n@task\ndef unused(): return 1",
         "if __name__ == '__main__':\n    print(1)",
     ],
@@ -436,3 +437,11 @@ def test_the_target_of_a_link_above_an_outside_folder_counts(attempt):
 def test_code_in_a_folder_named_grampus_is_searched_like_any_other(attempt):
     with pytest.raises(NotCacheable, match="may depend on the time"):
         attempt.record(paths=seen(attempt.write("grampus/job.py", "date.today()")))
+
+
+def test_a_copy_of_grampus_in_the_root_folder_exempts_no_other_code(attempt, monkeypatch):
+    job, exists = attempt.write("job.py", "date.today()"), os.path.exists
+    hints = "/grampus/tasks/cache/hints.py"
+    monkeypatch.setattr(os.path, "exists", lambda path: path == hints or exists(path))
+    with pytest.raises(NotCacheable, match="may depend on the time"):
+        attempt.record(paths=seen(job))
