@@ -67,12 +67,27 @@ def _without_unused(module: ast.Module, used: Collection[str], is_home: bool) ->
 
 
 def _imported_from_grampus(module: ast.Module) -> dict[str, str]:
-    return {
-        alias.asname or alias.name: alias.name
-        for node in module.body
-        if isinstance(node, ast.ImportFrom) and node.module == "grampus" and not node.level
-        for alias in node.names
-    }
+    """Leaves out the names that the module also gives to something else."""
+    imported: dict[str, str] = {}
+    others: set[str] = set()
+    for node in module.body:
+        if isinstance(node, ast.ImportFrom) and node.module == "grampus" and not node.level:
+            imported |= {alias.asname or alias.name: alias.name for alias in node.names}
+        else:
+            others |= _bound_names(node)
+    return {name: original for name, original in imported.items() if name not in others}
+
+
+def _bound_names(node: ast.AST) -> set[str]:
+    """Returns the names that `node` binds in its own scope."""
+    match node:
+        case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
+            return {node.name}
+        case ast.alias():
+            return {node.asname or node.name}
+        case ast.Name(ctx=ast.Store()):
+            return {node.id}
+    return {name for child in ast.iter_child_nodes(node) for name in _bound_names(child)}
 
 
 def _grampus_name(node: ast.expr, imported: dict[str, str]) -> str:
