@@ -228,6 +228,25 @@ def test_parents_cannot_block_their_children_and_cancel_them():
     assert world.state(child) == "CANCELLING"
 
 
+@pytest.mark.parametrize("start", ["mapped.0", "parent"])
+def test_a_retry_from_a_call_of_a_workflow_starts_a_new_run_of_it(start):
+    world = DynamicWorld(parent, mapped)
+
+    def call():
+        world.add(calls("mapped"))
+        world.decide()
+        sql = "SELECT idx FROM call WHERE run = 'top'"
+        return world.child("top", world.value(sql))
+
+    first = call()
+    world.end(first)
+    world.end("top")
+    world.retry("top", start)
+    second = call()
+    assert second != first
+    assert world.state(second) == "RUNNING"
+
+
 def test_drivers_wait_for_a_new_worker_and_leave_a_draining_one():
     world = DynamicWorld(tidy)
     world.add(calls("step"))
