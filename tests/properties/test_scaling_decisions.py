@@ -1,5 +1,6 @@
 """From the requests at gateways to the leader's decisions about replicas."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -44,6 +45,24 @@ def test_a_silent_gateway_or_a_new_leader_never_scales_down(steps):
             scaler.clear()
         before, service = service, second(scaler, now, service, a=load)
         assert service.replicas >= before.replicas
+
+
+@pytest.mark.parametrize("cause", ["wake-up", "stalled leader", "silent gateway"])
+def test_quiet_time_starts_again_after_load_that_the_leader_has_not_seen(cause):
+    rules = replace(SERVICE.rules, down_after=20_000)
+    scaler, service = Scaler(), replace(SERVICE, rules=rules, replicas=int(cause != "wake-up"))
+    for now in range(10):
+        service = second(scaler, now, service, a=0, b=0)
+    if cause == "silent gateway":
+        for now in range(10, 16):
+            service = second(scaler, now, service, a=0)
+    elif cause == "wake-up":
+        for now in range(10, 15):
+            service = second(scaler, now, service, a=0, b=0)
+        service = replace(service, replicas=1)
+    for now in range(15 + (cause == "silent gateway"), 36):
+        service = second(scaler, now, service, a=0, b=0)
+        assert service.replicas == (now < 35), now
 
 
 def test_a_replica_ends_only_after_its_last_request_at_any_gateway():
