@@ -228,6 +228,17 @@ def test_demand_counts_what_such_a_worker_could_run(options, expected):
     assert read_demand(fleet.queries(), fleet.now)["g"] == expected
 
 
+@pytest.mark.parametrize("places", [1, 2, 3, 5])
+def test_demand_counts_only_the_tasks_that_fit_into_their_pool(places):
+    fleet = sized_fleet()
+    fleet.do(SetPool(1, "db", 5, "ann"))
+    tasks = tuple(task(f"t{n}", group="g", pool=PoolClaim("db", places)) for n in range(6))
+    fleet.do(ApplyWorkflow2(1, "w", 8, pack_definition(Workflow("w", tasks).content())))
+    for run in ("one", "other"):
+        fleet.submit(run, 2)
+        assert read_demand(fleet.queries(), fleet.now)["g"].slots == 5 // places
+
+
 def test_demand_counts_replicas_and_running_tasks():
     fleet = sized_fleet()
     main = task(
