@@ -1,0 +1,60 @@
+"""Which ports a worker opens for a visitor. The processes and their sockets are made up."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from grampus.errors import NotFound, Refused
+from grampus.protocol import OpenPort
+from grampus.worker.visits import visits
+
+SESSION = 7
+#: Each process listens on the port that equals its ID.
+SHIMS, COMMANDS = {1: 1001, 2: 1002}, {1: 2001, 2: 2002}
+
+
+class Listener:
+    is_known = True
+
+    def __init__(self, root):
+        self.root = root
+
+    def search(self, port):
+        return port == self.root
+
+    def find_ports(self):
+        return [self.root]
+
+
+@pytest.fixture
+def relay():
+    return Mock(is_missing=False)
+
+
+@pytest.fixture
+def open_port(monkeypatch, relay):
+    monkeypatch.setattr(visits, "Listener", Listener)
+    staged = {n: SimpleNamespace(slot=n, shim=pid) for n, pid in SHIMS.items()}
+    worker = visits.Visits(staged, relay, lambda: SESSION)
+    worker._commands = {str(n): SimpleNamespace(n=n, pid=pid) for n, pid in COMMANDS.items()}
+
+    def open_port(n, port, session=SESSION):
+        return asyncio.run(worker.answer(OpenPort(session=session, n=n, port=port, secret="s")))
+
+    return open_port
+
+
+@pytest.mark.parametrize("owners", [SHIMS, COMMANDS])
+def test_a_port_opens_only_through_the_task_that_it_belongs_to(open_port, relay, owners):
+    with pytest.raises(Refused, match=r"\(its ports: 1001, 2001\)"):
+        open_port(1, owners[2])
+    relay.add_port.assert_not_called()
+    open_port(2, owners[2])
+    relay.add_port.assert_called_once_with("s", "s", owners[2])
+
+
+def test_an_attempt_of_an_earlier_session_is_not_taken_for_one_with_its_number(open_port):
+    with pytest.raises(NotFound):
+        open_port(1, SHIMS[1], SESSION - 1)
