@@ -230,9 +230,10 @@ dist: | $(BASE)
 
 # Each process takes one file at a time, the longest first. Quick tests keep a core busy. Slow ones
 # often wait, so they get two processes per core. tests/ports.py has ports for eight.
+# If a process crashes, the run ends: xdist can hang when it replaces one.
 PYTEST := $(BIN)/python -m pytest
 CORES  := $(shell nproc 2>/dev/null || echo 2)
-in_parallel = $(PYTEST) --dist loadfile --no-loadscope-reorder --maxprocesses 8 -n $(or $(JOBS),$(1))
+in_parallel = $(PYTEST) --dist loadfile --no-loadscope-reorder --max-worker-restart 0 --maxprocesses 8 -n $(or $(JOBS),$(1))
 QUICKLY := $(call in_parallel,$(CORES))
 SLOWLY  := $(call in_parallel,$(shell echo $$((2 * $(CORES)))))
 export DBT ?= $(wildcard $(abspath $(VENV))/dbt/bin/dbt)

@@ -95,6 +95,7 @@ def test_each_tier_runs_its_own_cases_and_a_new_file_counts_as_quick(checkout):
 def test_a_word_selects_by_path_or_name_from_every_tier(checkout):
     assert checkout.run("--tier", "all", "--only", "cheap") == ["cheap", "cheap_peer"]
     assert checkout.run("--tier", "all", "--only", "first") == ["first"]
+    assert checkout.run("--tier", "all", "--only", "tests/test_moody.py::test_first") == ["first"]
     assert checkout.run("--tier", "all", "--only", "typo", exit_code=4) == []
     assert "no test of this tier has 'typo'" in checkout.output
 
@@ -126,6 +127,22 @@ def test_a_file_that_failed_or_lacked_a_program_runs_again(checkout, mood, exit_
     slow = ("--tier", "slow", "--resume", "-n", "2", "--dist", "loadfile")
     checkout.run(*slow, MOOD=mood, exit_code=exit_code, AIRFLOW_PYTHON="/nonexistent")
     assert checkout.run(*slow[:3]) == ["first", "moody"]
+
+
+@pytest.mark.parametrize(
+    ("code", "options", "exit_code"),
+    [
+        ("def test_it():\n    if BAD: os._exit(1)", ["-n", "1", "--max-worker-restart", "0"], 1),
+        ("assert not BAD\ndef test_it(): pass", [], 2),
+        ("def test_it():\n    if BAD: x = [open('pytest.ini')]; x += [x]", ["-W", "error"], 1),
+    ],
+    ids=["crash", "import", "leak"],
+)
+def test_a_file_that_passed_earlier_runs_again_after_any_error(checkout, code, options, exit_code):
+    checkout.write("cheap", f"BAD = 'BAD' in os.environ\n{code}")
+    checkout.run("--tier", "quick")
+    checkout.run("--tier", "quick", *options, BAD="1", exit_code=exit_code)
+    assert checkout.run("--tier", "quick", "--resume") == ["it"]
 
 
 def test_a_finished_run_starts_over(checkout):

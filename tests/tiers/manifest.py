@@ -51,7 +51,7 @@ def tier_of(file, cost):
 def parse(text):
     costs = {}
     for line in text.splitlines():
-        if not line.startswith("#"):
+        if line.strip() and not line.startswith("#"):
             _, cpu, wall, cases, file, *markers = line.split()
             costs[file] = Cost(float(cpu), float(wall), int(cases), tuple(markers))
     return costs
@@ -79,6 +79,8 @@ def files_of_tests(root=ROOT):
 
 def files_with(word, root=ROOT):
     """Returns the files that have `word` in their path, or in the name of a test."""
+    if "::" in word:  # The ID of a test, as pytest prints it.
+        return [file for file in files_of_tests(root) if file.endswith(word.partition("::")[0])]
     name = re.compile(r"^\s*(?:async )?def (test_\w*)", re.MULTILINE)
     return [
         file

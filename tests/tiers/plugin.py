@@ -30,11 +30,23 @@ def pytest_configure(config):
         if config.option.only or config.option.resume or config.option.record:
             raise pytest.UsageError("--only, --resume and --record need --tier, such as --tier all")
         return
-    if any("::" in argument for argument in config.args):
+    if config.args_source == pytest.Config.ArgsSource.ARGS or config.option.setuponly:
         # A part of a file would count as the whole.
-        raise pytest.UsageError("--tier runs whole files; select single tests with --only")
+        raise pytest.UsageError("--tier runs whole files; select paths or tests with --only")
     plan = config.workerinput["plan"] if hasattr(config, "workerinput") else _plan(config)
     config.pluginmanager.register(TierRun(config, plan))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_cmdline_main(config):
+    """An error at the very end, such as a leaked file, belongs to no test. Any file of this run may
+    have caused it, so none of them counts as passed."""
+    try:
+        return (yield)
+    except Exception as error:
+        if config.option.tier and not isinstance(error, pytest.UsageError):
+            Results(config.rootpath).replace([])
+        raise
 
 
 def pytest_collection_modifyitems(config, items):
@@ -90,6 +102,8 @@ class TierRun:
         self._finished = defaultdict(set)
         self._cpu, self._wall = Counter(), Counter()
         self._outcomes = {}
+        #: In the main process: the files with a failure, a crash or an error on import.
+        self._failed = set()
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_configure_node(self, node):
@@ -98,7 +112,7 @@ class TierRun:
     def pytest_sessionstart(self):
         if self._is_main and self._plan["passed"]:
             self._config.get_terminal_writer().line(
-                f"Resuming: {self._plan['passed']} files have already passed on this tree."
+                f"Resuming. Files that have already passed on this tree: {self._plan['passed']}."
                 f" To run them again, delete {self._results.path.relative_to(self._root)}."
             )
 
@@ -170,6 +184,13 @@ class TierRun:
             self._outcomes.setdefault(file, "incomplete")
         return report
 
+    def pytest_runtest_logreport(self, report):
+        if report.failed:
+            self._failed.add(report.nodeid.partition("::")[0])
+
+    def pytest_collectreport(self, report):
+        self.pytest_runtest_logreport(report)
+
     def _file_of(self, item):
         return item.path.relative_to(self._root).as_posix()
 
@@ -181,6 +202,8 @@ class TierRun:
     def pytest_sessionfinish(self, session, exitstatus):
         if not self._is_main:
             return
+        for file in self._failed.intersection(self._plan["files"]):
+            self._note(file, "failed")
         has_nothing_to_do = not self._plan["files"] or self._option.record
         if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and has_nothing_to_do:
             session.exitstatus = pytest.ExitCode.OK
@@ -193,15 +216,18 @@ class TierRun:
     def _record(self):
         path, existing = _manifest_of(self._config), set(manifest.files_of_tests(self._root))
         costs = {file: cost for file, cost in manifest.read(path).items() if file in existing}
+        recorded = set()
         for result in self._this_run():
             # If cases were skipped, the cost is too low, but it is better than none.
             is_first = result.outcome == "incomplete" and result.file not in costs
-            if result.outcome == "passed" or result.cost.cases == 0 or is_first:
+            is_outside_ci = result.outcome == "incomplete" and result.cost.cases == 0
+            if result.outcome == "passed" or is_outside_ci or is_first:
                 costs[result.file] = result.cost
+                recorded.add(result.file)
         path.write_text(manifest.render(costs))
-        for file in sorted(set(self._plan["files"]) - set(costs)):
+        for file in sorted(set(self._plan["files"]) - recorded):
             self._config.get_terminal_writer().line(
-                f"\nNot recorded: {file}. Its tests have to exist, and to pass.", yellow=True
+                f"\nNot recorded: {file}. All its tests have to run and pass.", yellow=True
             )
 
     @pytest.hookimpl(trylast=True)
