@@ -8,10 +8,12 @@ import importlib
 import itertools
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from grampus.worker.warm_pool.import_watch import ImportWatch
+from grampus.worker.warm_pool.torch_generator import gives_random_seed
 
 numbers = itertools.count()
 
@@ -98,3 +100,16 @@ def test_ignores_libraries_but_not_modules_of_the_bundle(
     assert asked(bundle, "import watched_library", monkeypatch) == ""
     assert asked(bundle, "import watched_part", monkeypatch) == "getpid"
     assert sys.getprofile() is None
+
+
+def test_random_seeds_of_any_pytorch_generator_are_volatile(monkeypatch):
+    class Generator:
+        def seed(self): ...
+        def initial_seed(self): ...
+        def manual_seed(self, seed): ...
+
+    own = Generator()
+    assert not gives_random_seed(own.seed)
+    monkeypatch.setitem(sys.modules, "torch", SimpleNamespace(default_generator=Generator()))
+    calls = (own.seed, own.initial_seed, own.manual_seed, len)
+    assert [gives_random_seed(call) for call in calls] == [True, True, False, False]

@@ -24,7 +24,7 @@ from importlib.machinery import SourceFileLoader
 from types import CodeType, FrameType, ModuleType
 from typing import Any
 
-from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR
+from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR, gives_random_seed
 
 _VOLATILE: tuple[tuple[Any, str], ...] = (
     (os, "getpid getppid urandom"),
@@ -119,7 +119,9 @@ class ImportWatch:
             elif self._is_own(frame.f_code.co_filename, frame.f_globals.get("__name__")):
                 if clock := _named_clock(frame.f_code):
                     self._named = f"{clock} in {os.path.basename(frame.f_code.co_filename)}"
-        elif event == "c_call" and (called in _VOLATILE_CALLS or _is_random_draw(called)):
+        elif event == "c_call" and (
+            called in _VOLATILE_CALLS or _is_random_draw(called) or gives_random_seed(called)
+        ):
             self._record_call(frame, called.__name__)
 
     def _on_audit_event(self, event: str, args: tuple[Any, ...]) -> None:

@@ -37,6 +37,16 @@ class TorchGenerator:
             generator.seed()
 
 
+def gives_random_seed(called: Any) -> bool:
+    """Returns True for the methods of a PyTorch generator that choose or reveal a random seed."""
+    generator = _find_generator()
+    return (
+        generator is not None
+        and isinstance(getattr(called, "__self__", None), type(generator))
+        and called.__name__ in ("seed", "initial_seed")
+    )
+
+
 def _find_generator() -> Any:
     return getattr(sys.modules.get("torch"), "default_generator", None)
 
