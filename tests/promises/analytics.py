@@ -9,6 +9,7 @@ from pathlib import Path
 
 import httpx
 
+from tests.requirements import AIRFLOW_PYTHON
 from tests.waiting import until
 
 #: The ledger stores the bucket's URL. This one follows the servers' working directory, so each test
@@ -134,7 +135,7 @@ def provide_airflow(ground):
     """Puts `airflow-python` on the workers' PATH, so that the DAG names no path of this machine."""
     folder = Path(tempfile.mkdtemp(dir=ground.tmp))
     script = folder / "airflow-python"
-    script.write_text(f'#!/bin/sh\nexec "{os.environ["AIRFLOW_PYTHON"]}" "$@"\n')
+    script.write_text(f'#!/bin/sh\nexec "{AIRFLOW_PYTHON}" "$@"\n')
     script.chmod(0o755)
     ground.env["PATH"] += f"{os.pathsep}{folder}"
 

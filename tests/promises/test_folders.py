@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import datetime
 import json
-import os
 import tarfile
 from collections.abc import Iterator
+from contextlib import closing
 from fcntl import LOCK_EX, flock
 from pathlib import Path
 from tempfile import gettempdir
@@ -20,6 +20,8 @@ import pytest
 
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
+from grampus.storage.sqlite import Database
+from grampus.worker.link.hardware import site_of
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Ground, until
 from tests.promises.alerts import check_alerts
@@ -162,7 +164,7 @@ def test_the_folder_of_a_lone_node_opens_and_its_runs_go_on(release: str, tmp_pa
 
 
 @pytest.mark.peers
-@pytest.mark.skipif("AIRFLOW_PYTHON" not in os.environ, reason="run `make test-peers`")
+@pytest.mark.airflow
 def test_a_deployed_airflow_dag_runs_again(tmp_path):
     unpack(NEWEST, "node", tmp_path)
     ground = Ground(tmp_path, tmp_path / "node")
@@ -190,6 +192,15 @@ def site(tmp_path: Path, alone: None) -> Iterator[Site]:
         made.end()
 
 
+def adopt_worker(site):
+    """Makes this the machine on which the worker ran. Anywhere else, its folder counts as a clone
+    whose original may still be running. Workers before 0.2.0 didn't report their hardware."""
+    for file in site.folder.glob("[abc]/ledger/*/ledger.db"):
+        with closing(Database.open(file)) as ledger:
+            here = site_of(site.folder_of("w"))
+            ledger.execute("UPDATE session SET machine = ? WHERE machine LIKE '%@%'", (here,))
+
+
 @pytest.mark.raft
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Site) -> None:
@@ -197,6 +208,8 @@ def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Si
     port = site.folder / "port"
     listen_at(site, int(port.read_text()) if port.exists() else 8470)
     prepare(site)
+    if release not in WITHOUT_ANALYTICS:
+        adopt_worker(site)
     for name in "abc":
         site.launch(name)
     # With the servers, because a task whose time is over gets its last look only if it comes soon.
