@@ -4,8 +4,9 @@ import random
 
 import pytest
 
-from grampus.domain.airflow.requests import Declare, ReadStates, ReadXComs
+from grampus.domain.airflow.requests import Declare, FindRuns, ReadStates, ReadXComs
 from grampus.domain.airflow.tasks import airflow_task
+from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState, TaskState, Value
 from grampus.domain.validation.workflow import check_workflow
 from grampus.domain.worker_task import needed_definitions
@@ -20,7 +21,7 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.ledger.airflow.commands import DeclareEnding
-from grampus.ledger.airflow.queries import read_position, read_states, read_xcoms
+from grampus.ledger.airflow.queries import find_runs, read_position, read_states, read_xcoms
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs import commands as c
@@ -345,3 +346,72 @@ def test_a_run_ends_whatever_attempts_and_users_do(seed):
                 lengths={"return_value": rng.randrange(3)},
             )  # fmt: skip
     assert dag.run.state in ("SUCCEEDED", "FAILED", "CANCELLED"), dag.states()
+
+
+@pytest.mark.parametrize(
+    ("asked", "expected"),
+    [
+        ({}, "t3 t2 t1"),
+        ({"limit": 2}, "t3 t2"),
+        ({"at": 2}, "t2"),
+        ({"before": 3}, "t2 t1"),
+        ({"before": 3, "limit": 1}, "t2"),
+        ({"at": 2, "before": 2}, ""),
+        ({"run_id": "id1"}, "t1"),
+        ({"workflow": "other"}, ""),
+    ],
+)
+def test_runs_are_found_by_their_time_or_their_id(asked, expected):
+    dag = Dag(task("a"))
+    dag.db.execute("UPDATE run SET tick = 1, params = ?", (b'{"run_id":"id1"}',))
+    for tick in (3, 2):
+        dag.do(c.SubmitRun, f"t{tick}", "w", 1, b"{}", f"request {tick}", 0, tick)
+    found = find_runs(dag.queries(), FindRuns(**{"workflow": "w"} | asked), "r")
+    assert " ".join(f"t{each.tick}" for each in found) == expected
+
+
+def test_each_element_has_its_own_position_and_xcom():
+    dag = Dag(task("a", expand=Length("number", 2)), task("m", expand=Length("number", 3)))
+    for name in ("a.1", "m.0", "m.1"):
+        dag.end(name, xcom=f'"{name}"'.encode())
+    assert dag.xcoms("m") == {0: b'"m.0"', 1: b'"m.1"'}
+    found = [list(read_xcoms(dag.queries(), ReadXComs("r", "m", n))) for n in (-1, 0, 1, 2)]
+    assert found == [[], [0], [1], []]
+    at = read_position(dag.queries(), "r", element_index(1, 2))
+    assert (at.map_index, at.map_length, at.try_number, at.is_planned) == (2, 3, 1, False)
+
+
+def test_a_repeated_declaration_is_one_look_and_a_retry_forgets_the_looks():
+    dag = Dag(task("wait", poll=1000), task("other", poll=1000))
+
+    def looks(index):
+        return read_position(dag.queries(), "r", index).looks
+
+    dag.do(DeclareEnding, "r", "wait", 1, Declare("later"))
+    dag.end("wait", "later", due=dag.now + HOUR)
+    assert (looks(0), looks(1)) == (1, 0)
+    (late,) = dag.propose(DeclareEnding(0, "r", "wait", 1, Declare("success")))
+    assert isinstance(late, c.Refusal)
+    dag.end("other")
+    dag.do(CancelTask, "r", "wait", "ada")
+    dag.do(c.RetryRun, "r", "", "ada")
+    assert looks(0) == 0
+
+
+@pytest.mark.parametrize(
+    ("ending", "states"), [("success", "success success"), ("failed", "upstream_failed success")]
+)
+def test_an_indirect_setup_counts_for_every_rule_but_always(ending, states):
+    leaves = (
+        task(rule, "between", rule=rule, setups=("up",), empty=True)
+        for rule in ("all_done", "always")
+    )
+    dag = Dag(task("up", role="setup"), task("between", "up", empty=True), *leaves)
+    dag.end("up", ending)
+    assert f"{dag.states('all_done')} {dag.states('always')}" == states
+
+
+def test_expand_uses_the_length_of_its_own_key():
+    dag = Dag(task("a"), task("m", "a", expand=Length("xcom", task="a", key="files")))
+    dag.end("a", lengths={"return_value": 1, "files": 3})
+    assert list(dag.live) == ["m.0", "m.1", "m.2"]

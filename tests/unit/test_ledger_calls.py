@@ -7,11 +7,20 @@ import pytest
 
 import grampus
 from grampus import Cancelled, TaskFailed, task, workflow
-from grampus.domain.flow.calls import CLEANUP_MS, DRIVERS_PER_DEPTH, Call, Changes, NewCall
+from grampus.domain.flow.calls import (
+    CANCELLATION,
+    CLEANUP_MS,
+    DRIVERS_PER_DEPTH,
+    TIMER,
+    Call,
+    Changes,
+    NewCall,
+)
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState, TaskState
 from grampus.ledger.calls import handlers
 from grampus.ledger.calls.commands import AddCalls
+from grampus.ledger.calls.queries import list_calls, read_page
 from grampus.ledger.outputs.commands import ReleaseOutputs
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, DrainWorker, RetryRun
 from grampus.ledger.runs.flow_commands import CancelTask, SetTask
@@ -271,3 +280,132 @@ def test_a_timer_is_as_long_as_written_on_a_slow_machine(monkeypatch):
     slow = DynamicWorld(nap)
     slow.drive()
     assert slow.ledger.checksum() == expected.ledger.checksum()
+
+
+def timers(*delays):
+    return Changes(0, tuple(NewCall(Call(TIMER, "", 0), delay=delay) for delay in delays))
+
+
+def page(world, calls=0, outcomes=0):
+    return read_page(world.queries(), "top", world.driver().token, calls, outcomes)
+
+
+def test_timers_end_on_time_in_the_order_of_their_ends_and_only_for_their_run():
+    world = DynamicWorld(tidy)
+    world.submit("tidy", "other")
+    world.add(timers(1, 25), "other")
+    start = world.now
+    assert world.add(timers(30, 20, 10, 20)) == (0, start + 10)
+    world.now = start + 20
+    assert world.add(Changes(4)) == (3, start + 30)
+    assert [each.number for each in page(world).outcomes] == [2, 1, 3]
+    assert page(world).due == start + 30
+    assert world.value("SELECT count(end_order) FROM call WHERE run = 'other'") == 0
+    assert world.add(Changes(4, cancels=(0,))) == (4, None)
+    assert [each.state for each in page(world, 4, 2).outcomes] == ["SUCCEEDED", "CANCELLED"]
+
+
+def test_a_batch_that_overlaps_the_history_adds_only_its_new_calls():
+    world = DynamicWorld(tidy)
+    world.add(calls("step", TIMER))
+    world.add(calls(TIMER, "step", first=1))
+    assert [each.task for each in page(world).calls] == ["step", TIMER, "step"]
+    assert [each.task for each in page(world, 1).calls] == [TIMER, "step"]
+    assert read_page(world.queries(), "top", world.driver().token + 99, 0, 0) is None
+
+
+@pytest.mark.parametrize(("known", "expected"), [(0, [0, CANCELLATION]), (1, [CANCELLATION])])
+def test_a_cancellation_has_its_place_among_the_outcomes(known, expected):
+    world = DynamicWorld(tidy)
+    world.add(timers(0))
+    world.do(CancelRun(0, "top", "ann"))
+    assert [each.number for each in page(world, 1, known).outcomes] == expected
+
+
+@pytest.mark.parametrize("limit", ["MAX_CALLS", "MAX_OPEN_CALLS", "MAX_ELEMENTS"])
+def test_a_batch_may_reach_a_limit_but_not_cross_it(monkeypatch, limit):
+    monkeypatch.setattr(handlers, limit, 3)
+    world = DynamicWorld(tidy)
+    world.add(calls("step"))
+    assert "a run can" in world.add(calls(*["step"] * 3, first=1))
+    assert world.add(calls(*["step"] * 2, first=1)) == (0, None)
+
+
+def test_a_call_cannot_know_fewer_outcomes_than_the_one_before():
+    world = DynamicWorld(tidy)
+    world.add(timers(0))
+    informed, ignorant = (NewCall(Call(TIMER, "", known), delay=9) for known in (1, 0))
+    assert "out of order" in world.add(Changes(1, (informed, ignorant)))
+    world.add(Changes(1, (informed,)))
+    assert "out of order" in world.add(Changes(2, (ignorant,)))
+
+
+@pytest.mark.parametrize(
+    "params",
+    [{"data": b"[]"}, {"data": b"{}", "encoding": "pickle"}, {"data": b"{}", "blob": "a" * 64}],
+)
+def test_the_params_of_a_called_workflow_are_a_small_json_object(params):
+    world = DynamicWorld(parent, mapped)
+    call = NewCall(Call("mapped", "", 0), **params)
+    assert "must be a JSON object" in world.add(Changes(0, (call,)))
+
+
+def test_large_arguments_last_as_long_as_their_own_run():
+    world = DynamicWorld(tidy)
+    world.submit("tidy", "top2")
+    for run, hash in ("top", "a" * 64), ("top2", "b" * 64):
+        world.add(Changes(0, (NewCall(Call("step", "", 0), blob=hash),)), run)
+    world.end("top")
+    for each in [each for each in world.attempts.values() if each.run == "top"]:
+        world.report(each.session, each.n, AttemptState.CANCELLED)
+    assert world.value("SELECT count(*) FROM blob_ref WHERE owner GLOB 'top*'") == 2
+    world.do(DeleteRun(0, "top"))
+    assert world.value("SELECT group_concat(hash) FROM blob_ref WHERE owner GLOB 't*'") == "b" * 64
+
+
+@pytest.mark.parametrize(
+    ("first", "limit", "numbers"),
+    [(None, 2, [2, 3]), (None, 9, [0, 1, 2, 3]), (0, 2, [0, 1]), (3, 2, [3]), (4, 2, [])],
+)
+def test_calls_are_listed_from_a_number_on_or_from_the_end(first, limit, numbers):
+    world = DynamicWorld(tidy)
+    world.submit("tidy", "other")
+    world.add(timers(*[9] * 5), "other")
+    world.add(timers(*[9] * 4))
+    found, total = list_calls(world.queries(), "top", first, limit)
+    assert ([each.number for each in found], total) == (numbers, 4)
+
+
+@pytest.mark.parametrize(
+    ("second", "driver", "state", "reason"),
+    [
+        ("SUCCEEDED", "FAILED", "SUCCEEDED", ""),
+        (
+            "FAILED",
+            "SUCCEEDED",
+            "SUCCEEDED",
+            "1 of 2 calls succeeded; the workflow handled the rest",
+        ),
+        ("FAILED", "FAILED", "FAILED", "1 of 2 calls succeeded"),
+        ("TIMED_OUT", "FAILED", "FAILED", "1 of 2 calls succeeded"),
+    ],
+)
+def test_a_task_fails_only_if_the_function_did_not_handle_its_failed_calls(
+    second, driver, state, reason
+):
+    world = DynamicWorld(tidy)
+    world.add(calls("step", "step"))
+    function, *called = world.attempts.values()
+    for attempt, end in zip([*called, function], ["SUCCEEDED", second, driver], strict=True):
+        world.report(attempt.session, attempt.n, AttemptState(end))
+    found = world.queries().tasks("top")[1]
+    assert (world.state(), found.state, found.reason) == (driver, state, reason)
+
+
+def test_a_timer_that_a_retry_reopens_gets_its_whole_duration():
+    world = DynamicWorld(tidy)
+    world.add(timers(500))
+    world.report(world.session, world.driver().n, AttemptState.FAILED)
+    world.now += 9_000
+    world.retry("top")
+    assert page(world).due == world.now + 500

@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
-from grampus.domain.definition.origin import Checkout
+from grampus.domain.definition.origin import MAX_ANCESTORS, Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.backfills.commands import StartBackfill
 from grampus.ledger.commands import RaiseVersion
-from grampus.ledger.deployments import files_versions
+from grampus.ledger.deployments import files_versions, guards
 from grampus.ledger.deployments.commands import (
     Deployment,
     Outcome,
@@ -260,3 +260,44 @@ def test_trials_do_not_count_among_the_newest_versions_that_stay(monkeypatch):
     packed = pack_definition(Workflow("w", (Task("a", Shell("y")),)).content())
     site.do(SubmitTrial(1, "k3v9x2m4q7ab", "w", 2, packed, b"{}", "request", 0, 1))
     assert deploy_files(site, text, 3) == [1, 3, 4, 5]
+
+
+#: The commit `c`, which came after `a` and `b`.
+DEPLOYED = guards.Deployed(1, "c", 100, "b a")
+
+
+def commit(name, time, **fields):
+    checkout = Checkout(commit=name, committed_at=time)
+    return Deployment(source="s", checkout=checkout, members=[], files=[], **fields)
+
+
+@pytest.mark.parametrize(
+    ("deployment", "verdict", "earlier"),
+    [
+        (commit("d", 50, ancestors=("c", "x")), "newer", "c x b a"),
+        (commit("d", 101, ancestors=()), "newer", "c b a"),
+        (commit("d", 101), "newer", "c b a"),
+        (commit("c", 100, ancestors=()), "accepted", "b a"),
+        (commit("d", 100), "accepted", ""),
+        (commit("", None, ancestors=()), "accepted", ""),
+        (commit("d", 99), "older", ""),
+        (commit("d", 101, older=True), "older", ""),
+        (commit("b", 101, ancestors=("a",)), "older", "a"),
+        (commit("b", 101, ancestors=("a",), confirmed=True), "accepted", "a"),
+        (commit("d", 100, ancestors=("x",)), "unknown", "x"),
+        (commit("d", None, ancestors=()), "unknown", ""),
+    ],
+)
+def test_history_decides_before_time_which_commit_is_newer(deployment, verdict, earlier):
+    refusal = "".join(guards.check_age(deployment, DEPLOYED))
+    assert guards.is_newer(deployment, DEPLOYED) == (verdict == "newer")
+    assert ("is older than" in refusal) == (verdict == "older")
+    assert ("--unshallow" in refusal) == (verdict == "unknown")
+    assert guards.earlier_commits(deployment, DEPLOYED) == earlier
+
+
+def test_the_first_deployment_is_never_too_old_and_remembers_its_nearest_ancestors():
+    ancestors = tuple(map(str, range(MAX_ANCESTORS + 1)))
+    first = commit("d", 1, ancestors=ancestors)
+    assert list(guards.check_age(first, guards.Deployed())) == []
+    assert guards.earlier_commits(first, guards.Deployed()) == " ".join(ancestors[:-1])

@@ -9,9 +9,11 @@ import pytest
 
 from grampus.domain.resources.demand import Demand, WorkerSize
 from grampus.domain.workflow import Endpoint, PoolClaim, Resources, Service, Workflow
-from grampus.ledger.elastic.commands import ForgetWorker, SetLeaving, SetWorkerSize
+from grampus.ledger.elastic import handlers
+from grampus.ledger.elastic.commands import DeleteSessions, ForgetWorker, SetLeaving, SetWorkerSize
 from grampus.ledger.elastic.demand import read_demand
-from grampus.ledger.elastic.queries import list_vanished
+from grampus.ledger.elastic.queries import list_newest_workers, list_vanished
+from grampus.ledger.keys import reusable_tokens
 from grampus.ledger.keys.join_token_commands import (
     AdmitEphemeral,
     CreateReusableToken,
@@ -21,6 +23,7 @@ from grampus.ledger.keys.join_token_commands import (
 )
 from grampus.ledger.keys.join_tokens import worker_key
 from grampus.ledger.pools.commands import SetPool
+from grampus.ledger.quotas.commands import SetQuota
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
     DrainWorker,
@@ -270,3 +273,106 @@ def test_a_replica_does_not_keep_a_vanished_worker_listed(lease):
     assert read_demand(fleet.queries(), fleet.now)["spot"] == Demand(1)
     fleet.come("y")
     assert fleet.queries().workers()[1].endpoints == 1
+
+
+def waiting(fleet, count, **options):
+    """Returns the demand of so many tasks in the group `g`."""
+    tasks = tuple(task(f"t{n}", group="g", **options) for n in range(count))
+    fleet.do(ApplyWorkflow2(1, "w", 8, pack_definition(Workflow("w", tasks).content())))
+    fleet.submit("more", 2)
+    return read_demand(fleet.queries(), fleet.now)["g"]
+
+
+@pytest.mark.parametrize(
+    ("pattern", "slots", "gpus", "options", "expected"),
+    [
+        ("w*", 9, None, {"slots": 2}, 6),
+        ("w*", 0, None, {}, 0),
+        ("x*", 0, 0, {"slots": 2}, 12),
+        ("w*", None, 0, {}, 6),
+        ("w*", None, 2, {"resources": Resources(gpu=500)}, 4),
+        ("w*", None, 9, {"nodes": 2, "resources": Resources(gpu=2000)}, 4),
+        ("w*", 5, 9, {"resources": Resources(gpu=1000)}, 3),
+    ],
+)
+def test_demand_counts_only_what_the_quota_has_left(pattern, slots, gpus, options, expected):
+    fleet = Fleet(slots=2)
+    fleet.do(SetWorkerSize(1, "g", msgspec.json.encode(WorkerSize())))
+    fleet.do(OpenWorkerSession2(1, "x", "x", "m", "b", True, "spot", 2, "x", True, 8, 0, 0))
+    fleet.pending.append(WorkerConnected(fleet.session + 1, definitions=9))
+    fleet.turn()
+    assert fleet.states() == {"a": "RUNNING"}
+    fleet.do(SetQuota(1, pattern, slots, gpus, None))
+    assert waiting(fleet, 6, **options).slots == expected
+
+
+def test_a_worker_is_forgotten_after_it_has_been_gone_for_the_whole_time():
+    fleet = Fleet()
+    start = fleet.now
+    for name, ms, kept in (
+        ("x", 0, "x"),
+        ("y", FORGET_AFTER_MS - 1, "xy"),
+        ("z", FORGET_AFTER_MS, "yz"),
+    ):
+        fleet.join(name)
+        fleet.now = start + ms
+        asyncio.run(fleet.driver.check())
+        assert [name for name in "xyz" if worker_key(fleet.db, name)] == list(kept)
+
+
+def test_the_newest_worker_that_stays_shows_the_size_of_its_group():
+    fleet = Fleet()
+    old, new, leaving, silent = map(fleet.come, ("old", "new", "leaving", "silent"))
+    fleet.register("permanent")
+    fleet.do(SetLeaving(fleet.now, leaving, True))
+    fleet.db.execute("UPDATE session SET silent = 1 WHERE id = ?", (silent,))
+    fleet.do(SetWorkerSize(1, "other", b"{}"))
+    assert list_newest_workers(fleet.db) == [("spot", new, None)]
+    fleet.do(EndWorkerSession(fleet.now, new, "stopped"))
+    fleet.do(SetWorkerSize(1, "spot", b"{}"))
+    assert list_newest_workers(fleet.db) == [("spot", old, b"{}")]
+
+
+def test_the_oldest_sizes_make_room(monkeypatch):
+    monkeypatch.setattr(handlers, "MAX_SIZES", 2)
+    fleet = Fleet()
+    for at, group in enumerate("abac"):
+        fleet.do(SetWorkerSize(at, group, b"{}"))
+    assert fleet.db.query("SELECT grp FROM worker_size ORDER BY grp") == [("a",), ("c",)]
+
+
+def test_only_forgotten_sessions_without_attempts_are_deleted_and_never_the_newest():
+    fleet = Fleet()
+    sessions = [fleet.come(name) for name in ("worked", "unused", "present", "newest")]
+    fleet.end("a")
+    for session in (*sessions[:2], sessions[3]):
+        fleet.do(EndWorkerSession(fleet.now, session, "stopped"))
+    fleet.do(DeleteSessions(fleet.now, tuple(sessions)))
+    names = [name for (name,) in fleet.db.query("SELECT name FROM session ORDER BY id")]
+    assert names == ["w1", "worked", "present", "newest"]
+
+
+def test_a_draining_worker_learns_how_many_attempts_it_has_itself():
+    fleet = Fleet()
+    busy, idle = fleet.come("x"), fleet.come("y")
+    assert [asyncio.run(fleet.departures.drain(each)) for each in (busy, idle)] == [1, 0]
+    assert [each.name for each in fleet.queries().workers() if each.draining] == ["x", "y"]
+    fleet.end("a")
+    assert asyncio.run(fleet.departures.drain(busy)) == 0
+
+
+def test_only_reusable_tokens_have_a_limit_of_workers(monkeypatch):
+    monkeypatch.setattr(reusable_tokens, "MAX_WORKER_KEYS", 2)
+    fleet = Fleet()
+    assert (fleet.join("x"), fleet.join("y"), fleet.join("z").code) == ("spot", "spot", "too-many")
+    fleet.do(CreateToken(1, "once", "hash", "worker", "", 2**50))
+    answers = [fleet.do(UseToken(1, "once", "hash", "worker", name, name)) for name in "ab"]
+    assert [isinstance(each, Refusal) for each in answers] == [False, True]
+
+
+def test_a_worker_that_joins_again_as_a_permanent_one_is_not_forgotten():
+    fleet = Fleet()
+    fleet.join("x")
+    fleet.join("y")
+    fleet.do(UseToken(1, "t", "hash", "worker", "x", "key"))
+    assert list_vanished(fleet.db) == [("y", 0)]

@@ -18,6 +18,8 @@ from grampus.ledger.experiments.commands import (
 from grampus.ledger.experiments.queries import (
     list_curves,
     list_expired_curves,
+    measure_journal,
+    read_artifacts,
     read_changes,
     read_registry,
 )
@@ -103,3 +105,22 @@ def test_experiments_learn_of_a_lost_attempt_at_once_and_of_its_late_curves(mlfl
     jobs.finish(0, AttemptState.SUCCEEDED, summary=Summary({}, {"lr": "0.1"}))
     jobs.do(ChangeExperiments(0, change(1), listed=tuple((each.session, each.n) for each in lost)))
     assert len(list_curves(jobs.queries, Stage.REPORTED)) == 1
+
+
+@pytest.mark.parametrize(
+    ("path", "limit", "expected"),
+    [("1/a", 9, ["1/a/x", "1/a/y/z"]), ("1/a", 1, ["1/a/x"]), ("1/a0", 9, ["1/a0"]), ("2", 9, [])],
+)
+def test_a_path_names_a_file_or_a_folder_but_not_its_neighbors(path, limit, expected):
+    book = Jobs()
+    for each in ("1/a.txt", "1/a/x", "1/a/y/z", "1/a0", "1/ab/x"):
+        book.do(PutArtifact(0, each, 1, (A, B)))
+    assert [each.path for each in read_artifacts(book.queries, path, limit)] == expected
+
+
+def test_the_journal_is_measured_as_its_first_entry_and_the_rest():
+    book = Jobs()
+    assert measure_journal(book.queries) == (0, 0)
+    for n, size in enumerate((100, 3, 4), 1):
+        book.do(ChangeExperiments(0, Change(n, f"id{n}", size, (), b"")))
+    assert measure_journal(book.queries) == (100, 7)

@@ -5,8 +5,10 @@ import pytest
 from grampus.domain.workflow import Scaling, StepwiseUpdate
 from grampus.ledger.models.commands import DeleteModelVersion, RollBackModelAlias
 from grampus.ledger.services.commands import FollowLoad, RollBackService, ScaleService, StopService
+from grampus.ledger.services.plan import Replica
 from grampus.ledger.services.queries.scaling import list_scaled
 from grampus.ledger.services.queries.services import list_endpoints, list_model_users
+from grampus.ledger.services.scaling import choose_leaving
 from tests.unit.model_services_book import ModelServices
 from tests.unit.services_book import BROKEN, ServiceBook
 
@@ -148,3 +150,42 @@ def test_a_rollback_returns_to_a_version_that_only_a_sleeping_service_has_served
     models.set(1)
     models.settle()
     assert models.do(RollBackModelAlias(models.at, "m", "prod", None, None, "ann")) == (1, 3)
+
+
+def replica(run, version=1, **fields):
+    return Replica(run, version, **{"placed": True, "ready": True} | fields)
+
+
+A, B, C = map(replica, "abc")
+STARTING, WAITING = replica("s", ready=False), replica("w", ready=False, placed=False)
+#: The number wanted, the replicas, and those that are leaving before and afterwards.
+LEAVING = {
+    "the newest leave": (1, [A, B, C], "", "bc"),
+    "a starting one leaves before a ready one": (1, [STARTING, A], "", "s"),
+    "a waiting one goes first, and is up to the plan": (1, [WAITING, STARTING], "", ""),
+    "a stopping one holds no place": (1, [replica("x", stopping=True), A], "", ""),
+    "a draining one holds no place": (1, [replica("x", draining=True), A], "", ""),
+    "an unreachable one holds no place": (1, [replica("x", unreachable=True), A], "", ""),
+    "a leaving one stays so": (1, [A, B], "a", "a"),
+    "only as many return as are wanted": (2, [A, B, C], "bc", "c"),
+    "a ready one returns in place of a starting one": (1, [STARTING, A], "a", "s"),
+    "a starting one returns if it is wanted": (2, [A, STARTING], "s", ""),
+    "but not in place of another": (1, [replica("x", ready=False), STARTING], "s", "s"),
+    "each version has its own places": (1, [A, B, replica("x", 2), replica("y", 2)], "", "by"),
+    "so have outdated replicas": (1, [replica("x", outdated=True), A], "", ""),
+}
+
+
+@pytest.mark.parametrize("case", LEAVING)
+def test_which_replicas_leave(case):
+    wanted, replicas, before, after = LEAVING[case]
+    assert choose_leaving(wanted, replicas, set(before)) == set(after)
+
+
+@pytest.mark.parametrize(("least", "most", "expected"), [(0, 2, 2), (4, 5, 4), (1, 5, 3)])
+def test_new_bounds_apply_at_once(book, least, most, expected):
+    follow(book, 3)
+    book.apply(scaling=Scaling(min=least, max=most))
+    book.settle()
+    assert [each.replicas for each in list_scaled(book.queries, "web")] == [expected]
+    assert list_scaled(book.queries, "other") == []
