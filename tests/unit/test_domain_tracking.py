@@ -6,8 +6,8 @@ import math
 import msgspec
 
 from grampus.domain.tracking.metric_lines import MAX_NAMES, StreamReader, join_attempts
-from grampus.domain.tracking.summary import join_summaries, summarize
-from grampus.domain.training.outcome import Summary
+from grampus.domain.tracking.summary import find_omissions, join_summaries, summarize
+from grampus.domain.training.outcome import MAX_SUMMARY_NAME, MAX_SUMMARY_NAMES, Summary
 
 
 def lines(*points):
@@ -56,3 +56,32 @@ def test_extremes_carry_over_only_to_an_attempt_that_resumes():
     again = join_summaries([first, summarize(lines((0, 4), (1, 3)))]).metrics["loss"]
     assert (resumed.last, resumed.least, resumed.greatest) == (3, 1, 9)
     assert (again.last, again.least, again.greatest) == (3, 3, 4)
+
+
+def read(*objects):
+    reader = StreamReader()
+    summary = summarize([x if isinstance(x, str) else json.dumps(x) for x in objects], reader)
+    return reader, summary
+
+
+def test_a_warning_lasts_until_the_same_text_is_withdrawn():
+    reader, summary = read(*({"warning": text} for text in "abca"), {"withdrawn_warning": "b"})
+    assert (list(reader.warnings), list(find_omissions(reader, summary))) == (["a", "c"], [])
+
+
+def test_only_real_losses_are_reported():
+    harmless = "", "{}", {"loss": None, "system/cpu": 1, "x" * MAX_SUMMARY_NAME: 1}
+    assert list(find_omissions(*read(*harmless))) == []
+    long = "x" * (MAX_SUMMARY_NAME + 1)
+    lost = "noise", "[1]", dict.fromkeys("abcde", "high"), {"params": {long: 1}}
+    skipped, no_curve, no_column = find_omissions(*read(*harmless, *lost))
+    assert skipped.startswith("skipped 2 of the lines")
+    assert no_curve.startswith("has no curve for a, b, c and 2 more:")
+    assert no_column.startswith(f"the comparison table lacks {long[:-1]}:")
+
+
+def test_the_metrics_of_parts_do_not_crowd_out_the_result():
+    parts = [f"trial-{n}/loss" for n in range(MAX_SUMMARY_NAMES)]
+    reader, summary = read(dict.fromkeys(parts, 1), {"best": 1})
+    assert list(summary.metrics) == [*parts[:-1], "best"]
+    assert f"lacks {parts[-1]}:" in next(find_omissions(reader, summary))
