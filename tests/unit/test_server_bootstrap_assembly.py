@@ -101,3 +101,28 @@ def test_bad_options(tmp_path, peers, secret, message):
     (tmp_path / "default").write_text(secret)
     with pytest.raises(UsageError, match=message):
         read_peer_options(peers, tmp_path / "default", tmp_path, 8470)
+
+
+def peers_of(kinds):
+    """A survey of peers that are e(mpty), m(embers), n(ew), f(oreign), s(ilent) or r(ejecting)."""
+    said = {kind[0]: answers("")[kind] for kind in ("empty", "foreign", "silent", "rejects")}
+    said |= {"m": Standing("", b"", "x", (1, 2, 3)), "n": Standing("", b"", "x", (1,))}
+    return {f"p{number}": said[kind] for number, kind in enumerate(kinds)}
+
+
+@pytest.mark.parametrize(
+    ("kinds", "advice"),
+    [("mm", ""), ("ms", ""), ("ne", ""), ("me", "2 of 3"), ("mme", "2 of 4"), ("mmme", "")],
+)
+def test_recovery_is_advised_once_half_of_the_servers_are_empty(kinds, advice):
+    assert rules.lost_majority_advice(peers_of(kinds)).partition(" servers")[0] == advice
+
+
+@pytest.mark.parametrize(("last", "is_majority"), [("s", False), ("m", False), ("f", True)])
+def test_half_of_the_peers_do_not_make_a_folder_foreign(last, is_majority):
+    assert bool(rules.foreign_folder_refusal("x", peers_of("ff" + last))) is is_majority
+
+
+@pytest.mark.parametrize(("kinds", "step"), [("rrs", rules.Wait), ("rrr", rules.GiveUp)])
+def test_half_of_the_peers_do_not_prove_a_secret_wrong(kinds, step):
+    assert isinstance(rules.decide("a", peers_of(kinds), None), step)

@@ -11,6 +11,7 @@ from grampus.errors import NotFound, Refused
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, PutBlob
 from grampus.scheduler.workers.blob_handler import BlobHandler
+from grampus.storage import blob_checks
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.blob_uploads import BlobFiles
 from grampus.system.disk_space import RESERVE_BYTES
@@ -90,3 +91,37 @@ def test_every_writer_stops_at_the_reserve(tmp_path, monkeypatch, writer):
     disk.f_bavail += 1
     WRITERS[writer](store)
     assert store.size(HASH) == len(DATA)
+
+
+def status(**changes):
+    return SimpleNamespace(**{"st_ino": 1, "st_size": 2, "st_ctime_ns": 3} | changes)
+
+
+@pytest.mark.parametrize("field", ["st_ino", "st_size", "st_ctime_ns"])
+def test_a_check_ends_with_any_change_of_the_file(field):
+    checks, changed = blob_checks.BlobChecks(), status(**{field: 9})
+    checks.add("a", status())
+    checks.carry_over("a", changed, changed)
+    assert checks.holds("a", status())
+    assert not checks.holds("a", changed)
+    assert not checks.holds("b", status())
+
+
+def test_using_a_blob_does_not_prolong_its_check(monkeypatch):
+    clock = SimpleNamespace(now=0, monotonic=lambda: clock.now)
+    monkeypatch.setattr(blob_checks, "time", clock)
+    checks, used = blob_checks.BlobChecks(), status(st_ctime_ns=9)
+    checks.add("a", status())
+    clock.now = blob_checks.VALID_S - 1
+    checks.carry_over("a", status(), used)
+    assert checks.holds("a", used)
+    clock.now += 1
+    assert not checks.holds("a", used)
+
+
+def test_the_oldest_check_is_forgotten(monkeypatch):
+    monkeypatch.setattr(blob_checks, "_MAX_REMEMBERED", 2)
+    checks = blob_checks.BlobChecks()
+    for hash in "abac":
+        checks.add(hash, status())
+    assert [hash for hash in "abc" if checks.holds(hash, status())] == ["a", "c"]
