@@ -81,3 +81,19 @@ def test_a_long_name_keeps_its_suffix():
     one, other = with_suffix("x" * 63), with_suffix("x" * 63)
     assert one != other
     assert len(one) == 63
+
+
+@pytest.mark.parametrize(
+    ("ephemeral", "rejected"), [(True, MAX_REJECTED_MS - 1), (False, MAX_REJECTED_MS)]
+)
+def test_other_rejections_do_not_make_a_worker_give_up(ephemeral, rejected):
+    worker = Worker(drained=[True], rejected=rejected)
+    assert asyncio.run(Departure(ephemeral=ephemeral, idle_ms=1).wait(worker)) is None
+
+
+def test_without_a_drain_sigterm_stops_at_once_and_the_stop_is_not_interrupted():
+    plan = Departure(idle_ms=1)
+    asyncio.run(plan.wait(Worker(drained=[True])))
+    assert not plan.on_signal(signal.SIGTERM)
+    plan.is_stopping = True
+    assert plan.on_signal(signal.SIGINT)

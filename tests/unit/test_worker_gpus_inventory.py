@@ -118,3 +118,26 @@ def test_a_setting_decides_which_gpus_are_foreign(in_use, foreign):
     inventory = GpuInventory("all", {}, "w1", in_use)
     inventory.update(Reading((cached, Device(1, "GPU-bb", "H100", 100, 50))), ())
     assert [gpu.state for gpu in inventory.gpus].count("foreign") == foreign
+
+
+def test_an_announced_fault_stays_with_its_gpu():
+    inventory = read("all", [A, Device(1, "GPU-bb", "H100", 100, event="Xid 48")], [A, B])
+    problem = "the driver reported Xid 48; check the GPU, then restart the worker"
+    assert states(inventory) == [("GPU-aa", "ok"), ("GPU-bb", problem)]
+
+
+def test_no_gpu_works_without_cuda():
+    broken = Reading((A, B), cuda=Cuda(problem="mismatch"))
+    assert states(read("all", broken)) == [("GPU-aa", "mismatch"), ("GPU-bb", "mismatch")]
+
+
+@pytest.mark.parametrize(
+    ("memory", "used", "state"), [(100, 24, "ok"), (100, 25, "foreign"), (0, 25, "ok")]
+)
+def test_a_quarter_of_the_memory_makes_a_gpu_foreign(memory, used, state):
+    assert read("all", [Device(0, "GPU-aa", "H100", memory, used)]).gpus[0].state == state
+
+
+def test_the_numbers_of_cuda_count_only_if_it_sees_all_gpus():
+    partly = Reading((A, B), cuda=Cuda(("GPU-bb",)))
+    assert states(read("all", partly, environ={"CUDA_VISIBLE_DEVICES": "1"})) == [("GPU-bb", "ok")]

@@ -58,3 +58,54 @@ def test_a_port_opens_only_through_the_task_that_it_belongs_to(open_port, relay,
 def test_an_attempt_of_an_earlier_session_is_not_taken_for_one_with_its_number(open_port):
     with pytest.raises(NotFound):
         open_port(1, SHIMS[1], SESSION - 1)
+
+
+@pytest.fixture
+def worker(monkeypatch, relay):
+    monkeypatch.setattr(visits, "Listener", Listener)
+    staged = Mock(get=lambda n: SimpleNamespace(slot=n, shim=1001))
+    staged.running.return_value = [SimpleNamespace(n=1)]
+    worker = visits.Visits(staged, relay, lambda: SESSION)
+    worker._now = lambda: 100 + visits.UNUSED_S
+    return worker
+
+
+@pytest.mark.parametrize(
+    ("n", "used_at", "is_known", "stays"),
+    [(1, 100, True, True), (1, 99, True, False), (2, 100, True, False), (1, 100, False, False)],
+)
+def test_a_port_closes_with_its_task_its_listener_or_its_last_use(
+    worker, relay, n, used_at, is_known, stays
+):
+    worker._ports["s"] = visits._Port(n, SimpleNamespace(is_known=is_known), used_at)
+    worker._check()
+    assert ("s" in worker._ports, relay.remove.called) == (stays, not stays)
+
+
+def test_a_command_stops_with_its_task_and_is_forgotten_once_unused_and_reaped(worker):
+    commands = {
+        "running": Mock(n=1, used_at=100),
+        "ended": Mock(n=2, used_at=100),
+        "unused": Mock(n=1, used_at=99),
+        "dying": Mock(n=1, used_at=99, release=lambda: False),
+    }
+    worker._commands = dict(commands)
+    worker._check()
+    assert [name for name, each in commands.items() if each.stop.called] == ["ended"]
+    assert list(worker._commands) == ["running", "ended", "dying"]
+
+
+def test_the_ports_are_limited_but_an_open_one_can_be_renewed(worker, monkeypatch):
+    monkeypatch.setattr(visits, "MAX_PORTS", 2)
+
+    def ask(secret):
+        asyncio.run(worker.answer(OpenPort(session=SESSION, n=1, port=1001, secret=secret)))
+
+    ask("a")
+    ask("b")
+    with pytest.raises(Refused, match="already has 2 open ports"):
+        ask("c")
+    worker._now = lambda: 1000
+    ask("b")
+    worker._check()
+    assert list(worker._ports) == ["b"]

@@ -10,7 +10,7 @@ from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import PidNamespace
 from grampus.worker.process.event_loop import EventLoop
 from grampus.worker.process.slot import Slot
-from grampus.worker.process.warden_messages import Launch, WarmModule
+from grampus.worker.process.warden_messages import Launch, WarmLibraries, WarmModule
 from grampus.worker.warm_pool import pool as module
 from grampus.worker.warm_pool.demand import DECLINE_PERIOD_MS, IDLE_TIMEOUT_MS, ModuleKey
 from grampus.worker.warm_pool.forkserver import IMPORT_TIMEOUT_MS, ForkServer, WarmSlot
@@ -158,3 +158,59 @@ def test_ends_a_fork_server_while_one_of_its_idle_shims_is_dying() -> None:
     assert sorted(pool._free_numbers) == [2, 3, 9]
     for _, theirs in pairs:
         theirs.close()
+
+
+def with_libraries(*imports, is_shared=True):
+    libraries = WarmLibraries(imports, "/b", is_shared)
+    return Launch(1, ["x"], {}, "/", None, 0, "r/t.1", libraries=libraries, cold_reason="new")
+
+
+def test_shared_libraries_get_a_fork_server_at_once_within_a_limit_of_their_own(clock):
+    pool = Quiet()
+    for number in range(MAX_FORK_SERVERS):
+        want(pool, f"m{number}")
+        want(pool, f"m{number}")
+    pool.acquire(with_libraries("rare", is_shared=False), HOME)
+    for number in range(MAX_FORK_SERVERS + 1):
+        pool.acquire(with_libraries(f"lib{number}"), HOME)
+    expected = [f"+{module.LIBRARIES}lib{number}" for number in range(MAX_FORK_SERVERS)]
+    assert end(pool)[MAX_FORK_SERVERS:] == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "waits"),
+    [({}, True), ({"idle": [HOME]}, False), ({"has_old_mounts": True}, False),
+     ({"deadline": None}, False)],
+)  # fmt: skip
+def test_only_an_airflow_task_waits_and_only_for_a_slot_that_is_coming(clock, changes, waits):
+    pool, launch = Quiet(), with_libraries(module.AIRFLOW)
+    assert not pool.should_wait(with_libraries("pandas"))
+    assert pool.should_wait(launch)
+    [server] = pool._servers.values()
+    for name, value in changes.items():
+        setattr(server, name, value)
+    assert pool.should_wait(launch) == waits
+    pool.close()
+    assert not pool.should_wait(launch)
+
+
+def test_an_airflow_task_starts_cold_after_its_import_has_failed(clock):
+    pool, launch = Quiet(), with_libraries(module.AIRFLOW)
+    assert pool.should_wait(launch)
+    assert pool.explain_cold_start(launch, HOME) == "new"
+    clock[0] += module.AIRFLOW_IMPORT_MS
+    pool.check_timeouts()
+    assert not pool.should_wait(launch)
+    assert pool.explain_cold_start(launch, HOME) == "its import is too slow"
+
+
+def test_the_fork_server_of_airflow_stays_longer(clock):
+    pool = Quiet()
+    for name in (module.AIRFLOW, "pandas"):
+        pool.acquire(with_libraries(name), HOME)
+    for server in pool._servers.values():
+        server.ready, server.deadline = True, None
+    for step, left in ((module.AIRFLOW_IDLE_MS - 1, 1), (1, 0)):
+        clock[0] += step
+        pool.check_timeouts()
+        assert len(pool._servers) == left
