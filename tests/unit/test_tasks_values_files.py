@@ -27,12 +27,13 @@ from grampus.domain.workflow import Python, Task
 from grampus.scheduler.work.result_list import trailer_of_json
 from grampus.sdk.local_run.results import passed_on
 from grampus.system import disk_space
+from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks import secret_values
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.output import MalformedOutput, read_output
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.spec import Spec
-from grampus.tasks.values import room
+from grampus.tasks.values import carried_files, room
 from grampus.tasks.values.pickler import refuse_lazy
 from grampus.tasks.values.preview import preview_of
 from grampus.tasks.values.reading import ResultReader
@@ -301,3 +302,65 @@ def test_a_temporary_folder_of_another_machine_is_a_warning(store, capsys):
     load(path)
     (warning,) = capsys.readouterr().err.splitlines()
     assert f"the path {folder}, which doesn't exist here" in warning
+
+
+def test_a_relative_path_into_the_bundle_stays_a_plain_path(store):
+    Path("shipped").write_text("x")
+    os.utime("shipped", ns=(UNMODIFIED_MTIME_NS, UNMODIFIED_MTIME_NS))
+    relative, absolute = load(store([Path("shipped"), Path("shipped").absolute()]))
+    assert relative == Path("shipped")
+    assert absolute.parts[-4:] == ("reader", "input.0", "own", "shipped")
+
+
+def test_the_number_of_files_in_a_result_is_limited(store, monkeypatch):
+    monkeypatch.setattr(carried_files, "MAX_KEPT_FILES", 2)
+    Path("out").mkdir()
+    Path("out/a").touch()
+    Path("out/b").touch()
+    store(Path("out"))
+    Path("out/c").touch()
+    with pytest.raises(TaskFailure, match="a result can have 2 files"):
+        store(Path("out"))
+
+
+@pytest.mark.parametrize("later", ["x", "xxx"])
+def test_a_file_whose_size_changes_is_refused(tmp_path, later):
+    (path := tmp_path / "log").write_text("xx")
+    files = carried_files.CarriedFiles({str(tmp_path): carried_files.OWN}, bool)
+    files.add(path)
+    path.write_text(later)
+    with pytest.raises(TaskFailure, match="still writing"):
+        list(files.archive()[1])
+
+
+def test_unpacking_a_folder_leaves_out_similar_names(tmp_path):
+    files = carried_files.CarriedFiles({str(tmp_path): carried_files.OWN}, bool)
+    for name in ("a", "a-1", "a0"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "part").write_text(name)
+        files.add(tmp_path / name)
+    archive = carried_files.Archive(bytearray().join(files.archive()[1]))
+    archive.unpack("own/a")
+    assert [each.read_text() for each in archive.folder.rglob("part")] == ["a"]
+
+
+@pytest.mark.parametrize(
+    ("size", "is_attempt", "waits"), [(999, True, True), (1000, True, False), (999, False, False)]
+)
+def test_only_an_attempt_waits_for_room_and_not_forever(monkeypatch, size, is_attempt, waits):
+    hours = []
+    clock = SimpleNamespace(monotonic=lambda: 3600 * len(hours), sleep=hours.append)
+    monkeypatch.setattr(room, "time", clock)
+    monkeypatch.setattr(room, "has_room", lambda *_: len(hours) > 100)
+    monkeypatch.setattr(room, "disk_bytes", lambda _: (1000, 0))
+    monkeypatch.setattr(room, "os", SimpleNamespace(environ=["GRAMPUS_ATTEMPT"] * is_attempt))
+    with pytest.raises(TaskFailure, match="no room for its input") as failure:
+        room.wait_for_room("/", size, "its input")
+    assert (len(hours), failure.value.names) == (24 * waits, (OUTPUT_NOT_KEPT,))
+
+
+def test_a_preview_has_limits():
+    assert len(preview_of(np.zeros((1, 51))).columns) == 50
+    assert preview_of(np.array(["x" * 60, "x" * 61])).rows == (("x" * 60,), ("x" * 59 + "…",))
+    assert len(preview_of(np.full((20, 50), "x" * 60)).rows) == 3
+    assert preview_of([0] * 21).text == f"[{'0, ' * 20}…]"
