@@ -1,0 +1,90 @@
+"""The schedule, priorities and deciding tasks of a parsed DAG. Airflow is imitated."""
+
+from datetime import timedelta
+from types import SimpleNamespace
+from unittest.mock import MagicMock, Mock
+
+import pytest
+
+from grampus.domain.airflow.dates import to_datetime
+from grampus.domain.airflow.facts import DagFacts, Timetable
+from tests.unit.private_imports import import_with
+
+HOUR = 3_600_000
+IMPORTS = (
+    "airflow.sdk", "airflow.sdk.configuration", "airflow.sdk.exceptions",
+    "airflow.serialization.encoders", "airflow.timetables.base", "grampus.tasks.airflow.parsing",
+)  # fmt: skip
+describing = import_with("grampus.tasks.airflow.describing", dict.fromkeys(IMPORTS, MagicMock()))
+describing.coerce_to_core_timetable = lambda timetable: timetable
+
+
+def described(first=1, catchup=False, end=None, module="airflow.sdk.x", **fields):
+    """Returns the facts at 10:00 of a DAG whose first tick is at the hour `first`."""
+    info = SimpleNamespace(run_after=to_datetime(first * HOUR))
+    fields |= {"__module__": module, "next_dagrun_info": lambda *_, **__: info}
+    timetable = type("DeltaTriggerTimetable", (), fields)()
+    dag = Mock(timetable=timetable, tasks=[], catchup=catchup, end_date=end and to_datetime(end))
+    return describing._with_schedule(DagFacts("d", ()), dag, 10 * HOUR)
+
+
+@pytest.mark.parametrize(
+    ("first", "catchup", "phase", "start"),
+    [
+        (5, False, 0, None),
+        (5, True, HOUR, None),
+        (10, False, 0, None),
+        (11, False, 3 * HOUR, 11 * HOUR),
+    ],
+)
+def test_a_past_start_date_counts_only_with_catchup(first, catchup, phase, start):
+    facts = described(first, catchup, _delta=timedelta(hours=4))
+    assert facts.timetable == Timetable(every=4 * HOUR, phase=phase, interval=None)
+    assert facts.start == start
+
+
+@pytest.mark.parametrize(("interval", "last"), [(None, 24), (timedelta(0), 20)])
+def test_the_end_date_limits_the_start_of_the_last_interval(interval, last):
+    assert (
+        described(end=20 * HOUR, _delta=timedelta(hours=4), _interval=interval).end == last * HOUR
+    )
+
+
+@pytest.mark.parametrize(("hours", "tz"), [(0, "UTC"), (2, "Etc/GMT-2"), (-5, "Etc/GMT+5")])
+def test_a_fixed_offset_becomes_a_time_zone(hours, tz):
+    facts = described(_expression="0  6 ? * *", _timezone=SimpleNamespace(offset=3600 * hours))
+    assert facts.timetable == Timetable("0 6 * * *", tz=tz, interval=None)
+
+
+@pytest.mark.parametrize(
+    ("fields", "text"),
+    [
+        ({"module": "mine", "_delta": timedelta(hours=1)}, "the timetable"),
+        ({"_delta": "a month"}, "relativedelta"),
+        ({"_expression": "0 0 0 * * *", "_timezone": "UTC"}, "the schedule"),
+    ],
+)
+def test_other_schedules_are_refused(fields, text):
+    facts = described(**fields)
+    assert (facts.timetable, text in facts.findings[0].text) == (None, True)
+
+
+@pytest.mark.parametrize(
+    ("rule", "expected"), [("absolute", 1), ("upstream", 3), ("downstream", 5)]
+)
+def test_the_priority_adds_up_by_the_weight_rule(rule, expected):
+    task = Mock(task_id="b", weight_rule=rule)
+    task.get_flat_relative_ids = lambda upstream: {"a"} if upstream else {"c", "plain"}
+    assert describing._priority(task, {"a": 2, "b": 1, "c": 4}) == expected
+
+
+@pytest.mark.parametrize(
+    ("is_teardown", "fails_run", "expected"),
+    [(False, False, {"last"}), (True, False, {"work"}), (True, True, {"last"})],
+)
+def test_a_teardown_decides_the_run_only_if_it_asks_to(is_teardown, fails_run, expected):
+    last = Mock(task_id="last", is_teardown=is_teardown, downstream_list=[])
+    last.on_failure_fail_dagrun = fails_run
+    work = Mock(task_id="work", is_teardown=False, downstream_list=[last])
+    assert describing.deciding_tasks(Mock(tasks=[work, last])) == expected
+    assert describing.deciding_tasks(Mock(tasks=[last], leaves=[last])) == {"last"}

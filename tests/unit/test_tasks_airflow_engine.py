@@ -1,0 +1,141 @@
+"""How the attempt of an Airflow task asks the servers, and how it reports its outcome."""
+
+import json
+from contextlib import nullcontext
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import msgspec
+import pytest
+
+from grampus import errors
+from grampus.domain.airflow.requests import Declare
+from grampus.tasks.airflow import library
+from grampus.tasks.airflow.engine import cluster, driver
+from grampus.tasks.airflow.engine.attempt import Outcome
+from grampus.tasks.failure import NotYet, TaskFailure
+from grampus.tasks.output import SHELL_LIMIT
+
+SECRET = "k3Zq-81xw-Pm4t-77ab"
+
+
+@pytest.fixture
+def request_(monkeypatch):
+    """Stands for the servers. Each pause takes 100 seconds."""
+    request, pauses = Mock(return_value=Mock(content=b"null")), []
+    clock = SimpleNamespace(monotonic=lambda: 100 * len(pauses), sleep=pauses.append)
+    monkeypatch.setattr(cluster, "time", clock)
+    monkeypatch.setattr(cluster, "attempt_addresses", lambda environ: ["a server"])
+    monkeypatch.setattr(cluster, "Transport", lambda *_: Mock(request=request))
+    return request
+
+
+@pytest.fixture
+def attempt(monkeypatch, tmp_path, request_):
+    """Runs an operator. Its output passes through no filter."""
+    with open(tmp_path / "texts", "wb") as texts:
+        monkeypatch.setattr(
+            driver.MaskedOutput, "_start", lambda self: setattr(self, "_texts", texts.fileno())
+        )
+        monkeypatch.setattr(driver, "ending_after_term", nullcontext)
+        monkeypatch.setenv("GRAMPUS_OUTPUT", str(tmp_path / "output"))
+
+        def run(operator):
+            monkeypatch.setattr(driver, "import_module", lambda name: Mock(run=operator))
+            return driver.run_attempt(Mock(run="r", seen=""))
+
+        yield run
+
+
+def declared(request):
+    bodies = [call.kwargs["content"] for call in request.call_args_list]
+    return [msgspec.json.decode(each, type=Declare) for each in bodies if b"Declare" in each]
+
+
+@pytest.mark.parametrize(
+    ("kind", "tries"),
+    [
+        *((kind, 11) for kind in ("Overloaded", "NotLeader", "Lagging", "NoQuorum")),
+        *((kind, 1) for kind in ("Forbidden", "NotFound", "TooLarge", "Unauthorized")),
+    ],
+)
+def test_only_an_outage_is_waited_for_and_not_forever(request_, kind, tries):
+    error = getattr(errors, kind)
+    request_.side_effect = [error.__new__(error)] * 20
+    with pytest.raises(TaskFailure):
+        cluster.Cluster("r", Mock()).states()
+    assert request_.call_count == tries
+
+
+def test_a_result_that_a_user_has_set_is_the_return_value(request_):
+    request_.return_value.content = b'{"0": {"k": 1}, "1": 0, "2": null}'
+    assert cluster.Cluster("r", Mock()).xcoms("t") == {0: {"k": 1}, 1: {"return_value": 0}}
+
+
+@pytest.mark.parametrize(
+    ("outcome", "expected"),
+    [
+        (Outcome("success"), []),
+        (Outcome("success", skips=("b",)), [Declare("success", skips=("b",))]),
+        (Outcome("success", lengths={"k": 0}), [Declare("success", lengths={"k": 0})]),
+        (Outcome("skipped", "x" * 1001), [Declare("skipped", "x" * 1000)]),
+    ],
+)
+def test_only_a_plain_success_is_not_declared(attempt, request_, outcome, expected):
+    assert attempt(lambda _: msgspec.structs.replace(outcome, xcom={"k": 1})) == b'{"k":1}'
+    assert declared(request_) == expected
+
+
+def test_a_sensor_declares_its_next_look(attempt, request_):
+    with pytest.raises(NotYet, match="no file"):
+        attempt(lambda _: Outcome("later", "no file", due=5, saved="s"))
+    assert declared(request_) == [Declare("later", "no file", due=5, saved="s")]
+
+
+@pytest.mark.parametrize(("size", "is_kept"), [(SHELL_LIMIT, True), (SHELL_LIMIT + 1, False)])
+def test_a_failed_task_keeps_its_xcoms_up_to_a_limit(attempt, tmp_path, size, is_kept):
+    with pytest.raises(TaskFailure, match="the operator failed"):
+        attempt(lambda _: Outcome("failed", xcom={"k": "x" * (size - len('{"k":""}'))}))
+    assert (tmp_path / "output").exists() == is_kept
+
+
+def crash():
+    raise ValueError(SECRET)
+
+
+@pytest.mark.parametrize(
+    ("end", "text"),
+    [
+        (lambda: Outcome("success", xcom={"k": SECRET}), "a secret from the variable v"),
+        (lambda: Outcome("failed", f"wrong: {SECRET}"), "wrong: "),
+        (crash, "ValueError"),
+    ],
+    ids=["XCom", "reason", "exception"],
+)
+def test_a_fetched_secret_does_not_leave_the_attempt(attempt, request_, end, text):
+    request_.return_value.content = json.dumps({"value": "v", "secrets": [SECRET]}).encode()
+    with pytest.raises(TaskFailure, match=text) as failed:
+        attempt(lambda task: task.cluster.variable("v") and end())
+    assert SECRET not in f"{failed.value} {declared(request_)}"
+
+
+def test_a_text_that_the_task_has_masked_may_be_an_xcom(attempt):
+    result = attempt(
+        lambda task: task.cluster.mask(SECRET) or Outcome("success", "", {"k": SECRET})
+    )
+    assert json.loads(result) == {"k": SECRET}
+
+
+@pytest.mark.parametrize(
+    ("version", "accepts", "refusal"),
+    [
+        ("3.3.9", False, None),
+        ("3.30.0", False, "untested_version"),
+        ("3.30.0", True, None),
+        ("2.11.0", True, "written for Airflow 2"),
+    ],
+)
+def test_which_versions_of_airflow_may_run(monkeypatch, version, accepts, refusal):
+    monkeypatch.setattr(library, "_version", lambda: version)
+    with pytest.raises(TaskFailure, match=refusal) if refusal else nullcontext():
+        library.check_version(accepts)
