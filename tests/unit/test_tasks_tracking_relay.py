@@ -1,0 +1,269 @@
+"""What gets from MLflow's client in a task to the cluster, and what the task keeps."""
+
+import io
+import json
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from grampus.domain.tracking.metric_lines import StreamReader
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, KEY_HEADER
+from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
+from grampus.tasks.tracking.relay import outbox, servers
+from grampus.tasks.tracking.relay.requests import TaskRelay
+
+API, SECRET = "/api/2.0/mlflow/", "k3Zq-81xw-Pm4t-77ab"
+OWN = {"grampus.run": "r", "grampus.task": "t", "grampus.workflow": "w"}
+
+
+def error(status, code="CODE"):
+    return MlflowError(status, code, "no")
+
+
+def items(count):
+    return [{"key": f"k{n}"} for n in range(count)]
+
+
+def new_outbox(**answers):
+    ask, warnings = Mock(**answers), []
+    return outbox.Outbox(Mock(ask=ask), warnings.append), ask, warnings
+
+
+def test_batches_stay_within_the_limits_of_mlflow():
+    box, ask, _ = new_outbox()
+    box.add("a", {"params": items(101), "tags": items(51), "metrics": items(901)})
+    box.add("b", {"params": items(1) * 2})
+    box.flush()
+    box.flush()
+    sent = [call.args[2] for call in ask.call_args_list]
+    assert [(x["run_id"], len(x["params"]), len(x["tags"]), len(x["metrics"])) for x in sent] == [
+        ("a", 50, 50, 900), ("a", 50, 1, 1), ("a", 1, 0, 0), ("b", 1, 0, 0),
+    ]  # fmt: skip
+    assert box.count == 0
+
+
+def test_values_wait_for_a_server_up_to_a_limit(monkeypatch):
+    monkeypatch.setattr(outbox, "MAX_HELD", 3)
+    box, ask, warnings = new_outbox(side_effect=[error(503), {}])
+    box.add("a", {"metrics": items(2), "tags": items(1)})
+    with pytest.raises(MlflowError):
+        box.flush()
+    box.add("a", {"metrics": items(1)})
+    box.flush()
+    assert (ask.call_args.args[2]["metrics"], len(warnings)) == (items(2), 1)
+
+
+def test_what_is_added_while_a_batch_is_sent_is_not_lost():
+    box, ask, _ = new_outbox()
+    ask.side_effect = lambda *_: box.add("a", {"tags": [{"key": "late"}]})
+    box.add("a", {"tags": items(1)})
+    box.flush()
+    box.flush()
+    assert [call.args[2]["tags"] for call in ask.call_args_list] == [items(1), [{"key": "late"}]]
+
+
+def test_a_refused_name_does_not_cost_the_others():
+    box, ask, warnings = new_outbox(side_effect=[error(400), {}, error(400), {}])
+    box.add("a", {"tags": items(1), "metrics": items(2) * 2})
+    box.flush()
+    assert ask.call_args.args[2]["metrics"] == [{"key": "k1"}] * 2
+    assert (warnings, box.count) == (["the experiment lacks 'k0', which MLflow refused: no"], 0)
+
+
+@pytest.fixture
+def connect(monkeypatch):
+    """Returns servers that answer with these statuses, and the turn, key and body of each request.
+    A pause takes 40 seconds."""
+
+    def connect(*statuses):
+        left, seen, pauses = iter(statuses), [], []
+        clock = SimpleNamespace(monotonic=lambda: 40 * len(pauses), sleep=pauses.append)
+        monkeypatch.setattr(servers, "time", clock)
+
+        def connection(turn, timeout):
+            def request(method, path, body, headers):
+                seen.append((turn, headers[KEY_HEADER], body and body.read()))
+
+            response = type("Response", (io.BytesIO,), {"status": next(left)})(b"{}")
+            return Mock(request=request, getresponse=lambda: response)
+
+        found = servers.Servers({"GRAMPUS_API": "http://mock"})
+        found._connect = connection
+        return found, seen
+
+    return connect
+
+
+@pytest.mark.parametrize("status", [429, 502, 503, 504])
+def test_a_request_is_repeated_at_the_next_server_with_its_key_and_body(connect, status):
+    cluster, seen = connect(status, 200, 200)
+    for _ in range(2):
+        cluster.open("PUT", "/", io.BytesIO(b"data"))
+    turns, keys, bodies = zip(*seen, strict=True)
+    assert (turns, bodies) == ((0, 1, 1), (b"data",) * 3)
+    assert keys[0] == keys[1] != keys[2]
+
+
+@pytest.mark.parametrize(
+    ("status", "tries", "raised"), [(403, 1, 403), (500, 1, 500), (429, 4, 503)]
+)
+def test_a_refusal_is_final_and_patience_ends(connect, status, tries, raised):
+    cluster, seen = connect(*[status] * 10)
+    with pytest.raises(MlflowError) as failed:
+        cluster.ask("GET", "/", {})
+    assert (len(seen), failed.value.status) == (tries, raised)
+
+
+def test_silent_servers_are_not_taken_for_servers_without_mlflow(connect):
+    assert [connect(status)[0].have_mlflow() for status in (200, 409)] == [True, False]
+    with pytest.raises(MlflowError):
+        connect(503, 503)[0].have_mlflow()
+
+
+class Task:
+    """The second attempt of a task, and its cluster. The workflow's experiment has the ID 7."""
+
+    def __init__(self, folder):
+        self.folder, self.sent, self.runs, self.errors, self.open = folder, [], {}, {}, Mock()
+        paths = str(folder / "metrics"), str(folder / "files")
+        self.relay = TaskRelay(self, {"secrets.key": SECRET}, *paths)
+
+    def ask(self, method, target, fields):
+        route = target.removeprefix(API).partition("?")[0]
+        if route in self.errors:
+            raise self.errors.pop(route)
+        self.sent.append((route, fields))
+        id = fields.get("run_id", f"run{len(self.runs)}")
+        if route == "runs/create":
+            self.runs[id] = fields["tags"]
+        run = {"info": {"run_id": id}, "data": {"tags": self.runs.get(id, [])}}
+        return {"run": run, "experiment": {"experiment_id": "7", "name": "w"}}
+
+    def call(self, route, method="POST", **fields):
+        return self.relay.answer(method, API + route, fields)
+
+    def upload(self, path, data=b"data"):
+        self.relay.upload(f"{ARTIFACT_ROUTE}/7/{path}", io.BytesIO(data))
+
+    def stream(self):
+        reader, path = StreamReader(), self.folder / "metrics"
+        list(reader.points(path.read_bytes().splitlines() if path.exists() else []))
+        return reader
+
+
+@pytest.fixture
+def task(tmp_path, monkeypatch):
+    for name, value in {"RUN": "r", "TASK": "t", "WORKFLOW": "w", "ATTEMPT": "2"}.items():
+        monkeypatch.setenv(f"GRAMPUS_{name}", value)
+    monkeypatch.delenv("GRAMPUS_CHECKPOINTS", raising=False)
+    monkeypatch.setenv("MLFLOW_EXPERIMENT_ID", "5")
+    return Task(tmp_path)
+
+
+def test_a_run_gets_the_tags_of_its_task_and_a_later_one_a_prefix(task):
+    task.call("runs/create", tags=as_pairs({"grampus.task": "other", "a": "b"}))
+    task.call("runs/create", run_name="trial")
+    own = OWN | {"grampus.attempt": "2"}
+    assert task.runs == {
+        "run0": as_pairs({"a": "b"} | own),
+        "run1": as_pairs(own | {"grampus.prefix": "trial/"}),
+    }
+
+
+def test_held_values_arrive_masked_before_the_next_request(task):
+    task.call("runs/create")
+    task.call("runs/log-parameter", run_id="run0", key="p", value=SECRET)
+    task.call("runs/set-tag", run_uuid="run0", key="t", value="1")
+    assert len(task.sent) == 1
+    task.call("runs/update", run_id="run0", run_name=SECRET)
+    (_, batch), (last, _) = task.sent[1:]
+    assert ([*read_pairs(batch["params"])], batch["tags"]) == (["p"], as_pairs({"t": "1"}))
+    assert last == "runs/update"
+    assert SECRET not in json.dumps(task.sent)
+
+
+@pytest.mark.parametrize("route", ["runs/update", "runs/log-batch"])
+@pytest.mark.parametrize("differing", ["", *OWN])
+def test_an_attempt_takes_over_only_the_runs_of_its_own_task(task, route, differing):
+    task.runs["old"] = as_pairs(OWN | {differing: "other"})
+    task.call("runs/get", "GET", run_id="old")
+    for _ in range(2):
+        task.call(route, run_id="old")
+    task.relay.close()
+    tags = [tag for _, fields in task.sent for tag in fields.get("tags", ())]
+    assert tags == ([] if differing else as_pairs({"grampus.attempt": "2"}))
+
+
+def test_a_resumed_run_keeps_its_prefix(task):
+    task.runs["old"] = as_pairs(OWN | {"grampus.prefix": "trial/"})
+    task.call("runs/get", "GET", run_id="old")
+    task.call("runs/log-parameter", run_id="old", key="p", value="1")
+    assert task.stream().params == {"trial/p": "1"}
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_the_warning_of_a_killed_task_is_withdrawn_at_its_end(task, is_down):
+    task.call("runs/create")
+    task.call("runs/log-batch", run_id="run0", tags=items(2))
+    assert "the task was killed" in "".join(task.stream().warnings)
+    task.errors = {"runs/log-batch": error(503)} if is_down else {}
+    task.relay.close()
+    assert list(task.stream().warnings) == ["the experiment lacks the last 2 values: no"] * is_down
+
+
+@pytest.mark.parametrize(
+    ("id", "status", "warnings"), [("3", 403, 1), ("5", 404, 1), ("0", 404, 0), ("0", 403, 0)]
+)
+def test_the_workflows_experiment_stands_in_for_one_that_is_needed(task, id, status, warnings):
+    task.errors["experiments/get"] = error(status)
+    found = task.call("experiments/get", "GET", experiment_id=id)
+    assert found == {"experiment": {"experiment_id": "7", "name": "w"}}
+    assert len(task.stream().warnings) == warnings
+    task.call("runs/search", experiment_ids=[id, "9"])
+    assert task.sent[-1] == ("runs/search", {"experiment_ids": ["7", "9"]})
+
+
+@pytest.mark.parametrize(
+    ("route", "status"), [("experiments/get", 404), ("experiments/get", 503), ("runs/get", 404)]
+)
+def test_other_errors_reach_the_client(task, route, status):
+    task.errors[route] = error(status)
+    with pytest.raises(MlflowError, match=r"^no$"):
+        task.call(route, "GET", experiment_id="3", run_id="x")
+
+
+def test_a_run_for_a_missing_experiment_is_created_in_that_of_the_workflow(task):
+    task.errors = {
+        "runs/create": error(404),
+        "experiments/create": error(400, "RESOURCE_ALREADY_EXISTS"),
+    }
+    task.call("runs/create", experiment_id="3")
+    assert task.sent[-1][1]["experiment_id"] == "7"
+
+
+def test_what_another_tasks_run_refuses_is_kept_with_this_task(task):
+    task.errors["runs/log-parameter"] = error(403)
+    task.call("runs/log-parameter", run_id="theirs", key="p", value="1")
+    assert task.stream().params == {"p": "1"}
+
+
+def test_the_task_keeps_the_artifacts_of_its_own_runs(task):
+    task.call("runs/create")
+    task.call("runs/create", run_name="trial")
+    paths = "run0/artifacts/a%20b", "run1/artifacts/c", "x/artifacts/d", "run0/artifacts/../e"
+    for path in paths:
+        task.upload(path)
+    kept = {str(x.relative_to(task.folder)): x for x in task.folder.rglob("*") if x.is_file()}
+    assert kept.keys() - {"metrics"} == {"files/a b", "files/trial/c"}
+    assert (kept["files/a b"].read_bytes(), task.open.call_count) == (b"data", 4)
+
+
+def test_an_artifact_with_a_secret_is_not_uploaded_and_an_outage_is_an_error(task):
+    task.call("runs/create")
+    task.upload("run0/artifacts/a", SECRET.encode())
+    assert not task.open.called
+    assert "lacks the artifact a" in "".join(task.stream().warnings)
+    task.open.side_effect = error(503)
+    with pytest.raises(MlflowError):
+        task.upload("run0/artifacts/b")
