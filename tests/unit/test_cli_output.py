@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from datetime import UTC, datetime
 
@@ -9,7 +10,17 @@ import pytest
 from msgspec.structs import replace
 
 from grampus.cli.errors import report
-from grampus.cli.output import escape, param_text, print_table, short_duration, truncate
+from grampus.cli.output import (
+    csv_text,
+    escape,
+    param_text,
+    print_json,
+    print_json_line,
+    print_result,
+    print_table,
+    short_duration,
+    truncate,
+)
 from grampus.cli.run.logs import LinePrinter
 from grampus.cli.run.story import story_text
 from grampus.errors import InvalidInput, Problem
@@ -128,3 +139,27 @@ def test_an_error_names_a_field_as_it_was_typed(capsys: pytest.CaptureFixture[st
 )
 def test_a_param_is_shown_as_it_can_be_given_again(value: object, text: str) -> None:
     assert param_text(value) == text
+
+
+@pytest.mark.parametrize("text", ["=A1", "+A1", "-1+A1", "@A1", " \t=A1"])
+def test_a_csv_field_is_never_a_formula(text):
+    assert csv_text(text) == f"'{text}"
+
+
+@pytest.mark.parametrize("text", ["-1", "+.5", "-1.5e-3", "a=b", "a\n\tb"])
+def test_other_csv_fields_stay_as_they_are(text):
+    assert csv_text(text) == text
+
+
+@pytest.mark.parametrize("show", [print_json, print_json_line])
+def test_json_escapes_control_characters_and_keeps_the_value(capsys, show):
+    show(text := "\x1b\x7f\x9f\u202a\u202e\u2066\u2069")
+    out = capsys.readouterr().out
+    assert (json.loads(out), out.isascii(), out.strip().isprintable()) == (text, True, True)
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_a_result_is_escaped_only_on_a_terminal(capsys, monkeypatch, is_terminal):
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
+    print_result("a\x1b[2J")
+    assert ("\x1b" in capsys.readouterr().out) != is_terminal
