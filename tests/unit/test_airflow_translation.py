@@ -21,6 +21,7 @@ from grampus.sdk.deploying.airflow.dags import Dags
 from grampus.sdk.deploying.airflow.translation import Folder, translate
 
 DAY = 86_400_000
+BACKOFF = {"retries": 2, "backoff": 3}
 
 
 def verdicts(*dags, **options):
@@ -133,3 +134,50 @@ def test_a_dag_that_may_only_be_refused_is_not_pruned(refused):
 def test_pruning_goes_on_to_check_the_files_that_were_not_read_as_dags(workflow, deployable):
     gone = [("a", "d.py"), ("b", "b.yaml")]
     assert dags_with(workflow, deployable).check_gone(gone) == [("b", "b.yaml")]
+
+
+@pytest.mark.parametrize(
+    ("facts", "field", "expected"),
+    [
+        ({"retry_delay": 5000}, "retry", Retry()),
+        ({"retries": 3, "retry_delay": 5000}, "retry", Retry(3, 5000, max_delay=3_600_000)),
+        (BACKOFF | {"retry_delay": 5000}, "retry", Retry(2, 10_000, 3.0, DAY, jitter=0.5)),
+        (BACKOFF | {"retry_delay": 0}, "retry", Retry(2, 2000, 3.0, DAY, jitter=0.5)),
+        (
+            BACKOFF | {"retry_delay": 5000, "max_retry_delay": 7000},
+            "retry",
+            Retry(2, 7000, 3.0, 7000, jitter=0.5),
+        ),
+        ({"pool": "db", "pool_slots": 3}, "pool", PoolClaim("db", 3)),
+        ({"pool": "db", "empty": True}, "pool", None),
+        ({"priority": 7}, "priority", 7),
+        ({"priority": 1001}, "priority", 1000),
+        ({"priority": -1001}, "priority", -1000),
+        ({"polls": True, "timeout": 1000}, "timeout", 365 * DAY),
+        ({"polls": True}, "poll", 60_000),
+        ({"max_parallel": 2}, "max_parallel", None),
+    ],
+)
+def test_the_options_of_a_task(facts, field, expected):
+    (verdict,) = verdicts(dag(**facts), pools={"db"})
+    assert getattr(verdict.workflow.tasks[0], field) == expected
+
+
+@pytest.mark.parametrize(
+    ("catchup", "expected"), [(True, ("all", "allow")), (False, ("latest", "latest"))]
+)
+def test_the_limits_and_the_catchup_of_a_dag(catchup, expected):
+    facts = DagFacts(
+        "d", dag().tasks, timetable=Timetable("0 6 * * *"), start=DAY, catchup=catchup,
+        max_active_runs=2, max_active_tasks=3, timeout=DAY,
+    )  # fmt: skip
+    workflow = verdicts(facts)[0].workflow
+    assert (workflow.max_active_runs, workflow.max_active_tasks, workflow.timeout) == (2, 3, DAY)
+    assert (workflow.schedule.missed, workflow.schedule.overlap) == expected
+    assert workflow.schedule.start == "1970-01-02T00:00:00"
+
+
+def test_a_dag_that_accepts_a_missing_dag_holds_back_no_others():
+    chain = dag("a", other_dag="b"), dag("b", other_dag="c"), dag("x", other_dag="c")
+    found = verdicts(*chain, accept={"missing_dag": ["b"]})
+    assert [bool(each.workflow) for each in found] == [True, True, False]
