@@ -173,3 +173,24 @@ def test_parses_a_template_default_as_text() -> None:
         "day": "1970-01-01",
         "id": 1970,
     }
+
+
+JOB = Param("job", "dict", fields=(Param("rows", "int", required=True), Param("wait", "duration")))
+
+
+def test_each_field_is_normalized_by_its_own_type() -> None:
+    assert normalize_value(JOB, {"rows": 1}) == {"rows": 1}
+    assert normalize_value(JOB, {"wait": "120s", "rows": 1}) == {"wait": "2m", "rows": 1}
+
+
+@pytest.mark.parametrize(
+    ("value", "error"),
+    [
+        ({"wait": "1s"}, "the field `rows` is missing"),
+        ({"rows": 1, "wiat": "1s"}, "unknown field `wiat`"),
+        ({"rows": 1, "wait": "soon"}, "wait: not of type duration"),
+    ],
+)
+def test_a_wrong_field_is_named(value: Any, error: str) -> None:
+    with pytest.raises(ValueError, match=error):
+        normalize_value(JOB, value)

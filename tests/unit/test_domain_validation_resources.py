@@ -4,8 +4,9 @@ import pytest
 
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.resources.booking import is_booked
+from grampus.domain.validation.resources import MAX_DURATION_MS, check_resources, needs_own_process
 from grampus.domain.worker_task import needed_definitions
-from grampus.domain.workflow import Resources
+from grampus.domain.workflow import Resources, Shell, Task
 from grampus.sdk.loading.yaml.dump import dump
 from grampus.sdk.loading.yaml.file import read_yaml
 
@@ -84,3 +85,23 @@ def test_defaults_apply_to_the_kinds_that_can_have_them():
 def test_names_the_fix(options, expected):
     (problem,) = read_yaml(flow(options), "w.yaml")[1]
     assert expected in str(problem)
+
+
+@pytest.mark.parametrize(
+    ("cache", "options", "is_valid"),
+    [
+        (True, {}, True),
+        (1_000, {}, True),
+        (MAX_DURATION_MS, {}, True),
+        (999, {}, False),
+        (MAX_DURATION_MS + 1, {}, False),
+        (True, {"poll": 5_000}, False),
+        (True, {"nodes": 2}, False),
+        (True, {"checkpoints": True}, False),
+        (True, {"mlflow": True}, False),
+    ],
+)
+def test_which_tasks_can_be_cached(cache, options, is_valid):
+    task = Task("t", Shell("x"), cache=cache, **options)
+    assert [fault[0] for fault in check_resources(task)] == ([] if is_valid else ["cache"])
+    assert needs_own_process(task)

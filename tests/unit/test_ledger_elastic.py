@@ -291,7 +291,7 @@ def waiting(fleet, count, **options):
         ("x*", 0, 0, {"slots": 2}, 12),
         ("w*", None, 0, {}, 6),
         ("w*", None, 2, {"resources": Resources(gpu=500)}, 4),
-        ("w*", None, 9, {"nodes": 2, "resources": Resources(gpu=2000)}, 4),
+        ("w*", None, 11, {"nodes": 2, "resources": Resources(gpu=2000)}, 4),
         ("w*", 5, 9, {"resources": Resources(gpu=1000)}, 3),
     ],
 )
