@@ -18,7 +18,7 @@ CARGO  := $(shell for c in `command -v cargo` "$$HOME/.cargo/bin/cargo"; do \
 	ok = has[1] > w[1] || has[1] == w[1] && has[2] + 0 >= w[2] + 0} END {exit !ok}' && echo "$$c" && break; done)
 RAFT   := $(if $(CARGO)$(filter true,$(CI)),$(VENV)/raft.stamp)
 # Likewise tests of the web console without Chromium (CHROMIUM=path for one that is not on PATH) or Node.js.
-CHROMIUM := $(or $(CHROMIUM),$(shell for c in chromium chromium-browser google-chrome google-chrome-stable; do \
+CHROMIUM := $(or $(CHROMIUM),$(shell for c in chromium-headless-shell chromium chromium-browser google-chrome google-chrome-stable; do \
 	command -v $$c && break; done))
 export CHROMIUM
 BROWSER := $(if $(CHROMIUM),$(VENV)/browser.stamp)

@@ -26,8 +26,15 @@ CONSOLE = Path(__file__).parents[1] / "console"
 KSERVE = Path(sys.prefix) / "kserve"
 #: The Python that has Airflow. By default, it is the one that `make test-all` installs.
 AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
-#: Names of the browser, in the packages of Linux distributions and of Google.
-_BROWSERS = ("chromium", "chromium-browser", "google-chrome", "google-chrome-stable")
+#: Names of the browser, in the packages of Linux distributions and of Google. The headless shell
+#: comes first, because it opens a tab in a quarter of the CPU time.
+_BROWSERS = (
+    "chromium-headless-shell",
+    "chromium",
+    "chromium-browser",
+    "google-chrome",
+    "google-chrome-stable",
+)
 
 
 class Requirement(NamedTuple):
@@ -121,7 +128,7 @@ REQUIREMENTS = {
     "browser": Requirement(
         _missing_browser,
         "tests of the web console in a browser",
-        "On Debian and Ubuntu: apt-get install chromium, then run: make test-all",
+        "On Debian and Ubuntu: apt-get install chromium-headless-shell, then run: make test-all",
         "playwright",
     ),
     "workbench": Requirement(

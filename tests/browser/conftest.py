@@ -32,6 +32,7 @@ from tests.requirements import chromium
 #: Chromium contacts no other machine with these options. Playwright makes a new profile folder.
 OPTIONS = [
     "--disable-quic",
+    "--disable-gpu",
     # Otherwise a scroll that is still being animated can undo that of the next key.
     "--disable-smooth-scrolling",
     "--no-first-run",
