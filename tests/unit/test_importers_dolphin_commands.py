@@ -388,3 +388,79 @@ def test_the_command_renames_warns_and_holds_back_schedules(tmp_path, monkeypatc
     assert "schedules begin paused" in err
     assert "hadoop jar /opt/jars/lib/a.jar" in Path("daily.yaml").read_text()
     assert all("paused: true" in Path(f"{name}.yaml").read_text() for name in ("old", "daily"))
+
+
+FLINK = JAR | SIZES | {"yarnQueue": "q", "flinkVersion": ">=1.12"}
+PYTHON = {"programType": "PYTHON", "mainJar": {"resourceName": "/a.py"}}
+SPARK_SIZES = {"driverCores": 2, "numExecutors": 3, "executorMemory": "4G", "executorCores": -1}
+
+
+@pytest.mark.parametrize(
+    ("kind", "params", "words"),
+    [
+        ("FLINK", FLINK | {"deployMode": "standalone"}, "flink run -sae -c Main lib/a.jar"),
+        ("FLINK", FLINK | PYTHON | {"deployMode": "local"}, "flink run -sae -py a.py"),
+        (
+            "FLINK",
+            FLINK | {"deployMode": "application"},
+            "flink run-application -t yarn-application -ys 2 -yjm 1G -ytm 2G -sae"
+            " -Dyarn.application.queue=q -c Main lib/a.jar",
+        ),
+        (
+            "FLINK",
+            FLINK | {"others": "-Dyarn.application.queue=mine"},
+            "flink run -t yarn-per-job -ys 2 -yjm 1G -ytm 2G -sae -Dyarn.application.queue=mine"
+            " -c Main lib/a.jar",
+        ),
+        (
+            "FLINK",
+            FLINK | {"programType": "SQL", "rawScript": "a", "parallelism": 4, "initScript": "b;"},
+            "set execution.target=yarn-per-job; set taskmanager.numberOfTaskSlots=2;"
+            " set jobmanager.memory.process.size=1G; set taskmanager.memory.process.size=2G;"
+            " set yarn.application.queue=q; set parallelism.default=4; b;",
+        ),
+        (
+            "SPARK",
+            JAR | PYTHON | SPARK_SIZES | {"namespace": '{"name": "n"}'},
+            "--master local --conf spark.driver.cores=2 --conf spark.executor.instances=3"
+            " --conf spark.executor.memory=4G a.py",
+        ),
+    ],
+)
+def test_each_mode_gets_only_its_own_options(tmp_path, kind, params, words):
+    (tmp_path / "a.py").touch()
+    (only,) = workflow_of(tmp_path, export("w", task("a", kind, **params))).tasks
+    assert words in " ".join(only.action.command.replace("\\\n", "").split())
+
+
+@pytest.mark.parametrize(
+    ("params", "has_grace"),
+    [
+        ({"deployMode": "cluster"}, True),
+        ({"deployMode": "client", "others": "--deploy-mode cluster"}, True),
+        ({"deployMode": "client"}, False),
+    ],
+)
+def test_spark_in_cluster_mode_gets_a_minute_to_stop(tmp_path, params, has_grace):
+    (only,) = workflow_of(tmp_path, export("w", task("a", "SPARK", **JAR, **params))).tasks
+    assert (only.grace == 60_000) == has_grace
+
+
+def test_a_datax_form_keeps_its_statements_and_limits(record):
+    form = FORM | {"sql": "select distinct a from s", "dsType": "DATABEND", "dtType": "ORACLE"}
+    form |= {"preStatements": ["p"], "postStatements": ["q"], "jobSpeedRecord": 5}
+    fields = ("jdbc_url", "user", "password")
+    secrets = {f"datasource_{n}_{field}": f"{field}{n}" for n in "12" for field in fields}
+    job = json.loads(record("DATAX", form, secrets=secrets)[1])["job"]
+    reader, writer = job["content"][0].values()
+    assert (reader["name"], writer["name"]) == ("rdbmsreader", "oraclewriter")
+    assert reader["parameter"]["connection"][0]["jdbcUrl"] == ["jdbc_url1"]
+    assert [writer["parameter"][name] for name in ("preSql", "column", "postSql")] == [
+        ["p"],
+        ['"a"'],
+        ["q"],
+    ]
+    assert job["setting"] == {
+        "speed": {"channel": 1, "record": 5},
+        "errorLimit": {"record": 0, "percentage": 0},
+    }
