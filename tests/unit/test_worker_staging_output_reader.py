@@ -20,7 +20,7 @@ from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.masked_results import MaskedResults, clean_output
 from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking.finished_files import raw_stem
-from grampus.worker.process.output.files import SMALL_OUTPUT, SlotFiles
+from grampus.worker.process.output.files import DEFAULT_CAP, SMALL_OUTPUT, SlotFiles
 from grampus.worker.process.shim import make_ended
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
@@ -104,3 +104,29 @@ def test_a_partial_output_has_no_secret_and_is_no_result(tmp_path, cause, exit, 
     reader.mask(staged, {"secrets.s": VALUE})
     read = reader.read_now(staged, Ended(1, 0, cause, exit, "", 0, 0, True, written.encode()))
     assert (read.output, read.partial.data) == (None, b'{"id":"7"}')
+
+
+@pytest.mark.parametrize(
+    ("fields", "sizes", "expected"),
+    [
+        ({}, (DEFAULT_CAP, DEFAULT_CAP), False),
+        ({}, (DEFAULT_CAP + 1, 0), True),
+        ({}, (0, DEFAULT_CAP + 1), True),
+        ({"metrics": 1}, (0, 0), True),
+        ({"keeps_files": True}, (0, 0), True),
+        ({"has_written": True}, (0, 0), True),
+        ({"miss": object()}, (0, 0), True),
+    ],
+)
+def test_what_has_to_be_read_besides_the_result(tmp_path, fields, sizes, expected):
+    staged = StagedAttempt(1, None, STEM, True, **fields)
+    ended = Ended(1, 0, "exit", 0, "", *sizes, False)
+    assert make_reader(tmp_path).has_left_more(staged, ended) == expected
+
+
+@pytest.mark.parametrize(("port", "streams"), [(0, ["stderr"]), (8000, [])])
+def test_a_task_is_warned_about_a_cut_log_but_an_endpoint_is_not(tmp_path, port, streams):
+    staged = StagedAttempt(1, None, STEM, True, port=port)
+    ended = Ended(1, 0, "exit", 0, "", DEFAULT_CAP, DEFAULT_CAP + 1, False)
+    read = asyncio.run(make_reader(tmp_path).read(staged, ended))
+    assert [text.partition(" to ")[2].partition(",")[0] for text in read.warnings] == streams
