@@ -10,7 +10,7 @@ from grampus.worker.staging.cold_reasons import explain_cold_launch
 
 def explain(task, **fields):
     process = Process([], {}, "/", None, **fields)
-    return explain_cold_launch(plan(msgspec.json.encode(task)), process)
+    return explain_cold_launch(plan(msgspec.json.encode(task)), process, bool(task.cache))
 
 
 @pytest.mark.parametrize(
@@ -19,6 +19,7 @@ def explain(task, **fields):
         ({"image": "python:3", "python": "3.12"}, "it runs in an image"),
         ({"python": "3.12"}, "it sets `python`"),
         ({"mlflow": True}, "it sets `mlflow`"),
+        ({"cache": True}, "it sets `cache`"),
         ({"dynamic": "driver"}, "it drives a dynamic workflow"),
         ({"stall": 60_000}, "it sets `resources`, `stall` or a similar option"),
         ({"env": {"A": "{{ run.id }}"}}, "its `env` has a template"),

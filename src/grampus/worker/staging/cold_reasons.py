@@ -6,8 +6,9 @@ from grampus.domain.workflow import Python
 from grampus.tasks.launch import Plan, Process
 
 
-def explain_cold_launch(plan: Plan, process: Process) -> str:
-    """Returns `Launch.cold_reason` for a launch without a warm module."""
+def explain_cold_launch(plan: Plan, process: Process, has_cache: bool) -> str:
+    """Returns `Launch.cold_reason` for a launch without a warm module. `has_cache` is needed
+    because a plan's task never has `cache`."""
     task = plan.task
     if not isinstance(task.action, Python) or process.is_shared:
         return ""
@@ -19,7 +20,7 @@ def explain_cold_launch(plan: Plan, process: Process) -> str:
         (task.image, "it runs in an image"),
         (task.python, "it sets `python`"),
         (task.mlflow, "it sets `mlflow`"),
-        (task.cache, "it sets `cache`"),
+        (has_cache, "it sets `cache`"),
         (task.dynamic == "driver", "it drives a dynamic workflow"),
         (plan.is_booked, "it sets `resources`, `stall` or a similar option"),
         (plan.templated_env, "its `env` has a template"),

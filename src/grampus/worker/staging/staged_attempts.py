@@ -242,7 +242,7 @@ class StagedAttempts:
             limits_of(task, staged.invocation) if made.is_booked else None,
             fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=libraries,
-            cold_reason="" if warm else explain_cold_launch(made, process),
+            cold_reason="" if warm else explain_cold_launch(made, process, staged.miss is not None),
         )
 
     def read(self, n: int, ended: Ended) -> None:
