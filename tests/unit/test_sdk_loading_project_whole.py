@@ -200,6 +200,23 @@ def test_a_part_gets_the_project_without_the_other_parts(tmp_path: Path) -> None
     assert own == {"a": {"flows/a/w.yaml"}, "ab": {"flows/ab/w.yaml"}, "plain": set()}
 
 
+def test_a_part_does_not_include_paths_that_only_begin_like_it(tmp_path: Path) -> None:
+    shared = FILES | {"flows/ml.sql": "", "flows/ml_shared/data.csv": ""}
+    shared["grampus.yaml"] += "\nparts: [flows/ml, flows/ml_ops]"
+    parts = {
+        x: {
+            f"flows/{x}/w.yaml": f"workflow: {x}\ntasks: {{t: {{shell: date}}}}",
+            # A workflow's own file is always sent, so it proves nothing.
+            f"flows/{x}/data.csv": "",
+        }
+        for x in ("ml", "ml_ops")
+    }
+    write_files(tmp_path, shared | parts["ml"] | parts["ml_ops"])
+    loaded = load_project(open_project(tmp_path))
+    own = {each.workflow.name: set(files_of(each.bundle)) ^ set(shared) for each in loaded}
+    assert own == {"ml": set(parts["ml"]), "ml_ops": set(parts["ml_ops"]), "plain": set()}
+
+
 def test_a_project_that_is_too_large_is_refused_with_its_largest_folders(tmp_path: Path) -> None:
     write_files(tmp_path, FILES | {"data/a": "", "data/raw/b": ""})
     os.truncate(tmp_path / "data/a", 17 << 20)
