@@ -162,6 +162,29 @@ async def test_a_bad_object_is_never_served_and_can_be_stored_again(tmp_path, co
         assert (await server.answer(GetBlob(hash, 0))).data == LARGE
 
 
+@pytest.mark.parametrize("question", ["has", "sizes", "HasBlob"])
+@pytest.mark.parametrize("has_copy", [False, True], ids=["no copy", "copy"])
+@pytest.mark.parametrize("content", [None, b"short"], ids=["gone", "cut"])
+@looped
+async def test_a_lost_object_is_confirmed_only_after_it_is_stored_again(
+    tmp_path, content, has_copy, question
+):
+    async with serving(tmp_path) as server:
+        hash = await server.store()
+        if not has_copy:
+            await server.evict()
+        (file,) = server.objects()
+        file.unlink() if content is None else file.write_bytes(content)
+        size = len(LARGE) if has_copy else -1
+        if question == "has":
+            assert await server.blobs.has(hash) == has_copy
+        elif question == "sizes":
+            assert await server.blobs.sizes([hash]) == {hash: size}
+        else:
+            assert (await server.answer(HasBlob(hash), "w")).size == size
+        assert any(each.read_bytes() == LARGE for each in server.objects()) == has_copy
+
+
 @looped
 async def test_the_last_copy_is_uploaded_instead_of_evicted(tmp_path):
     async with serving(tmp_path) as server:
