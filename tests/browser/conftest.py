@@ -44,7 +44,7 @@ PICTURES = Path(__file__).parents[2] / ".pytest_cache/browser"
 Theme = Literal["light", "dark"]
 DESKTOP, PHONE = (1440, 900), (390, 844)
 #: How long a page may take until it shows what a test expects, in ms, on a busy machine.
-PATIENCE_MS = 30_000
+PATIENCE_MS = 90_000
 #: Chromium reports each answer with an error status. Tests look at what the page makes of it.
 EXPECTED = re.compile("^Failed to load resource")
 

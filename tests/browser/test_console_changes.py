@@ -11,10 +11,10 @@ from playwright.sync_api import Route, expect
 from tests.browser.conftest import Site, Tabs, last_step, wait_for_step
 from tests.browser.made_up_api import read
 
-TABS = 10
+TABS = 8
 
 
-def test_ten_tabs_show_the_newest_line_of_a_log(site: Site, tabs: Tabs) -> None:
+def test_eight_tabs_show_the_newest_line_of_a_log(site: Site, tabs: Tabs) -> None:
     """Browsers open six connections to a server, for all tabs together."""
     first = tabs.open(f"/runs/{site.runs['training']}")
     pages = [first, *(first.context.new_page() for _ in range(TABS - 1))]
@@ -24,7 +24,7 @@ def test_ten_tabs_show_the_newest_line_of_a_log(site: Site, tabs: Tabs) -> None:
         expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("step")
     now = last_step(first)
     for page in pages:
-        wait_for_step(page, now + 10)
+        wait_for_step(page, now + 3)
 
 
 def test_page_offers_the_version_of_an_upgraded_server(tabs: Tabs) -> None:

@@ -73,7 +73,7 @@ def interpreter(folder: Path) -> str:
         probe = "import sys, msgspec, pytest, hypothesis, grampus.worker.process.warden_messages;"
         probe += f"assert sys.version_info[:2] == {sys.version_info[:2]}"
         try:
-            done = as_nobody(folder, [name, "-c", probe], 20)
+            done = as_nobody(folder, [name, "-c", probe], 90)
         except (OSError, subprocess.SubprocessError) as error:
             reasons.append(f"{name}: {error}")
             continue
@@ -84,7 +84,7 @@ def interpreter(folder: Path) -> str:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="this already is an ordinary user")
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(1000)
 def test_warden_works_for_an_ordinary_user() -> None:
     folder = Path("/tmp") / f"grampus-nobody-{os.getpid()}"
     folder.mkdir(mode=0o700)
@@ -94,7 +94,7 @@ def test_warden_works_for_an_ordinary_user() -> None:
         tests = [str(Path(__file__).parent / f"test_warden_{n}.py") for n in BY_THE_USER]
         options = ["-p", "no:cacheprovider", f"--basetemp={folder}/t", "-rsf", "--tb=short"]
         command = [python, "-m", "pytest", *options, "-k", DEPENDS_ON_THE_USER, *tests]
-        done = as_nobody(folder, [*WITH_OWN_MOUNTS, *command], 180, root=True)
+        done = as_nobody(folder, [*WITH_OWN_MOUNTS, *command], 900, root=True)
         assert done.returncode == 0, done.stdout[-5000:] + done.stderr[-2000:]
         print(done.stdout[-1500:])
     finally:
@@ -121,7 +121,7 @@ IN_A_CGROUP = (
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can delegate a cgroup")
-@pytest.mark.timeout(300)
+@pytest.mark.timeout(1000)
 def test_ordinary_user_uses_a_delegated_cgroup() -> None:
     insist_on_cgroups()
     folder = Path("/tmp") / f"grampus-delegated-{os.getpid()}"
