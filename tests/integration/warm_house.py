@@ -162,7 +162,8 @@ def leave_behind():
 def polite():
     def leave(*_): print("saved"); sys.exit(0)
     signal.signal(signal.SIGTERM, leave)
-    print("up"); time.sleep(600)
+    # Not `print`: if the signal interrupted it, the one in the handler would fail.
+    os.write(1, b"up\\n"); time.sleep(600)
 def plain(): print("up"); time.sleep(600)
 def crash(): os.kill(os.getpid(), signal.SIGSEGV)
 """
