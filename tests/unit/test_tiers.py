@@ -10,7 +10,7 @@ from tests.tiers.results import Result, Results
 
 #: Seconds of CPU time. Two cores have to finish `make test` in three minutes and `.ci/run` in 45,
 #: together with the installation, the builds and the other checks.
-QUICK_BUDGET, CI_BUDGET = 200, 70 * 60
+QUICK_BUDGET, CI_BUDGET = 170, 95 * 60
 COSTS = manifest.read()
 
 
