@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import signal
+import sys
 from collections.abc import Generator
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -65,7 +67,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
+#: Packages that `make test` doesn't install.
+_EXTRAS = ("grampus_raft", "jupyter_server", "mlflow", "nbformat", "onnxruntime", "playwright")
+
+
 def pytest_configure(config: pytest.Config) -> None:
+    if config.option.tier == "quick":
+        # A test that needs a marker then fails here as it would in a fresh clone.
+        sys.modules.update(dict.fromkeys(filter(find_spec, _EXTRAS)))
     ledger_copies.install()
     if not config.option.no_forks:
         forks = Forks()
@@ -114,7 +123,7 @@ def pytest_make_collect_report(
     """Skips modules that cannot import what is missing."""
     report = yield
     _refuse_missing_import(report)
-    if report.failed and not _IS_CI:
+    if report.failed and not _IS_CI and collector.config.option.tier != "quick":
         for requirement in REQUIREMENTS.values():
             module = requirement.module
             if module and f"No module named '{module}'" in str(report.longrepr):

@@ -6,9 +6,12 @@ import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
 from three_servers import Three, play
 
 from tests.waiting import PATIENCE
+
+pytestmark = pytest.mark.raft
 
 
 def test_the_leader_tells_who_waits_before_it_applies(tmp_path: Path) -> None:

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.raft.group import APPEND, Group
+
+pytestmark = pytest.mark.raft
 
 
 def commits(g: Group) -> list[int]:

@@ -7,6 +7,8 @@ from grampus_raft import ProposalDropped
 
 from tests.raft.group import FOLLOWER, LEADER, Disk, Group, Member, voters
 
+pytestmark = pytest.mark.raft
+
 
 def test_three_nodes_elect_one_leader() -> None:
     g = Group()

@@ -12,6 +12,8 @@ from grampus_raft import EntriesLost, RaftError, RaftFatal, RaftNode
 from tests.raft.group import Disk, Group, Member, message, voters
 from tests.raft.test_raft_refusals import CALLS, HEARTBEAT
 
+pytestmark = pytest.mark.raft
+
 ALL_CALLS: dict[str, Callable[[RaftNode], Any]] = CALLS | {
     "apply_conf_change": lambda n: n.apply_conf_change(2, b""),
     "has_ready": lambda n: n.has_ready(),

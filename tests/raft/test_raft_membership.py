@@ -9,6 +9,8 @@ from grampus_raft import ProposalDropped, RaftNode
 
 from tests.raft.group import ADD, FOLLOWER, LEADER, LEARNER, REMOVE, Group, voters
 
+pytestmark = pytest.mark.raft
+
 if TYPE_CHECKING:
     from grampus_raft import Entry
 

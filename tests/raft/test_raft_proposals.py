@@ -7,6 +7,8 @@ from grampus_raft import ProposalDropped
 
 from tests.raft.group import APPEND, Group
 
+pytestmark = pytest.mark.raft
+
 
 def test_proposals_are_committed_everywhere_in_order() -> None:
     g = Group()

@@ -6,6 +6,8 @@ import pytest
 
 from tests.raft.group import Group
 
+pytestmark = pytest.mark.raft
+
 
 def test_a_read_is_confirmed_at_the_commit_index() -> None:
     g = Group()

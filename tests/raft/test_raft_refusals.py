@@ -10,6 +10,8 @@ from grampus_raft import RaftError, RaftNode
 
 from tests.raft.group import APPEND, FOLLOWER, SNAPSHOT, Group, message, varint, voters
 
+pytestmark = pytest.mark.raft
+
 APPEND_RESPONSE, REQUEST_VOTE, HEARTBEAT, HEARTBEAT_RESPONSE = 4, 5, 8, 9
 #: Field 30.
 UNKNOWN = b"\xf0\x01\x01"

@@ -6,6 +6,8 @@ import pytest
 
 from tests.raft.group import CANDIDATE, LEADER, Disk, Group, Member, voters
 
+pytestmark = pytest.mark.raft
+
 VOTE_REQUEST, VOTE = 5, 6
 
 

@@ -7,6 +7,8 @@ from grampus_raft import RaftNode
 
 from grampus.server.node_port.message_origin import is_between
 
+pytestmark = pytest.mark.raft
+
 #: As long as an id can be, and as short.
 IDS = (2**63 - 1, 1, 300)
 

@@ -6,6 +6,8 @@ import pytest
 
 from tests.raft.group import NOBODY, PRE_CANDIDATE, SNAPSHOT, Disk, Group, Member, voters
 
+pytestmark = pytest.mark.raft
+
 SNAPSHOT_STATE = 2
 
 

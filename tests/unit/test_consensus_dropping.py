@@ -17,6 +17,8 @@ from grampus.domain.cluster.member import Member
 from grampus.protocol import PROTOCOL_VERSION, Hello, RaftMessages
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 MEMBER = Member(2, "b", "127.0.0.1", 1, 1)
 
 

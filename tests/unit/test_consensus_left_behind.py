@@ -11,6 +11,8 @@ from grampus.consensus.members import LEFT_BEHIND, Members, NotMember
 from grampus.protocol import PROTOCOL_VERSION, Goodbye, Hello
 from grampus.server.node_port.peer_handler import PeerHandler
 
+pytestmark = pytest.mark.raft
+
 
 def hello(id: int, history: str, age: int = -1) -> Hello:
     return Hello(PROTOCOL_VERSION, "control", "server", "x", "c1", "", history, id, age=age)

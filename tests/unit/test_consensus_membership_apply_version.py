@@ -22,6 +22,8 @@ from grampus.scheduler.version_upgrade import VersionUpgrade
 from grampus.server.node_port.peer_handler import PeerHandler
 from tests.waiting import PATIENCE
 
+pytestmark = pytest.mark.raft
+
 NAMES = {1: "a", 2: "b", 3: "c", 4: "d"}
 
 

@@ -34,6 +34,8 @@ from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.storage.blob_store import LocalBlobStore
 from tests.looped import busy_threads, looped
 
+pytestmark = pytest.mark.raft
+
 
 class Elsewhere:
     """The other servers and their blobs."""

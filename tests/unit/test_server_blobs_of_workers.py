@@ -22,6 +22,8 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 
 class Book:
     """A ledger that references one blob, and has live sessions of the workers in `present`."""

@@ -41,6 +41,8 @@ from grampus.server.node_port.dispatcher import NodePort
 from grampus.server.node_port.peer_handler import PeerHandler
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 
 class Room:
     """A handler that answers every request."""

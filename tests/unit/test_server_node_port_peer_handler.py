@@ -38,6 +38,8 @@ from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.storage.wal.disk import Disk
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 A, B, C = (Member(id, name, "192.0.2.1", 8000, 9000 + id) for id, name in enumerate("abc", 1))
 THREE = Members(conf=([1, 2, 3], [], [], [], False), servers=(A, B, C))
 

@@ -16,6 +16,8 @@ from grampus.server.bootstrap.lobby import Lobby
 from grampus.server.node_port.secret_handler import TOKEN_LIFE_MS, SecretHandler
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 SERVERS, GPU = SharedSecret(b"servers"), SharedSecret(b"workers", "gpu")
 OLD, NEW = Member(1, "a", "host", 1, 2), Member(2, "b", "other", 1, 2)
 QUESTION = GetStanding("", b"nonce", SERVERS.sign("question", b"nonce"))

@@ -34,6 +34,8 @@ from grampus.server.task_logs.reader import FoundCopy, LogCopies
 from grampus.server.task_logs.receiver import LogReceiver, second_server
 from tests.looped import looped
 
+pytestmark = pytest.mark.raft
+
 RUN = "aaaaaaaaaaaa"
 
 
