@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import DESKTOP, PHONE, Site, Tabs, last_step, wait_for_step
+from tests.waiting import until
 
 
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
@@ -41,7 +42,8 @@ def test_run_again_mends_the_run(site: Site, tabs: Tabs, tmp_path: Path) -> None
     file.touch()
     refunds.get_by_role("button", name="Run find again").click()
     with site.client() as client:
-        assert client.wait(run, timeout=60).state == "SUCCEEDED"
+        # The run stays FAILED until the click's request arrives.
+        until(lambda: client.run(run.id).state == "SUCCEEDED")
     expect(refunds.get_by_role("button", name="Run find again")).to_be_hidden()
     expect(refunds).to_contain_text("succeeded")
 
