@@ -8,8 +8,9 @@ from tests.tiers import manifest, selection
 from tests.tiers.manifest import Cost, tier_of
 from tests.tiers.results import Result, Results
 
-#: Seconds of CPU time. Two cores have to finish `make test` in three minutes and `.ci/run` in 45,
-#: together with the installation, the builds and the other checks.
+#: Seconds of CPU time. With the first budget, two cores finish `make test` in three minutes,
+#: installation included. The second one stops CI from growing: it takes about 55 minutes, and a
+#: 45-minute run would need a budget of about 75.
 QUICK_BUDGET, CI_BUDGET = 170, 95 * 60
 COSTS = manifest.read()
 
