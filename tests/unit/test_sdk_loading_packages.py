@@ -58,7 +58,7 @@ def results(loaded: Loaded, folder: Path) -> list[str]:
     assert loaded.bundle is not None
     place = folder / "unpacked" / loaded.workflow.name
     zipfile.ZipFile(io.BytesIO(loaded.bundle)).extractall(place)
-    code = "import sys; from grampus.tasks.kinds.python import call; print(call(sys.argv[1], {}))"
+    code = "import sys; from grampus.tasks.kinds.python import find; print(find(sys.argv[1])())"
     found = []
     for task in loaded.workflow.tasks:
         assert isinstance(task.action, Python)

@@ -135,7 +135,7 @@ def show(
 def test_a_call_looks_through_wrappers_and_texts() -> None:
     text = "2026-02-01"
     given = dict.fromkeys(("day", "path", "odd", "text", "free", "other"), text)
-    found = python.call(f"{__name__}:show", given)
+    found = python.call(show, given, None)
     assert found == (DAY, Path(text), text, text, text, {"other": text})
 
 

@@ -1,21 +1,17 @@
 """Runs a workflow in this process, one task after the other, for tests and debuggers.
 
-Python functions are called directly, so that a debugger stops in them, with arguments of the types
-that a worker would pass. HTTP requests and SQL statements are sent by the code that workers use.
-All run in this Python, which has to have the packages that the tasks require.
+This module plays the server. The workers' runner executes each attempt, but on the caller's own
+functions and objects, so that mocks and breakpoints work.
 What belongs to a cluster has no effect: groups, slots, resources, leases, and by default the delays
 of `retry`. A task with `nodes` runs as a gang of one member.
 """
 
 from __future__ import annotations
 
-import asyncio
-import inspect
 import os
-import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack, nullcontext
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from datetime import date
@@ -28,42 +24,36 @@ import msgspec
 from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.until import until_time
+from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.flow.start_params import item_templates, resolve_given
 from grampus.domain.graph import read_by_tasks, references_of
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
-from grampus.domain.scalars.database_values import plain_rows
 from grampus.domain.schedules.planned_ticks import read_tick
 from grampus.domain.schedules.window import Window, own_window, passed_window
-from grampus.domain.templates.ended_task import EndedTask
-from grampus.domain.templates.references import ITEM, STRICT
-from grampus.domain.templates.template import evaluate, render
+from grampus.domain.templates.references import FILES_INPUT, ITEM
+from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
-    Http,
-    Notebook,
     Python,
     Retry,
-    Score,
-    Shell,
     Sleep,
-    Sql,
     StartWorkflow,
     Task,
     Wait,
     Workflow,
 )
 from grampus.errors import InvalidInput, UsageError
-from grampus.ids import run_id
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
 from grampus.sdk.dynamic.local_history import drive_here
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
-from grampus.sdk.local_run.command import output_file, run_command
+from grampus.sdk.local_run.command import output_file
 from grampus.sdk.local_run.decisions import LocalDecisions
 from grampus.sdk.local_run.flow import LocalFlow
+from grampus.sdk.local_run.host import CallerHost, for_caller, temporary_variables
 from grampus.sdk.local_run.installed import check_installed
 from grampus.sdk.local_run.project_reads import in_project
 from grampus.sdk.local_run.results import passed_on
@@ -72,14 +62,13 @@ from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
-from grampus.system.portable import IS_LINUX
-from grampus.system.project_root import base_of, format_2_root
-from grampus.tasks.arguments import as_declared
+from grampus.system.project_root import format_2_root
+from grampus.tasks import runner
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line
-from grampus.tasks.kinds.python import arguments_of, awaited
-from grampus.tasks.kinds.shell import render_command
 from grampus.tasks.secret_values import SecretValues
+from grampus.tasks.spec import Spec
+from grampus.tasks.value import ExecutedNotebook, notebook_result
 
 #: The id of every run in this process.
 RUN = "local"
@@ -189,7 +178,7 @@ def run_local(
 
 @dataclass
 class _Worker:
-    """Executor of the tasks of one local run."""
+    """Maps, retries and starts the tasks of one local run."""
 
     local: LocalRun
     workflow: Workflow
@@ -220,7 +209,7 @@ class _Worker:
         for number, item in enumerate(items):
             name = f"{task.name}.{number}"
             try:
-                results.append(self._try(task, name, {ITEM: item}))
+                results.append(self._try(task, name, {ITEM_INPUT: item}))
                 made.append(results[-1])
             except Exception as error:
                 results.append(None)
@@ -237,7 +226,7 @@ class _Worker:
 
     def _try(self, task: Task, name: str, item: Mapping[str, Any]) -> Any:
         """Returns the output of a task or element, after as many attempts as `retry` allows."""
-        with training_variables(task) as variables, _variables(variables):
+        with training_variables(task) as variables, temporary_variables(variables):
             return self._repeat(task, name, item)
 
     def _repeat(self, task: Task, name: str, item: Mapping[str, Any]) -> Any:
@@ -264,85 +253,97 @@ class _Worker:
             number += 1
 
     def _run_attempt(self, task: Task, name: str, number: int, item: Mapping[str, Any]) -> Any:
-        secrets = self.secrets.of_task(task)
-        LOCAL.set(self._context(name, number, secrets))
-        scope = {**self._scope(task), **item, **secrets.scope()}
-        if for_worker(task).strict:
-            scope[STRICT] = "parts"
-        env = {name: render(text, scope, quote=False) for name, text in task.env.items()}
-        identity = {
+        host = CallerHost(
+            self._spec(task, name, number),
+            folder=self.folder,
+            function=self._function(task, item),
+            inputs={**self._inputs(task), **item},
+            secrets=self.secrets.of_task(task),
+        )
+        match task.action:
+            case StartWorkflow() as action if task.dynamic:
+                _, params = item[ITEM_INPUT]()
+                return self._call_workflow(task, name, action, runner.template_scope(host), params)
+            case StartWorkflow() | Approve() | Sleep() | Wait(file=None):
+                return self._run_as_server(task, name, runner.template_scope(host))
+        return self._run_as_worker(task, name, host)
+
+    def _spec(self, task: Task, name: str, number: int) -> Spec:
+        return Spec(
+            run=RUN,
+            workflow=self.workflow.name,
+            version=0,
+            task=for_caller(task),
+            attempt=number,
+            fencing_token=0,
+            params=self.local.params,
+            tick=self.window.end,
+            tz=self.window.tz,
+            tick_start=self.window.start,
+            bundle=None,
+            inputs={},
+            states=dict(self.local.states),
+            seen=self.seen.get(name, ""),
+        )
+
+    def _inputs(self, task: Task) -> dict[str, Any]:
+        used, outputs = references_of(for_worker(task)), self.decisions.outputs_for(task)
+        files = {name + FILES_INPUT: self.tracking.files_of(name) for name in used.folders}
+        return {name: outputs[name] for name in used.outputs if name in outputs} | files
+
+    def _function(self, task: Task, item: Mapping[str, Any]) -> Callable[..., Any] | None:
+        def call() -> Any:
+            args, kwargs = item[ITEM_INPUT]()
+            return self.functions[task.name](*args, **kwargs)
+
+        if task.dynamic == "driver":
+            return partial(self._drive, task)
+        return call if task.dynamic else self.functions.get(task.name)
+
+    def _run_as_worker(self, task: Task, name: str, host: CallerHost) -> Any:
+        number, is_function = host.spec.attempt, isinstance(task.action, Python)
+        LOCAL.set(self._context(name, number, host.secrets()))
+        cwd = Path.cwd()  # A function runs in the caller's folder.
+        if task.files and not is_function:
+            cwd = self.folder / render(task.cwd or "", runner.template_scope(host), quote=False)
+        with ExitStack() as stack:
+            tracked = stack.enter_context(self.tracking.attempt(task, name, number, cwd))
+            keep_partial = partial(self.decisions.partials.__setitem__, name)
+            output = stack.enter_context(output_file(keep_partial))
+            host.reserved = {**self._identity(name, number), **tracked, "GRAMPUS_OUTPUT": output}
+            stack.enter_context(temporary_variables(host.reserved))
+            stack.enter_context(ending_mlflow_runs(task))
+            # The times of files come from a coarser clock than Python's.
+            started_ns = os.stat(output).st_ctime_ns
+            with DEFAULT_LOGGING if is_function else nullcontext():
+                result = runner.execute(host)
+            if is_function:
+                return passed_on(result, started_ns, partial(self._brings_files, task))
+            return notebook_result(result.content) if type(result) is ExecutedNotebook else result
+
+    def _identity(self, name: str, number: int) -> dict[str, str]:
+        tick = self.window.scope()
+        return {
             "GRAMPUS_RUN": RUN,
             "GRAMPUS_WORKFLOW": self.workflow.name,
             "GRAMPUS_TASK": name,
             "GRAMPUS_ATTEMPT": str(number),
             "GRAMPUS_FENCING_TOKEN": "0",
             "GRAMPUS_TICK": str(self.window.end),
-            "GRAMPUS_TICK_START": str(scope["tick"]["start"].ms),
+            "GRAMPUS_TICK_START": str(tick["start"].ms),
             "GRAMPUS_TICK_TZ": self.window.tz,
-            "GRAMPUS_TICK_DATE": scope["tick"]["date"],
+            "GRAMPUS_TICK_DATE": tick["date"],
         }
-        # A function runs in the caller's folder.
-        cwd = Path.cwd()
-        if task.files and not isinstance(task.action, Python):
-            cwd = self.folder / render(task.cwd or "", scope, quote=False)
-        with (
-            self.tracking.attempt(task, name, number, cwd) as tracked,
-            output_file(partial(self.decisions.partials.__setitem__, name)) as output,
-            _variables({**env, **identity, **tracked, "GRAMPUS_OUTPUT": output}),
-            ending_mlflow_runs(task),
-        ):
-            # The times of files come from a coarser clock than Python's.
-            started_ns = os.stat(output).st_ctime_ns
-            result = self._run_action(task, name, scope)
-            if not isinstance(task.action, Python):
-                return result
-            return passed_on(result, started_ns, partial(self._brings_files, task))
 
     def _brings_files(self, task: Task) -> bool:
         results, files = read_by_tasks(self.workflow)
         return task.name in results - files
 
-    def _run_action(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
+    def _run_as_server(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
+        """Runs a task that needs no process."""
         match task.action:
-            case Python() if task.dynamic == "driver":
-                return self._drive(task)
-            case Python() if task.dynamic:
-                args, kwargs = scope[ITEM]()
-                return awaited(self.functions[task.name](*args, **kwargs), None)
-            case StartWorkflow() as action if task.dynamic:
-                return self._call_workflow(task, name, action, scope)
-            case Python() as action:
-                function = self.functions[task.name]
-                with DEFAULT_LOGGING:
-                    given = {
-                        key: plain_rows(each) for key, each in arguments_of(action, scope).items()
-                    }
-                    result = function(**as_declared(function, given))
-                    return asyncio.run(result) if inspect.iscoroutine(result) else result
-            case Shell(command=command):
-                cwd = os.path.expanduser(render(task.cwd or "", scope, quote=False))
-                text = render_command(command, scope)
-                return run_command(
-                    task, text, base_of(self.folder, [cwd] if cwd else text.split()) / cwd
-                )
-            case Http() as action:
-                from grampus.tasks.kinds import http
-
-                return http.run(action, scope, task.timeout)
-            case Sql() as action:
-                from grampus.tasks.kinds import sql
-
-                return sql.run(action, scope, str(base_of(self.folder, [action.file or ""])))
-            case Notebook() as action:
-                return self._run_notebook(task, action, scope)
-            case Score() as action:
-                return self._run_score(task, action, scope)
             case StartWorkflow() as action:
                 return self._run_workflow(task, name, action, scope)
-            case Wait(file=str()) as action:
-                from grampus.tasks.kinds import wait
-
-                return wait.run(action, scope, self.seen.get(name, ""))
             case Wait(until=str(until)) if self.delays:
                 text = render(until, scope, quote=False)
                 found = until_time(text, self.window.end, self.window.tz)
@@ -364,7 +365,7 @@ class _Worker:
 
         def run_call(task: Task, name: str, load_arguments: object) -> Any:
             try:
-                calls.outputs[name] = self._try(task, name, {ITEM: load_arguments})
+                calls.outputs[name] = self._try(task, name, {ITEM_INPUT: load_arguments})
             except Exception as error:
                 calls.on_end(name, TaskState.FAILED, "", error)
                 raise
@@ -372,21 +373,24 @@ class _Worker:
             return calls.outputs[name]
 
         try:
-            with DEFAULT_LOGGING:
-                return drive_here(
-                    self.functions[driver.name], self.workflow, self.local.params, run_call
-                )
+            return drive_here(
+                self.functions[driver.name], self.workflow, self.local.params, run_call
+            )
         finally:
             self.local.outputs |= calls.outputs
             self.local.states |= calls.states
             self.local.errors |= calls.errors
 
     def _call_workflow(
-        self, task: Task, name: str, action: StartWorkflow, scope: dict[str, Any]
+        self,
+        task: Task,
+        name: str,
+        action: StartWorkflow,
+        scope: dict[str, Any],
+        params: dict[str, Any],
     ) -> Any:
         """Runs a workflow that a dynamic one calls. Only a dynamic one passes its exception on."""
         flow: Any = self.functions[task.name]
-        _, params = scope[ITEM]()
         action = StartWorkflow(action.name, item_templates(params))
         try:
             return self._run_workflow(task, name, action, {**scope, ITEM: list(params.values())})
@@ -421,47 +425,6 @@ class _Worker:
             raise
         return run.outputs.get(other.returns)
 
-    def _run_notebook(self, task: Task, action: Notebook, scope: dict[str, Any]) -> Any:
-        """Returns the value of the last cell. A note of the cluster is read from a local file with
-        the same path."""
-        if not IS_LINUX:
-            raise TaskFailure("a notebook task needs Linux: replace it here, or run it on a node")
-        from grampus.tasks.kinds import notebook
-        from grampus.tasks.notebook.with_secrets import with_secrets
-        from grampus.tasks.value import notebook_result
-
-        local = Notebook(
-            file=action.file or action.path,
-            params=action.params,
-            kernel=action.kernel,
-            folder="none" if action.folder == "none" or task.cwd is not None else "read",
-        )
-        folder = str(base_of(self.folder, [local.file or ""]))
-        content = notebook.read_file(local, folder)
-        run = partial(notebook.run, local, scope, content, folder)
-        return notebook_result(with_secrets(task, self.secrets.of_task(task), run).content)
-
-    def _run_score(self, task: Task, action: Score, scope: dict[str, Any]) -> Any:
-        """Applies the model of the node that `Client()` finds."""
-        import grampus  # Not at the top, because `Client` is in a higher layer than this module.
-        from grampus.domain.model import Manifest
-        from grampus.tasks.scoring.table_scoring import score_tables
-
-        action = msgspec.structs.replace(action, params=evaluate(action.params, scope))
-        start = os.path.join(self.folder, render(task.cwd or "", scope, quote=False))
-        source, (target,) = (
-            [os.path.join(start, render(path, scope, quote=False)) for path in paths]
-            for paths in (action.source, (action.target,))
-        )
-        with (
-            grampus.Client() as client,
-            tempfile.TemporaryDirectory(prefix="grampus-model-") as folder,
-        ):
-            found = client.models.download(action.model, Path(folder, "files"))
-            manifest = msgspec.convert(found.manifest, Manifest).content()
-            Path(folder, "manifest.json").write_bytes(manifest)
-            return score_tables(action, folder, source, target, run_id(os.urandom(8)), task.name)
-
     def _context(self, task: str, number: int, secrets: SecretValues) -> Context:
         return Context(
             run=RUN,
@@ -475,38 +438,6 @@ class _Worker:
             params=dict(self.local.params),
             secrets=Secrets(secrets.secrets()),
         )
-
-    def _scope(self, task: Task) -> dict[str, Any]:
-        """Returns the values that templates can use."""
-        tasks: dict[str, dict[str, Any]] = {
-            name: EndedTask(name, state) for name, state in self.local.states.items()
-        }
-        for name, value in self.decisions.outputs_for(task).items():
-            is_typed = isinstance(task.action, Sql | Shell | Python)
-            tasks[name]["output"] = value if is_typed else plain_rows(value)
-        for name in references_of(task).folders:
-            tasks.setdefault(name, {})["files"] = self.tracking.files_of(name)
-        return {
-            "params": self.local.params,
-            "tasks": tasks,
-            "tick": self.window.scope(),
-            "run": {"id": RUN, "workflow": self.workflow.name, "version": 0},
-        }
-
-
-@contextmanager
-def _variables(env: Mapping[str, str]) -> Iterator[None]:
-    """Sets environment variables of this process, and restores them at the end."""
-    before = {name: os.environ.get(name) for name in env}
-    os.environ.update(env)
-    try:
-        yield
-    finally:
-        for name, text in before.items():
-            if text is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = text
 
 
 def _is_not_yet(error: Exception) -> bool:

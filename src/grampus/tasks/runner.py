@@ -24,14 +24,13 @@ from grampus.domain.templates.template import evaluate, is_simple, is_template, 
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
-from grampus.tasks.dynamic.attempt import run_dynamic
 from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line, text_of
+from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
-from grampus.tasks.rendered_env import showing
 from grampus.tasks.result_writer import write_result
-from grampus.tasks.secret_values import SecretValues, held, hold
-from grampus.tasks.spec import Spec, decode_spec, load_inputs, scope_of
+from grampus.tasks.secret_values import SecretValues, hold
+from grampus.tasks.spec import Spec, decode_spec, scope_of
 from grampus.tasks.stream_order import ORDER_RECORDER
 from grampus.tasks.user_traceback import user_traceback
 
@@ -68,7 +67,7 @@ def main(
     code = 1
     try:
         folder = os.getcwd()
-        result = _run(spec, arguments, hooks)
+        result = execute(Host(spec, hooks), arguments)
         if spec.task.airflow is None:
             write_result(output, result, spec, folder)
         else:
@@ -96,11 +95,6 @@ def main(
     return code
 
 
-def execute(spec: Spec) -> Any:
-    """Returns the task's result, and lets its exceptions pass. It is for debuggers."""
-    return _run(spec, None, None)
-
-
 def receive_secrets(fd: int) -> None:
     """Reads the secrets of this attempt from a descriptor, and closes it, so that no process that
     the task starts can read them there."""
@@ -123,7 +117,7 @@ def plain_arguments(spec: Spec) -> Mapping[str, Any] | None:
     if not action.args:
         return {}
     try:
-        found: Mapping[str, Any] = evaluate(action.args, _scope(spec))
+        found: Mapping[str, Any] = evaluate(action.args, template_scope(Host(spec)))
     except TemplateError:
         return None  # The attempt itself finds the error again, and reports it.
     return found
@@ -141,17 +135,19 @@ def _is_plain(value: Any) -> bool:
     return True
 
 
-def _scope(spec: Spec) -> dict[str, Any]:
+def template_scope(host: Host) -> dict[str, Any]:
+    """Returns the values that the templates of an attempt can use."""
+    spec = host.spec
     scope = scope_of(
         params=spec.params,
         after=spec.task.after,
-        outputs={} if spec.task.dynamic else load_inputs(spec),
+        outputs={} if spec.task.dynamic else host.inputs(),
         tick=spec.tick if _needs_tick(spec) else None,
         tz=spec.tz,
         run=spec.run,
         workflow=spec.workflow,
         version=spec.version,
-        secrets=held(),
+        secrets=host.secrets(),
         tick_start=spec.tick_start,
         states=spec.states,
     )
@@ -160,8 +156,10 @@ def _scope(spec: Spec) -> dict[str, Any]:
     return scope
 
 
-def _run(spec: Spec, arguments: Mapping[str, Any] | None, hooks: python.Hooks | None) -> Any:
-    """Executes the action of the task, and returns its output."""
+def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
+    """Returns the task's result, and lets its exceptions pass. Workers, `run debug` and `local()`
+    all run tasks through this function."""
+    spec = host.spec
     if spec.bundle is not None:
         folders = import_path(spec.bundle, spec.task.env)
         if sys.path[: len(folders)] != folders:
@@ -170,27 +168,28 @@ def _run(spec: Spec, arguments: Mapping[str, Any] | None, hooks: python.Hooks | 
             watch_imports(spec.bundle)
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
-        return python.call(spec.task.action.call, arguments, hooks)
-    scope = _scope(spec)
+        return python.call(host.function(spec.task.action), arguments, host.hooks)
+    scope = template_scope(host)
     is_reported = isinstance(spec.task.action, Notebook) and spec.task.action.report
     start = os.getcwd() if is_reported else ""  # The worker collects files from here.
-    for name, text in spec.task.env.items():
-        os.environ[name] = render(text, scope, quote=False)
-    if spec.task.cwd is not None and is_template(spec.task.cwd):
-        _enter(render(spec.task.cwd, scope, quote=False))
-    with showing(name for name, text in spec.task.env.items() if is_template(text)):
-        return _run_action(spec, scope, hooks, start)
+    rendered = {name: render(text, scope, quote=False) for name, text in spec.task.env.items()}
+    with host.variables(rendered):
+        if spec.task.cwd is not None and is_template(spec.task.cwd):
+            host.enter(render(spec.task.cwd, scope, quote=False))
+        return _run_action(host, scope, start)
 
 
-def _run_action(spec: Spec, scope: dict[str, Any], hooks: python.Hooks | None, start: str) -> Any:
+def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
     """`start` is the folder for a notebook's report."""
+    spec = host.spec
     match spec.task.action:
         case Python() as action if spec.task.airflow:
             return python.find(action.call)(spec)
         case Python() as action if spec.task.dynamic:
-            return run_dynamic(spec, action, hooks)
+            return host.run_dynamic(action)
         case Python() as action:
-            return python.run(action, scope, hooks)
+            arguments = python.arguments_of(action, scope)
+            return python.call(host.function(action), arguments, host.hooks)
         case Http() as action:
             from grampus.tasks.kinds import http
 
@@ -198,49 +197,30 @@ def _run_action(spec: Spec, scope: dict[str, Any], hooks: python.Hooks | None, s
         case Sql() as action:
             from grampus.tasks.kinds import sql
 
-            return sql.run(action, scope, spec.bundle, own_process=True)
+            return sql.run(action, scope, host.folder_of(action.file), host.owns_process)
         case Notebook() as action:
             from grampus.tasks.kinds import notebook
             from grampus.tasks.notebook.with_secrets import with_secrets
 
-            content = notebook.read_note(action, spec)
-            run = partial(notebook.run, action, scope, content, spec.bundle, spec.kernel)
-            run = partial(with_secrets, spec.task, held(), run)
+            folder = host.folder_of(action.file)
+            content = notebook.read_note(action, spec, folder)
+            run = partial(notebook.run, action, scope, content, folder, spec.kernel)
+            run = partial(with_secrets, spec.task, host.secrets(), run)
             if action.report:
                 from grampus.tasks.notebook.report import with_report
 
                 return with_report(run, start)
             return run()
         case Score() as action:
-            from grampus.tasks.kinds import score
-
-            return score.run(action, scope, spec.task)
+            return host.run_score(action, scope)
         case Wait() as action:
             from grampus.tasks.kinds import wait
 
             return wait.run(action, scope, spec.seen)
         case Shell() as action:
-            from grampus.tasks.kinds import shell
-
-            # Without a bundle, an attempt starts in its own folder, unless `cwd` names another.
-            own_folder = spec.bundle or ("." if spec.task.cwd is None else None)
-            if spec.task.secrets or spec.task.connections:
-                from grampus.tasks.notebook.with_secrets import with_secrets
-
-                # This is an interpreter.
-                with_secrets(spec.task, held(), partial(shell.run, action, scope, own_folder))
-            shell.run(action, scope, own_folder)
+            return host.run_shell(action, scope)
         case action:
             raise TaskFailure(f"{type(action).__name__} is not for the runner")
-
-
-def _enter(folder: str) -> None:
-    """Changes the working directory. Relative paths start from that of a task without `cwd`."""
-    try:
-        os.chdir(os.path.expanduser(folder))
-    except (OSError, ValueError) as error:
-        why = error.strerror if isinstance(error, OSError) else error
-        raise TaskFailure(f"cannot enter the folder {folder!r}: {why}") from None
 
 
 def _needs_tick(spec: Spec) -> bool:

@@ -16,6 +16,7 @@ from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.sdk.local_run.secrets import local_secrets
 from grampus.tasks import runner
 from grampus.tasks.default_logging import DEFAULT_LOGGING
+from grampus.tasks.host import Host
 from grampus.tasks.secret_values import hold
 from grampus.tasks.spec import decode_spec
 from grampus.tasks.user_traceback import user_traceback
@@ -35,7 +36,7 @@ def main() -> None:
     with local_secrets(Workflow(spec.workflow, tasks=(task,)), *values.values()) as secrets:
         hold(secrets.of_task(task))
         try:
-            result = runner.execute(spec)
+            result = runner.execute(Host(spec))
         except Exception as error:
             if "--pdb" not in arguments:
                 raise

@@ -22,7 +22,7 @@ _INCLUDE = (
 _NO_FOLDER = "cells see the files next to the notebook if its task has `folder: read` and no `cwd`"
 
 
-def read_note(action: Notebook, spec: Spec) -> bytes:
+def read_note(action: Notebook, spec: Spec, folder: str | None) -> bytes:
     """Returns the text of the notebook. Raises TaskFailure if there is none."""
     if action.path is not None:
         found = spec.inputs.get(NOTE_INPUT)
@@ -33,7 +33,7 @@ def read_note(action: Notebook, spec: Spec) -> bytes:
                 " (grampus notebook put), then retry the run"
             )
         return Path(found.path).read_bytes() if found.path is not None else found.data or b""
-    return read_file(action, spec.bundle)
+    return read_file(action, folder)
 
 
 def read_file(action: Notebook, folder: str | None) -> bytes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import types
-from collections.abc import Coroutine, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
 from typing import Any, Protocol
 
@@ -25,12 +25,6 @@ class Hooks(Protocol):
         """Takes the place of `asyncio.run`."""
 
 
-def run(action: Python, scope: Mapping[str, Any], hooks: Hooks | None = None) -> Any:
-    """Calls the function of the task, and returns its result. Awaits a coroutine. Raises every
-    exception of the function."""
-    return call(action.call, arguments_of(action, scope), hooks)
-
-
 def arguments_of(action: Python, scope: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the arguments, with their templates and recorded expressions evaluated."""
     arguments: dict[str, Any] = evaluate(action.args, {**scope, OBJECTS: True})
@@ -42,8 +36,8 @@ def arguments_of(action: Python, scope: Mapping[str, Any]) -> dict[str, Any]:
     return arguments
 
 
-def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) -> Any:
-    """Calls the function `name`, as `module:function`, with these arguments. See `run`."""
+def load(name: str, hooks: Hooks | None) -> Callable[..., Any]:
+    """Imports the function `name`, given as `module:function`."""
     has_to_import = name.partition(":")[0] not in sys.modules
     function = find(name)
     if has_to_import:
@@ -51,6 +45,11 @@ def call(name: str, arguments: Mapping[str, Any], hooks: Hooks | None = None) ->
             os.utime(os.environ["GRAMPUS_SPEC"])  # The shim reads this as the end of the start-up.
     if hooks is not None:
         hooks.on_import()
+    return function
+
+
+def call(function: Callable[..., Any], arguments: Mapping[str, Any], hooks: Hooks | None) -> Any:
+    """Calls a task's function with arguments of the declared types, and awaits a coroutine."""
     return awaited(function(**as_declared(function, arguments)), hooks)
 
 

@@ -1,0 +1,82 @@
+"""The steps of the runner that assume an attempt has its process to itself.
+
+`local()` shares its process with the caller, so it overrides them in `sdk/local_run/host.py`.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from typing import Any
+
+from grampus.domain.templates.template import is_template
+from grampus.domain.workflow import Python, Score, Shell
+from grampus.tasks.dynamic.attempt import run_dynamic
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.kinds import python
+from grampus.tasks.rendered_env import showing
+from grampus.tasks.secret_values import SecretValues, held
+from grampus.tasks.spec import Spec, load_inputs
+
+
+class Host:
+    """The process in which the attempt `spec` runs."""
+
+    #: The attempt may handle signals, and replace the process.
+    owns_process = True
+
+    def __init__(self, spec: Spec, hooks: python.Hooks | None = None) -> None:
+        self.spec, self.hooks = spec, hooks
+
+    def secrets(self) -> SecretValues:
+        return held()
+
+    def inputs(self) -> dict[str, Any]:
+        """Returns the upstream results. Unpickling them can import the user's modules."""
+        return load_inputs(self.spec)
+
+    @contextmanager
+    def variables(self, rendered: Mapping[str, str]) -> Iterator[None]:
+        """Sets variables of the task's `env` for the block."""
+        os.environ.update(rendered)
+        with showing(name for name in rendered if is_template(self.spec.task.env[name])):
+            yield
+
+    def enter(self, folder: str) -> None:
+        """Changes to a `cwd` that was a template. The process has started in any other."""
+        try:
+            os.chdir(os.path.expanduser(folder))
+        except (OSError, ValueError) as error:
+            why = error.strerror if isinstance(error, OSError) else error
+            raise TaskFailure(f"cannot enter the folder {folder!r}: {why}") from None
+
+    def folder_of(self, file: str | None) -> str | None:
+        """Returns the folder that a SQL file or notebook is relative to."""
+        return self.spec.bundle
+
+    def function(self, action: Python) -> Callable[..., Any]:
+        return python.load(action.call, self.hooks)
+
+    def run_dynamic(self, action: Python) -> Any:
+        return run_dynamic(self.spec, action, self.hooks)
+
+    def run_score(self, action: Score, scope: Mapping[str, Any]) -> Any:
+        from grampus.tasks.kinds import score
+
+        return score.run(action, scope, self.spec.task)
+
+    def run_shell(self, action: Shell, scope: Mapping[str, Any]) -> Any:
+        """Replaces this process with the command."""
+        from grampus.tasks.kinds import shell
+
+        task = self.spec.task
+        # Without a bundle, an attempt starts in its own folder, unless `cwd` names another.
+        own_folder = self.spec.bundle or ("." if task.cwd is None else None)
+        if task.secrets or task.connections:
+            from grampus.tasks.notebook.with_secrets import with_secrets
+
+            # This is an interpreter.
+            with_secrets(task, held(), partial(shell.run, action, scope, own_folder))
+        shell.run(action, scope, own_folder)
