@@ -15,7 +15,7 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from grampus.cli.console.relay import Relay
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
 from tests.acceptance import cluster
 from tests.acceptance.node import Ground
 from tests.browser import example_runs

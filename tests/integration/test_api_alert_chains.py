@@ -30,7 +30,7 @@ def test_a_run_has_the_chain_of_who_starts_it(tmp_path, monkeypatch, sender, cha
         node.command(SubmitRun(now, HANDLER, "w", 1, b"{}", "alert:grampus-c-1", 0, now))
         monkeypatch.setenv("GRAMPUS_RUN", sender)
         if sender == "curl":
-            monkeypatch.setattr("grampus.sdk.http.transport.run_header", dict)
+            monkeypatch.setattr("grampus.http_client.transport.run_header", dict)
         run = client.start("w").id
         assert node.ask(node.reads.query(find_requesting_chain, run, now)) == chain
 

@@ -27,9 +27,9 @@ from grampus.cli.console.links import has_browser
 from grampus.cli.console.relay import Relay
 from grampus.clock import SystemClock
 from grampus.console import files
+from grampus.http_client.address import Address
 from grampus.rpc.tls import Https
 from grampus.rpc.tls_folder import TlsFolder
-from grampus.sdk.http.discovery import Address
 
 LINK = re.compile(r"(http://127\.0\.0\.1:\d+)/#code=([\w.-]+)(?:&to=(\S+))?")
 

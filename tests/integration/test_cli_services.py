@@ -21,6 +21,7 @@ from grampus.api.backend import GatewayStatus
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.workflow import Endpoint, Param, Shell, Task, Workflow
 from grampus.errors import NotFound, UsageError
+from grampus.http_client.author import author
 from grampus.ids import run_id_of_key
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitRun, pack_definition
@@ -28,7 +29,6 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.services import read_service
 from grampus.protocol import ServiceTraffic, VersionTraffic
 from grampus.sdk.client import Client
-from grampus.sdk.http.author import author
 
 #: A definition whose program contains this word ends at once.
 BROKEN = "broken"

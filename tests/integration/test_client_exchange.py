@@ -13,16 +13,16 @@ from pathlib import Path
 import pytest
 
 from grampus.clock import SystemClock
-from grampus.rpc.certificates import Authority, certificate_request, create_authority, new_key
-from grampus.sdk.http import connections as connections_module
-from grampus.sdk.http.connections import (
+from grampus.http_client import connections as connections_module
+from grampus.http_client.address import Address
+from grampus.http_client.connections import (
     ConnectionPool,
     ExchangeFailed,
     NotConnected,
     Response,
     TimedOut,
 )
-from grampus.sdk.http.discovery import Address
+from grampus.rpc.certificates import Authority, certificate_request, create_authority, new_key
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 

@@ -26,8 +26,8 @@ from grampus.errors import (
     ServerUnreachable,
     Unauthorized,
 )
+from grampus.http_client import transport
 from grampus.sdk.client import Client
-from grampus.sdk.http import transport
 from grampus.sdk.http.discovery import publish
 from grampus.sdk.loading.load import Loaded
 from tests.integration.scripted_server import (

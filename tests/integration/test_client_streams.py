@@ -16,8 +16,9 @@ from grampus.errors import (
     ServerUnreachable,
     WrongHistory,
 )
+from grampus.http_client import connections
 from grampus.sdk.client import Client
-from grampus.sdk.http import connections, streams
+from grampus.sdk.http import streams
 from tests.integration.scripted_server import (
     RUN,
     Request,

@@ -13,10 +13,10 @@ import pytest
 
 from grampus.cli.errors import find_list, run_guarded
 from grampus.errors import FolderError, GrampusError, InvalidInput, NoQuorum, NotFound, Problem
+from grampus.http_client.address import Address
+from grampus.http_client.connections import ExchangeFailed, NotConnected
+from grampus.http_client.problems import describe_failure, unreachable_error
 from grampus.sdk.client import Client
-from grampus.sdk.http.connections import ExchangeFailed, NotConnected
-from grampus.sdk.http.discovery import Address
-from grampus.sdk.http.problems import describe_failure, unreachable_error
 from tests.unit.cli_caller import Run, caller
 
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from grampus.cli.console import browser, service_links
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
 
 
 @pytest.mark.parametrize(("target", "is_told"), [("/services/a/", True), ("/login?code=c", False)])

@@ -29,9 +29,9 @@ from grampus.errors import (
     UsageError,
     WrongHistory,
 )
+from grampus.http_client.connections import Response
+from grampus.http_client.problems import raise_problem
 from grampus.rpc.wire.remote_errors import from_details, to_details
-from grampus.sdk.http.connections import Response
-from grampus.sdk.http.problems import raise_problem
 
 #: Errors that a process raises only for itself when it ends.
 OWN = {

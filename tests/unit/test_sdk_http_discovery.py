@@ -12,6 +12,7 @@ import pytest
 
 from grampus.config import Listen
 from grampus.errors import UsageError
+from grampus.http_client.problems import unreachable_error
 from grampus.sdk.http import discovery
 from grampus.sdk.http.discovery import (
     canonical,
@@ -21,7 +22,6 @@ from grampus.sdk.http.discovery import (
     running_nodes,
     withdraw,
 )
-from grampus.sdk.http.problems import unreachable_error
 
 URL = "http://127.0.0.1:8470"
 

@@ -9,8 +9,8 @@ import pytest
 
 from grampus.config import load_config
 from grampus.errors import ServerUnreachable
+from grampus.http_client.connections import ConnectionPool, NotConnected
 from grampus.sdk.client import Client
-from grampus.sdk.http.connections import ConnectionPool, NotConnected
 from grampus.sdk.http.discovery import publish, withdraw
 
 OWN = "http://127.0.0.1:9"

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from grampus.errors import ProtocolError, UsageError
-from grampus.sdk.http.connections import Response
+from grampus.http_client.connections import Response
 from grampus.sdk.models.prediction import JSON_LENGTH, decode_answer, encode_request
 from grampus.serving.inference import read_request, write_answer
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from grampus.errors import NoQuorum
-from grampus.sdk.http.problems import unreachable_error
+from grampus.http_client.problems import unreachable_error
 
 pytestmark = pytest.mark.workbench
 

@@ -16,8 +16,8 @@ from typing import Any
 import httpx
 
 from grampus.domain.workflow import Score
-from grampus.sdk.http.discovery import Address
-from grampus.sdk.http.transport import Transport
+from grampus.http_client.address import Address
+from grampus.http_client.transport import Transport
 from grampus.sdk.models.loaded import LoadedModel
 from grampus.sdk.models.prediction import Predictor
 from grampus.sdk.models.prepare import prepare

@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from grampus.config import Config
+    from grampus.http_client.address import Address
     from grampus.sdk.answers import Run
     from grampus.sdk.client import Client
-    from grampus.sdk.http.discovery import Address
 
 
 #: Exit code when the user answers no to a question: the same as for an interrupted command.

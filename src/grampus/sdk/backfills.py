@@ -10,11 +10,11 @@ from typing import Any, Literal
 
 import msgspec
 
+from grampus.http_client.transport import Transport
 from grampus.ids import BACKFILL_PREFIX, run_id
 from grampus.sdk.answers import Backfill, BackfillPreview
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.http.versions import needing
 from grampus.sdk.http.waiting import RepeatedRead
 from grampus.sdk.tracing.param_values import param_json

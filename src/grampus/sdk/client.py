@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from grampus.config import Config, load_config, with_server
+from grampus.http_client.transport import Transport
 from grampus.sdk.access.answers import Me
 from grampus.sdk.access.audit import Audit
 from grampus.sdk.access.tokens import Tokens
@@ -21,7 +22,6 @@ from grampus.sdk.deploying.operations import DeploymentOperations
 from grampus.sdk.http.attempt_addresses import cell_addresses
 from grampus.sdk.http.discovery import find_servers
 from grampus.sdk.http.task_addresses import task_addresses
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.kv import Keys
 from grampus.sdk.operations.alerts import Alerts
 from grampus.sdk.operations.approvals import ApprovalOperations

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.tracking.mlflow_address import MLFLOW_PATH, STATUS_ROUTE
-from grampus.sdk.http.transport import Transport
+from grampus.http_client.transport import Transport
 
 #: Seconds that a server may need to start MLflow.
 _START_S = 90

@@ -17,10 +17,10 @@ from typing import Any, TypeVar
 import msgspec
 
 from grampus.errors import ProtocolError, UsageError, WrongHistory
+from grampus.http_client.connections import Response
+from grampus.http_client.transport import SEEN_HEADER, Transport
 from grampus.sdk.answers import Key, KeysChanged
-from grampus.sdk.http.connections import Response
 from grampus.sdk.http.streams import follow_keys
-from grampus.sdk.http.transport import SEEN_HEADER, Transport
 from grampus.sdk.sessions import Lock, Session
 from grampus.system.portable import host_name
 

@@ -6,10 +6,10 @@ import builtins
 
 import msgspec
 
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers.pools import PoolInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 
 POOLS = "/pools"
 

@@ -19,10 +19,10 @@ from grampus.domain.secrets.connection import (
 )
 from grampus.domain.secrets.secret import check_value
 from grampus.errors import Refused
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers.secrets import ConnectionInfo, SecretInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.http.versions import needing
 
 SECRETS, CONNECTIONS = "/secrets", "/connections"

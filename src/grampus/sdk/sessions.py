@@ -31,7 +31,7 @@ from grampus.errors import (
     ServerUnreachable,
     SessionUnknown,
 )
-from grampus.sdk.http.transport import Transport
+from grampus.http_client.transport import Transport
 
 T = TypeVar("T")
 SESSIONS, LOCKS = "/api/v1/sessions", "/api/v1/locks"

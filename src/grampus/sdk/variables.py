@@ -7,9 +7,9 @@ from urllib.parse import quote
 
 import msgspec
 
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers.secrets import VariableInfo
 from grampus.sdk.http.documents import API, Documents
-from grampus.sdk.http.transport import Transport
 
 
 class Variables:

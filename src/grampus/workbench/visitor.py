@@ -21,7 +21,7 @@ from grampus.auth.tickets import TICKET_HEADER
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.notes import home_of
 from grampus.domain.access.roles import Role
-from grampus.sdk.http.author import MORE_HEADERS
+from grampus.http_client.author import MORE_HEADERS
 from grampus.workbench.gateway_identity import GatewayIdentity
 
 

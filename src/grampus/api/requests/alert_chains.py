@@ -15,6 +15,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from grampus.api.backend import ProposeCommands
 from grampus.clock import Clock
+from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.actor import As
 from grampus.ledger.alerts.chains import find_requesting_chain
 from grampus.ledger.alerts.commands import AfterAlert
@@ -22,7 +23,6 @@ from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.topics.commands import DeliverEvent
-from grampus.sdk.http.author import NO_RUN, RUN_HEADER
 
 #: Larger commands are not wrapped, because the result could be too large. They start no runs,
 #: except events, which have a higher limit.

@@ -22,9 +22,9 @@ from grampus.config import BUCKET_FILE, Config, load_config
 from grampus.domain.cluster.member import Member
 from grampus.domain.secrets.backup_key import read_backup_key
 from grampus.errors import InvalidInput, Refused, UsageError
+from grampus.http_client.author import author
 from grampus.ledger.backup import LEDGER, read_contents, unpack
 from grampus.rpc.address import is_everywhere
-from grampus.sdk.http.author import author
 from grampus.server.alerts.restoring import drop_old_alerts
 from grampus.server.bootstrap.founding import (
     check_no_ledger,

@@ -15,8 +15,8 @@ from grampus.cli.console.links import has_browser, is_remote
 from grampus.cli.console.relay import HOST, PORT, Relay
 from grampus.cli.output import note, stdout_to_stderr
 from grampus.clock import SystemClock
-from grampus.sdk.http.connections import Response
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
+from grampus.http_client.connections import Response
 from grampus.system.portable import IS_WINDOWS
 
 #: Returns the address of the page at the server with this URL, with a new code that is valid for

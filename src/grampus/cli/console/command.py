@@ -9,7 +9,7 @@ import typer
 from grampus.cli.options import Connect
 
 if TYPE_CHECKING:
-    from grampus.sdk.http.transport import Transport
+    from grampus.http_client.transport import Transport
 
 
 def console(
@@ -50,8 +50,8 @@ def console(
     from grampus.cli.console.browser import open_page
     from grampus.cli.console.links import ask_for_link, make_link
     from grampus.cli.options import find_run
+    from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
-    from grampus.sdk.http.transport import Transport
 
     page = ""
     if run is not None or metrics:

@@ -15,7 +15,7 @@ from grampus.domain.service import service_path
 from grampus.errors import Forbidden
 
 if TYPE_CHECKING:
-    from grampus.sdk.http.transport import Transport
+    from grampus.http_client.transport import Transport
 
 
 def make_link(base: str, token: str, now: int, life: int, page: str = "") -> str:

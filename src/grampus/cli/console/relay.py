@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from urllib.parse import urlsplit
 
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
 
 HOST = "127.0.0.1"
 #: The port is the same each time if it is free, so that open pages and bookmarks keep working.

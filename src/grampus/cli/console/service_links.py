@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, TypedDict
 import typer
 
 if TYPE_CHECKING:
-    from grampus.sdk.http.discovery import Address
-    from grampus.sdk.http.transport import Transport
+    from grampus.http_client.address import Address
+    from grampus.http_client.transport import Transport
 
 #: Local port at which this process passes requests on if the browser does not know the certificate
 #: authority of the cluster. `grampus console` uses the port before it.

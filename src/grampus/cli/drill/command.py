@@ -110,8 +110,8 @@ def _gateway_request(connect: Connect, client: Client) -> Callable[[], None] | N
     from urllib.parse import urlsplit
 
     from grampus.errors import ServerUnreachable
-    from grampus.sdk.http.connections import ConnectionPool, ExchangeFailed
-    from grampus.sdk.http.discovery import Address
+    from grampus.http_client.address import Address
+    from grampus.http_client.connections import ConnectionPool, ExchangeFailed
 
     url = next((each.url for each in client.services() if each.url and not each.url_problem), None)
     if url is None:

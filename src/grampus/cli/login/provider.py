@@ -106,8 +106,8 @@ def _try_it(connect: Connect) -> None:
 
     import msgspec
 
+    from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
-    from grampus.sdk.http.transport import Transport
 
     with closing(Transport(connect.addresses(), TIMEOUT)) as transport:
         methods = msgspec.json.decode(transport.request("GET", "/api/v1/login").content)

@@ -30,10 +30,11 @@ from grampus.cli.output import escape, note, print_json, stdout_to_stderr
 from grampus.cli.secret_input import read_lines
 from grampus.config import Config, load_config
 from grampus.errors import GrampusError, NotFound, Refused, Unauthorized, UsageError
+from grampus.http_client.address import Address
+from grampus.http_client.transport import Transport
 from grampus.sdk.client import TIMEOUT
-from grampus.sdk.http.discovery import Address, canonical, find_servers, running_nodes
+from grampus.sdk.http.discovery import canonical, find_servers, running_nodes
 from grampus.sdk.http.saved_logins import SavedLogin, fingerprint, read_logins, write_logins
-from grampus.sdk.http.transport import Transport
 
 LOGIN = "/api/v1/login"
 #: Seconds that a busy server may need to check a password.

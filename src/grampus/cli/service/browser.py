@@ -17,8 +17,8 @@ from grampus.cli.service.options import Name
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from grampus.sdk.http.discovery import Address
-    from grampus.sdk.http.transport import Transport
+    from grampus.http_client.address import Address
+    from grampus.http_client.transport import Transport
 
 
 def open_(connect: Connect, name: Name, print_only: PrintOnly = False) -> None:
@@ -47,8 +47,8 @@ def open_service(
     from grampus.cli.console.browser import open_page
     from grampus.cli.console.links import make_old_link, make_service_link
     from grampus.cli.output import note
+    from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
-    from grampus.sdk.http.transport import Transport
 
     addresses = connect.addresses()
     with closing(Transport(addresses, TIMEOUT)) as transport:

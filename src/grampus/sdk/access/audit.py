@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime
 
+from grampus.http_client.transport import Transport
 from grampus.sdk.access.answers import AuditRow
 from grampus.sdk.access.tokens import without_secret
 from grampus.sdk.http.documents import Documents
-from grampus.sdk.http.transport import Transport
 
 
 class Audit:

@@ -10,10 +10,10 @@ from datetime import timedelta
 from grampus.domain.access.people import MAX_TOKEN_LIFE_MS
 from grampus.domain.scalars.duration import parse_duration
 from grampus.errors import InvalidInput, Problem
+from grampus.http_client.transport import Transport
 from grampus.sdk.access.answers import ApiTokenInfo, NewApiToken, Renewal
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 
 
 class Tokens:

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from grampus.errors import UsageError
+from grampus.http_client.transport import Transport
 from grampus.sdk.access.answers import AddedUser, Grants, Invitation, UserInfo, UserListing
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 
 
 class Users:

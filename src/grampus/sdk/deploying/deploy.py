@@ -20,6 +20,8 @@ from grampus.errors import (
     Problem,
     VersionMismatch,
 )
+from grampus.http_client.problems import RefusedParts
+from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, Deployment
 from grampus.sdk.checkout.git import (
     check_repository,
@@ -31,8 +33,6 @@ from grampus.sdk.checkout.git import (
 from grampus.sdk.deploying.airflow.dags import Dags
 from grampus.sdk.deploying.reading import check_gone, load_project
 from grampus.sdk.http.documents import API
-from grampus.sdk.http.problems import RefusedParts
-from grampus.sdk.http.transport import Transport, encode_json, time_to_check
 from grampus.sdk.loading.dag_files import has_airflow_file
 from grampus.sdk.loading.load import finish
 from grampus.sdk.loading.loaded import Loaded

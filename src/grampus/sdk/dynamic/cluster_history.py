@@ -28,11 +28,11 @@ from grampus.errors import (
     Refused,
     UsageError,
 )
+from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
 from grampus.sdk.http.attempt_addresses import attempt_addresses
-from grampus.sdk.http.transport import Transport
 from grampus.tasks.dynamic.arguments import OwnFolders
 from grampus.tasks.output import report_failure
 from grampus.tasks.run_warnings import warn

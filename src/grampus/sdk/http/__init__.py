@@ -1,1 +1,1 @@
-"""Implements the HTTP client that `grampus.Client` uses."""
+"""Finds servers, and reads their documents and streams. `http_client` sends the requests."""

@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
 from grampus.tasks.cell_secrets import is_in_cell
 
 

@@ -27,6 +27,7 @@ from msgspec import Struct
 from grampus.config import DEFAULT_SERVER, Listen
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import FolderError, UsageError
+from grampus.http_client.address import Address
 from grampus.sdk.http.saved_logins import SavedLogin, fingerprint, read_logins
 from grampus.system.portable import IS_LINUX, is_own_file, lock_file
 from grampus.system.text_files import decode_text
@@ -56,18 +57,6 @@ class NodeFile(Struct, frozen=True):
 
     def __repr__(self) -> str:
         return f"NodeFile(url={self.url!r}, pid={self.pid})"
-
-
-class Address(Struct, frozen=True):
-    """The address of a server, with what a client needs to connect."""
-
-    url: str
-    token: str | None
-    #: File with the certificate authority to trust; None for those of the system.
-    ca: Path | None = None
-
-    def __repr__(self) -> str:
-        return f"Address(url={self.url!r})"
 
 
 def publish(state: Path, url: str, token: str, pid: int, ca: Path | None = None) -> Path:

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from grampus.errors import InvalidInput, ProtocolError
-from grampus.sdk.http.transport import Transport
+from grampus.http_client.transport import Transport
 
 T = TypeVar("T")
 API = "/api/v1"

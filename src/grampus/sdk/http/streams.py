@@ -24,10 +24,10 @@ from grampus.errors import (
     ProtocolError,
     ServerUnreachable,
 )
+from grampus.http_client.connections import ExchangeFailed, StreamedResponse
+from grampus.http_client.transport import SEEN_HEADER, Transport
 from grampus.sdk.answers import KeysChanged, LogPiece, NoteChange, RunEvent, TopicEvent
-from grampus.sdk.http.connections import ExchangeFailed, StreamedResponse
 from grampus.sdk.http.sse import EventParser
-from grampus.sdk.http.transport import SEEN_HEADER, Transport
 
 #: Seconds without a byte after which a connection has failed. Servers send comments more often.
 READ_TIMEOUT_S = 45.0

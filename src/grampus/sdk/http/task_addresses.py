@@ -6,8 +6,9 @@ import os
 from collections.abc import Mapping
 
 from grampus.config import Config
+from grampus.http_client.address import Address
 from grampus.sdk.http.attempt_addresses import attempt_addresses
-from grampus.sdk.http.discovery import Address, canonical
+from grampus.sdk.http.discovery import canonical
 
 #: The beginning of a credential that opens the whole API, within the scope of its task.
 SCOPED = "task."

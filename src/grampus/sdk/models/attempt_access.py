@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+from grampus.http_client.transport import Transport
 from grampus.sdk.http.attempt_addresses import attempt_addresses
-from grampus.sdk.http.transport import Transport
 
 #: Timeout in seconds of a request, over all servers. Within it a new leader can be elected.
 TIMEOUT_S = 30.0

@@ -10,10 +10,10 @@ import msgspec
 from grampus.domain.model import Manifest
 from grampus.domain.validation.model import check_manifest
 from grampus.errors import ProtocolError, Refused
+from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.answers.models import ModelVersion
 from grampus.sdk.http.documents import API
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.models.transfer import FILES, OnProgress, TransferProgress
 
 

@@ -24,11 +24,11 @@ from grampus.errors import (
     Unauthorized,
     UsageError,
 )
-from grampus.sdk.http.connections import Response
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
+from grampus.http_client.connections import Response
+from grampus.http_client.transport import Transport
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.services import Service
 from grampus.tasks.extras import needs_extra
 

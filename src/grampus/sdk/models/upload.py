@@ -14,9 +14,9 @@ from msgspec import Struct
 from grampus.domain.definition.canonical_forms import for_manifest
 from grampus.domain.model import PART_BYTES, Manifest, ModelFile
 from grampus.errors import InvalidInput, Problem
+from grampus.http_client.transport import Transport
 from grampus.ids import content_hash
 from grampus.sdk.http.documents import API
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.models.model_files import SourceFile, display
 from grampus.sdk.models.prepared import PreparedModel
 from grampus.sdk.models.transfer import FILES, OnProgress, TransferProgress

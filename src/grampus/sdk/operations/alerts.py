@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator
 import msgspec
 
 from grampus.domain.scalars.duration import parse_duration
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers.alerts import AlertRule, Mute, Notification, WaitingAlerts
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import as_list
-from grampus.sdk.http.transport import Transport
 
 RULES, MUTES, NOTIFICATIONS = "/alerts/rules", "/alerts/mutes", "/alerts/notifications"
 #: Timeout of `test`, and time between two requests for the outcome, in seconds.

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
 
+from grampus.http_client.author import author
 from grampus.sdk.answers import Question, TaskRun
-from grampus.sdk.http.author import author
 from grampus.sdk.http.naming import AnyRun, segment
 from grampus.sdk.operations.runs import RunOperations
 

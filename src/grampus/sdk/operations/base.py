@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from grampus.http_client.transport import Transport
 from grampus.sdk.http.documents import Documents
-from grampus.sdk.http.transport import Transport
 
 
 class Operations:

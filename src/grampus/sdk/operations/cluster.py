@@ -12,6 +12,7 @@ import msgspec
 
 from grampus.domain.secrets.backup_key import format_backup_key
 from grampus.errors import Refused, ServerUnreachable
+from grampus.http_client.transport import BACKUP_KEY, SNAPSHOT, create_private
 from grampus.sdk.answers import (
     BucketSnapshot,
     ClusterInfo,
@@ -26,7 +27,6 @@ from grampus.sdk.answers import (
 )
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import BACKUP_KEY, SNAPSHOT, create_private
 from grampus.sdk.operations.base import Operations
 
 _STORAGE = f"{API}/cluster/storage"

@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workflow import DEFAULT_GROUP
 from grampus.errors import GrampusError, NotFound, Refused
+from grampus.http_client.address import Address
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers.interpreters import (
     Interpreter,
     InterpreterUse,
@@ -22,9 +24,7 @@ from grampus.sdk.answers.interpreters import (
     NoteSession,
     WorkingCopyInfo,
 )
-from grampus.sdk.http.discovery import Address
 from grampus.sdk.http.documents import API, Documents
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.services import Service
 
 INTERPRETERS = "/interpreters"

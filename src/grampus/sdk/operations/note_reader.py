@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from urllib.parse import unquote
 
 from grampus.errors import ProtocolError
-from grampus.sdk.http.connections import Response, StreamedResponse
+from grampus.http_client.connections import Response, StreamedResponse
 from grampus.sdk.operations.note_sync import checked_pieces
 
 AUTHOR_HEADER, VERSION_HEADER, HASH_HEADER = "Grampus-Author", "Grampus-Version", "Grampus-Hash"

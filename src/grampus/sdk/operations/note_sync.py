@@ -14,10 +14,10 @@ from grampus.domain.copy_status import CopyReport
 from grampus.domain.note_path import FILE_LIMIT, describe_too_large
 from grampus.domain.note_sync import Edit, EditResult, FolderChanges
 from grampus.errors import NotFound, ProtocolError, ServerUnreachable, TooLarge, VersionMismatch
-from grampus.sdk.http.connections import ExchangeFailed, StreamedResponse
+from grampus.http_client.connections import ExchangeFailed, StreamedResponse
+from grampus.http_client.file_body import FileBody, storing_time
+from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S, Transport
 from grampus.sdk.http.documents import API, Documents
-from grampus.sdk.http.file_body import FileBody, storing_time
-from grampus.sdk.http.transport import DOWNLOAD_TIMEOUT_S, Transport
 
 SYNC = "/note-sync"
 #: Seconds that busy servers may need to store or read the files of one request.

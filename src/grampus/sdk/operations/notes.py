@@ -24,14 +24,14 @@ from grampus.errors import (
     UsageError,
     VersionMismatch,
 )
+from grampus.http_client.author import author
+from grampus.http_client.connections import Response
+from grampus.http_client.file_body import FileBody, storing_time
+from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S, Transport
 from grampus.sdk.answers.notes import Note, NoteChange, NoteInfo, NoteUser, NoteVersion, SavedNote
 from grampus.sdk.answers.runs import Started
-from grampus.sdk.http.author import author
-from grampus.sdk.http.connections import Response
 from grampus.sdk.http.documents import API, Documents
-from grampus.sdk.http.file_body import FileBody, storing_time
 from grampus.sdk.http.streams import follow_notes
-from grampus.sdk.http.transport import DOWNLOAD_TIMEOUT_S, Transport
 from grampus.sdk.operations.note_reader import AUTHOR_HEADER, NoteReader, tag_of, version_of
 from grampus.sdk.operations.note_sync import NoteSync
 

@@ -11,11 +11,11 @@ import msgspec
 from grampus import ids
 from grampus.clock import SystemClock
 from grampus.errors import UsageError
+from grampus.http_client.transport import encode_json
 from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
 from grampus.sdk.answers.calls import Call
 from grampus.sdk.answers.tasks import Element
 from grampus.sdk.http.naming import AnyRun, as_list, run_name, run_segment, segment, utc_text
-from grampus.sdk.http.transport import encode_json
 from grampus.sdk.http.waiting import wait_for_end
 from grampus.sdk.operations.base import Operations
 

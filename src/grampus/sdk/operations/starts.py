@@ -16,9 +16,9 @@ import msgspec
 
 from grampus import ids
 from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, UsageError, VersionMismatch
+from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted
 from grampus.sdk.http.naming import AnyRun, idempotency_key
-from grampus.sdk.http.transport import time_to_check
 from grampus.sdk.loading.definition import check_params, load_one
 from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.runs import RunOperations

@@ -11,11 +11,11 @@ from msgspec import Struct
 from grampus.domain.tracking.metric_lines import Point, StreamReader, join_attempts
 from grampus.domain.tracking.summary import join_summaries, summarize
 from grampus.errors import Refused, ServerUnreachable
+from grampus.http_client.connections import ExchangeFailed
+from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFiles
-from grampus.sdk.http.connections import ExchangeFailed
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import AnyRun, run_segment, segment
-from grampus.sdk.http.transport import DOWNLOAD_TIMEOUT_S
 from grampus.sdk.operations.outputs import OutputOperations
 
 

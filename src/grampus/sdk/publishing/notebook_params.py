@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from grampus.domain.workflow import Notebook, Task
 from grampus.errors import NotFound
+from grampus.http_client.transport import Transport
 from grampus.sdk.http.documents import API
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.loading.loaded import Loaded
 from grampus.system.project_root import base_of
 

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from grampus.errors import GrampusError, InvalidInput, OutcomeUnknown, Problem, TooLarge
+from grampus.http_client.problems import RefusedParts
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers import Applied
-from grampus.sdk.http.problems import RefusedParts
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params

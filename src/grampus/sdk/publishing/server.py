@@ -14,10 +14,10 @@ from grampus import ids
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound, VersionMismatch
+from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport, encode_json, time_to_check
 from grampus.sdk.http.versions import needing
 from grampus.sdk.loading.loaded import Loaded
 

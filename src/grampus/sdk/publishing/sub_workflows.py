@@ -22,11 +22,11 @@ from grampus import ids
 from grampus.domain.definition.file_changes import differs_beyond_files
 from grampus.domain.workflow import Notebook, Task, Workflow, read_workflow
 from grampus.errors import Forbidden, InvalidInput, NotFound, Refused, VersionMismatch
+from grampus.http_client.transport import Transport, time_to_check
 from grampus.sdk.answers import Deployment, FileDiff, WorkflowInfo
 from grampus.sdk.checkout.file_rule import listed
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport, time_to_check
 from grampus.sdk.loading.bundle import fits_bundle, pack
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.loaded import Loaded

@@ -68,9 +68,9 @@ def open_(
     The task, or a command from `grampus run exec`, must listen on the port. Only the task's author
     and admins can do this, and the page opens only for you."""
     from grampus.cli.run.visits.remote_command import post_patiently
+    from grampus.http_client.transport import Transport
     from grampus.sdk.client import TIMEOUT
     from grampus.sdk.http.naming import segment
-    from grampus.sdk.http.transport import Transport
 
     id, task = _choose(connect, run, task)
     again = f"grampus run open {id} {port} --task {task} --no-browser"

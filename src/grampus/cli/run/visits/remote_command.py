@@ -14,11 +14,11 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from typing import Any
 
 from grampus.errors import GrampusError, NotLeader, ServerUnreachable
+from grampus.http_client.address import Address
+from grampus.http_client.transport import Transport
 from grampus.sdk.client import TIMEOUT
-from grampus.sdk.http.discovery import Address
 from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.transport import Transport
 
 #: How long requests are repeated, as during an election, in seconds.
 PATIENCE_S = 30.0

@@ -13,6 +13,7 @@ import msgspec
 
 from grampus.domain.airflow.facts import FileFacts, Settings
 from grampus.errors import GrampusError, InvalidInput, Problem, Refused
+from grampus.http_client.transport import Transport
 from grampus.sdk.answers import DagFinding, DagReport
 from grampus.sdk.deploying.airflow.file import environment_of, read_airflow_file, requirements_of
 from grampus.sdk.deploying.airflow.translation import (
@@ -22,7 +23,6 @@ from grampus.sdk.deploying.airflow.translation import (
     reading_workflow,
     translate,
 )
-from grampus.sdk.http.transport import Transport
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.tree import Project

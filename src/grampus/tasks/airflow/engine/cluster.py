@@ -22,8 +22,8 @@ from grampus.errors import (
     Refused,
     UsageError,
 )
+from grampus.http_client.transport import Transport
 from grampus.sdk.http.attempt_addresses import attempt_addresses
-from grampus.sdk.http.transport import Transport
 from grampus.tasks.airflow.engine.masked_output import MaskedOutput
 from grampus.tasks.failure import TaskFailure
 

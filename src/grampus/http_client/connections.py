@@ -26,8 +26,8 @@ from msgspec import Struct
 
 from grampus.clock import SystemClock
 from grampus.errors import UsageError
-from grampus.sdk.http.discovery import Address
-from grampus.sdk.http.file_body import FileBody
+from grampus.http_client.address import Address
+from grampus.http_client.file_body import FileBody
 from grampus.system.portable import is_readable
 
 #: Time in ms after which an idle connection is closed. It is shorter than the limit of any server.

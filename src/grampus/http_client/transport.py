@@ -36,8 +36,9 @@ from grampus.errors import (
     WrongCluster,
     WrongHistory,
 )
-from grampus.sdk.http.author import author_header, run_header
-from grampus.sdk.http.connections import (
+from grampus.http_client.address import Address
+from grampus.http_client.author import author_header, run_header
+from grampus.http_client.connections import (
     ConnectionPool,
     ExchangeFailed,
     NotConnected,
@@ -45,9 +46,8 @@ from grampus.sdk.http.connections import (
     StreamedResponse,
     TimedOut,
 )
-from grampus.sdk.http.discovery import Address
-from grampus.sdk.http.file_body import FileBody
-from grampus.sdk.http.problems import (
+from grampus.http_client.file_body import FileBody
+from grampus.http_client.problems import (
     describe_failure,
     outcome_unknown_error,
     raise_problem,

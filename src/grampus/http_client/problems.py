@@ -36,8 +36,8 @@ from grampus.errors import (
     WrongCluster,
     WrongHistory,
 )
-from grampus.sdk.http.connections import ExchangeFailed, NotConnected, Response, TimedOut
-from grampus.sdk.http.discovery import Address
+from grampus.http_client.address import Address
+from grampus.http_client.connections import ExchangeFailed, NotConnected, Response, TimedOut
 
 #: Advice for a request of which it is unknown whether it was carried out.
 _CHECK_FIRST = "check whether it was, before you repeat it"

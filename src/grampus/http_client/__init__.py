@@ -1,0 +1,1 @@
+"""Sends HTTP requests to the servers of a cluster, for the SDK and for attempts."""
