@@ -17,7 +17,7 @@ import websocket
 
 from grampus.domain.note_sync import Edit
 from grampus.errors import GrampusError, Unauthorized
-from grampus.sdk.models.attempt_access import task_transport
+from grampus.http_client.attempt_client import AttemptClient
 from grampus.sdk.operations.note_sync import NoteSync
 from grampus.tasks.notebook.working_copy.journal import Journal
 from grampus.tasks.notebook.working_copy.places import person_copy
@@ -97,7 +97,7 @@ class Bench:
         """Returns the notes as the attempt of the interpreter reaches them."""
         cell = "import json, os; print(json.dumps(dict(os.environ)))"
         servers = ",".join(f"http://{self.cluster.address(name)}" for name in "abc")
-        return task_transport(json.loads(self.run(cell)) | {"GRAMPUS_API": servers})
+        return AttemptClient(json.loads(self.run(cell)) | {"GRAMPUS_API": servers}, waits=False)
 
 
 def next_status(socket, holds):

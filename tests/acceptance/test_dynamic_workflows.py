@@ -141,6 +141,26 @@ def test_a_killed_driver_replays(ground, client, tmp_path):
     assert [call["name"] for call in calls[:2]] == ["now()", "step.0"]
 
 
+def test_a_driver_finds_its_node_at_a_new_address(tmp_path):
+    ground = Ground(tmp_path)
+    node = ground.start()
+    try:
+        node.ready()
+        ground.wait_for_version()
+        publish(ground)
+        with ground.client() as client:
+            run = client.start("gated", {"folder": tmp_path, "names": ["a"]})
+        until((tmp_path / "a.reached").exists)
+        node.kill()
+        with ground.up(), ground.client() as client:
+            (tmp_path / "a").touch()
+            ends(client, run, "SUCCEEDED")
+            assert len(client.task(run, "gated").attempts) == 1
+    finally:
+        node.kill()
+        ground.kill_all()
+
+
 def test_a_replay_that_diverges_starts_nothing(client, tmp_path):
     run = ends(client, client.start("diverges", {"folder": tmp_path}), "FAILED")
     assert "but when replayed, it called step(" in client.task(run, "diverges").reason

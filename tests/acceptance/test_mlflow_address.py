@@ -340,7 +340,9 @@ def test_jobs_work_on_servers_without_a_usable_mlflow(tmp_path):
     (package / "METADATA").write_text("Name: mlflow-skinny\nVersion: 2.0\n")
     ground.env["PYTHONPATH"] = str(package.parent)
     with ground.up(), ground.client() as client:
-        assert client.curves(train(ground, "old", CREATE), "fit")["loss"][0].value == 0.5
+        run = train(ground, "old", CREATE)
+        assert client.curves(run, "fit")["loss"][0].value == 0.5
+        assert "doesn't support mlflow-skinny 2.0" in str(client.wait(run).warnings)
         assert "'mlflow-skinny>=" in ground.cli("experiment", "list").stderr
         assert not engines(ground)
 

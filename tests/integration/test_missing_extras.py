@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from grampus.api.experiments.journal import BrokenMlflow, Journal
+from grampus.cli.doctor import machine_checks
+from grampus.errors import Refused
 from grampus.tasks.extras import install_extra
 from grampus.tasks.output import ReportedError, read_output
 
@@ -82,3 +87,47 @@ def test_a_model_whose_library_is_missing_names_no_worker() -> None:
 
     text = str(missing_library("onnxruntime", "this model"))
     assert "which is not installed here. To install the serving extra, run: " in text
+
+
+def install(folder: Path, package: str, version: str) -> None:
+    info = folder / f"{package.replace('-', '_')}-{version}.dist-info"
+    info.mkdir()
+    (info / "METADATA").write_text(f"Name: {package}\nVersion: {version}\n")
+
+
+@pytest.mark.parametrize("module", ["server", "interpreter"])
+def test_the_run_names_an_unsupported_jupyterlab_that_fails_to_import(module, tmp_path):
+    install(tmp_path, "jupyterlab", "9.0")
+    for name in ("jupyter_server", "jupyter_client"):
+        (tmp_path / f"{name}.py").write_text("raise AttributeError")
+    env = {"PYTHONPATH": str(tmp_path), "GRAMPUS_METRICS": str(tmp_path / "warnings")}
+    subprocess.run([sys.executable, "-m", f"grampus.workbench.{module}"], env=env, timeout=120)
+    assert "doesn't support jupyterlab 9.0" in (tmp_path / "warnings").read_text()
+
+
+@pytest.mark.parametrize(
+    ("extra", "package"),
+    [("workbench", "jupyterlab"), ("mlflow", "mlflow-skinny"), ("mlflow", "mlflow")],
+)
+def test_doctor_names_an_unsupported_version_and_replaces_that_package(
+    extra, package, tmp_path, monkeypatch
+):
+    install(tmp_path, package, "9.0")
+    monkeypatch.syspath_prepend(tmp_path)
+    finding = machine_checks._extra(extra, "")
+    assert finding.state == "warn"
+    assert f"{package} 9.0" in finding.found
+    assert f"'{package}>=" in finding.found
+
+
+@pytest.mark.parametrize(
+    ("version", "journal_bytes", "is_broken"), [(None, 0, False), (None, 9, True), ("9.0", 0, True)]
+)
+def test_a_server_says_whether_it_is_meant_to_have_mlflow(
+    version, journal_bytes, is_broken, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("grampus.tasks.extras.installed_version", lambda package: version)
+    backend = Mock(reads=Mock(query=AsyncMock(side_effect=[True, (journal_bytes, 0)])))
+    with pytest.raises(Refused, match=r"^experiments need") as refused:
+        asyncio.run(Journal(backend, tmp_path).require_support())
+    assert isinstance(refused.value, BrokenMlflow) == is_broken

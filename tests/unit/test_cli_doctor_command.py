@@ -29,7 +29,8 @@ def test_it_looks_and_leaves_nothing_behind(tmp_path: Path) -> None:
     found = machine(tmp_path, listen="127.0.0.1:0")
     assert list(found) == [
         *("versions", "kernel", "containment", "pid namespaces", "user namespaces", "cgroup"),
-        *("ptrace", "warm python", "packages", "serving extra", "workbench extra", "clock"),
+        *("ptrace", "warm python", "packages", "serving extra", "workbench extra"),
+        *("mlflow extra", "clock"),
         *("disk", "working copies", "fsync", "open files", "limits", "gpus", "images"),
         *("cache", "node", "roles", "ports"),
     ]

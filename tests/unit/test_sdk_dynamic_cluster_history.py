@@ -1,4 +1,4 @@
-"""A driver outlasts an outage, and never shows an error of the cluster to its function."""
+"""A driver never shows an error of the cluster to its function."""
 
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -23,11 +23,9 @@ def world(monkeypatch):
     def leave(reason, code):
         raise SystemExit(code)
 
-    world = SimpleNamespace(request=Mock(), pauses=[], warn=Mock())
-    clock = SimpleNamespace(sleep=world.pauses.append, monotonic=lambda: 500 + sum(world.pauses))
+    world = SimpleNamespace(request=Mock(), warn=Mock())
     monkeypatch.setattr(cluster_history, "attempt_addresses", lambda: ["server"])
-    monkeypatch.setattr(cluster_history, "Transport", lambda *_: world)
-    monkeypatch.setattr(cluster_history, "time", clock)
+    monkeypatch.setattr(cluster_history, "AttemptClient", lambda *_: world)
     monkeypatch.setattr(cluster_history, "warn", world.warn)
     monkeypatch.setattr(cluster_history, "_exit", leave)
     world.history = cluster_history.ClusterHistory(SimpleNamespace(bundle="", scratch=""))
@@ -38,28 +36,18 @@ def error_of(kind):
     return kind.__new__(kind)
 
 
-@pytest.mark.parametrize("kind", [Overloaded, NotLeader, Lagging, ServerUnreachable])
-def test_a_passing_error_is_retried_with_growing_pauses(world, kind):
-    world.request.side_effect = [error_of(kind)] * 7 + [None]
-    world.history.store(b"a")
-    assert world.pauses == [0.05, 0.1, 0.2, 0.4, 0.8, 1, 1]
-
-
 @pytest.mark.parametrize(
-    ("kind", "code"), [(NotAdmitted, 75), (Refused, 1), (NotFound, 1), (UsageError, 1)]
+    ("kind", "code"),
+    [
+        *((kind, 75) for kind in (NotAdmitted, Overloaded, NotLeader, Lagging, ServerUnreachable)),
+        *((kind, 1) for kind in (Refused, NotFound, UsageError)),
+    ],
 )
-def test_a_lasting_error_ends_the_process_at_once(world, kind, code):
+def test_an_error_ends_the_process_and_an_outage_asks_for_a_replay(world, kind, code):
     world.request.side_effect = [error_of(kind), None]
     with pytest.raises(SystemExit) as left:
         world.history.store(b"a")
-    assert (left.value.code, world.pauses) == (code, [])
-
-
-def test_after_a_minute_without_a_server_the_driver_asks_for_another_attempt(world):
-    world.request.side_effect = [ServerUnreachable("down")] * 100
-    with pytest.raises(SystemExit) as left:
-        world.history.store(b"a")
-    assert (left.value.code, int(sum(world.pauses))) == (75, 60)
+    assert left.value.code == code
 
 
 def test_equal_arguments_are_uploaded_once_and_the_total_gives_one_warning(world, monkeypatch):

@@ -2,7 +2,6 @@
 
 import json
 from contextlib import nullcontext
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import msgspec
@@ -21,12 +20,9 @@ SECRET = "k3Zq-81xw-Pm4t-77ab"
 
 @pytest.fixture
 def request_(monkeypatch):
-    """Stands for the servers. Each pause takes 100 seconds."""
-    request, pauses = Mock(return_value=Mock(content=b"null")), []
-    clock = SimpleNamespace(monotonic=lambda: 100 * len(pauses), sleep=pauses.append)
-    monkeypatch.setattr(cluster, "time", clock)
-    monkeypatch.setattr(cluster, "attempt_addresses", lambda environ: ["a server"])
-    monkeypatch.setattr(cluster, "Transport", lambda *_: Mock(request=request))
+    """Stands for the servers."""
+    request = Mock(return_value=Mock(content=b"null"))
+    monkeypatch.setattr(cluster, "AttemptClient", lambda: Mock(request=request))
     return request
 
 
@@ -52,19 +48,10 @@ def declared(request):
     return [msgspec.json.decode(each, type=Declare) for each in bodies if b"Declare" in each]
 
 
-@pytest.mark.parametrize(
-    ("kind", "tries"),
-    [
-        *((kind, 11) for kind in ("Overloaded", "NotLeader", "Lagging", "NoQuorum")),
-        *((kind, 1) for kind in ("Forbidden", "NotFound", "TooLarge", "Unauthorized")),
-    ],
-)
-def test_only_an_outage_is_waited_for_and_not_forever(request_, kind, tries):
-    error = getattr(errors, kind)
-    request_.side_effect = [error.__new__(error)] * 20
-    with pytest.raises(TaskFailure):
+def test_an_error_of_the_cluster_fails_the_task(request_):
+    request_.side_effect = errors.Forbidden("not yours")
+    with pytest.raises(TaskFailure, match="not yours"):
         cluster.Cluster("r", Mock()).states()
-    assert request_.call_count == tries
 
 
 def test_a_result_that_a_user_has_set_is_the_return_value(request_):

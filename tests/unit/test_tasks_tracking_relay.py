@@ -2,15 +2,14 @@
 
 import io
 import json
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
 from grampus.domain.tracking.metric_lines import StreamReader
-from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, KEY_HEADER
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
 from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
-from grampus.tasks.tracking.relay import outbox, servers
+from grampus.tasks.tracking.relay import outbox
 from grampus.tasks.tracking.relay.requests import TaskRelay
 
 API, SECRET = "/api/2.0/mlflow/", "k3Zq-81xw-Pm4t-77ab"
@@ -71,63 +70,15 @@ def test_a_refused_name_does_not_cost_the_others():
     assert (warnings, box.count) == (["the experiment lacks 'k0', which MLflow refused: no"], 0)
 
 
-@pytest.fixture
-def connect(monkeypatch):
-    """Returns servers that answer with these statuses, and the turn, key and body of each request.
-    A pause takes 40 seconds."""
-
-    def connect(*statuses):
-        left, seen, pauses = iter(statuses), [], []
-        clock = SimpleNamespace(monotonic=lambda: 40 * len(pauses), sleep=pauses.append)
-        monkeypatch.setattr(servers, "time", clock)
-
-        def connection(turn, timeout):
-            def request(method, path, body, headers):
-                seen.append((turn, headers[KEY_HEADER], body and body.read()))
-
-            response = type("Response", (io.BytesIO,), {"status": next(left)})(b"{}")
-            return Mock(request=request, getresponse=lambda: response)
-
-        found = servers.Servers({"GRAMPUS_API": "http://mock"})
-        found._connect = connection
-        return found, seen
-
-    return connect
-
-
-@pytest.mark.parametrize("status", [429, 502, 503, 504])
-def test_a_request_is_repeated_at_the_next_server_with_its_key_and_body(connect, status):
-    cluster, seen = connect(status, 200, 200)
-    for _ in range(2):
-        cluster.open("PUT", "/", io.BytesIO(b"data"))
-    turns, keys, bodies = zip(*seen, strict=True)
-    assert (turns, bodies) == ((0, 1, 1), (b"data",) * 3)
-    assert keys[0] == keys[1] != keys[2]
-
-
-@pytest.mark.parametrize(
-    ("status", "tries", "raised"), [(403, 1, 403), (500, 1, 500), (429, 4, 503)]
-)
-def test_a_refusal_is_final_and_patience_ends(connect, status, tries, raised):
-    cluster, seen = connect(*[status] * 10)
-    with pytest.raises(MlflowError) as failed:
-        cluster.ask("GET", "/", {})
-    assert (len(seen), failed.value.status) == (tries, raised)
-
-
-def test_silent_servers_are_not_taken_for_servers_without_mlflow(connect):
-    assert [connect(status)[0].have_mlflow() for status in (200, 409)] == [True, False]
-    with pytest.raises(MlflowError):
-        connect(503, 503)[0].have_mlflow()
-
-
 class Task:
     """The second attempt of a task, and its cluster. The workflow's experiment has the ID 7."""
 
     def __init__(self, folder):
         self.folder, self.sent, self.runs, self.errors, self.open = folder, [], {}, {}, Mock()
         paths = str(folder / "metrics"), str(folder / "files")
-        self.relay = TaskRelay(self, {"secrets.key": SECRET}, *paths)
+        self.relay = TaskRelay(
+            Mock(ask=self.ask, upload=self.open), {"secrets.key": SECRET}, *paths
+        )
 
     def ask(self, method, target, fields):
         route = target.removeprefix(API).partition("?")[0]

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, NoReturn
 from urllib.parse import urlencode
 
 import msgspec
@@ -206,7 +206,7 @@ class Transport:
             if response.is_success or (allow_missing and response.status_code == 404):
                 return response
             try:
-                raise_problem(response)
+                self._raise_problem(response)
             except (Lagging, NoQuorum, NotLeader, WrongCluster, WrongHistory):
                 # The server has done nothing, and another one may succeed: it may have applied
                 # more, know the leader, reach a majority, or be of the right cluster and history.
@@ -272,7 +272,7 @@ class Transport:
                     return
                 if not 200 <= response.status_code < 300:
                     try:
-                        raise_problem(response.read())
+                        self._raise_problem(response.read())
                     except (
                         NoQuorum, WrongCluster, Overloaded, Lagging, WrongHistory
                     ) as error:  # fmt: skip
@@ -285,7 +285,7 @@ class Transport:
             finally:
                 response.close()
             return
-        raise refusal or unreachable_error(tried)
+        raise refusal or self._unreachable(tried)
 
     def download(self, path: str, file: Path, headers: Mapping[str, str] | None = None) -> int:
         """Writes the body of a GET to `file`, readable by its owner only, and returns its size in
@@ -370,7 +370,13 @@ class Transport:
             # time of the others.
             overtime = self._clock.ticks() - begun - round(timeout * 1000)
             deadline += min(max(overtime, 0), wait * 1000)
-        raise (outcome_unknown_error if is_start and may_have_arrived else unreachable_error)(tried)
+        raise (outcome_unknown_error if is_start and may_have_arrived else self._unreachable)(tried)
+
+    def _raise_problem(self, response: Response) -> NoReturn:
+        raise_problem(response)
+
+    def _unreachable(self, tried: Sequence[str]) -> ServerUnreachable:
+        return unreachable_error(tried)
 
     def _parameters(
         self, method: str, path: str, query: Mapping[str, Any] | None

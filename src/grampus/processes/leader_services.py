@@ -236,6 +236,7 @@ class LeaderServices:
             lambda: self.api_url if self._api is None else self._api.url,
             self.clock.ticks,
         )
+        self.workers.api_urls = contexts.servers
 
         def make_driver() -> SchedulerDriver:
             self.clock.on_leadership_begin(queries.newest_time())

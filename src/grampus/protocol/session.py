@@ -95,6 +95,8 @@ class Registered(Struct, frozen=True, array_like=True, tag="registered"):
     keeps_metrics: bool = False
     #: True if the server answers Drain.
     drains: bool = False
+    #: The URLs of the API of the servers that are alive, for attempts that are already running.
+    api: tuple[str, ...] = ()
 
 
 class RedirectToLeader(Struct, frozen=True, array_like=True, tag="elsewhere"):

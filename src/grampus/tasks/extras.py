@@ -14,10 +14,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 
+_MLFLOW = ">=3.18,<3.20"
 #: The extras of pyproject.toml that nodes need. A test compares the two.
 EXTRAS = {
     "mlflow": (
-        *("alembic>=1.13", "flask>=3", "flask-cors>=5", "mlflow-skinny>=3.18,<3.20"),
+        *("alembic>=1.13", "flask>=3", "flask-cors>=5", f"mlflow-skinny{_MLFLOW}"),
         *("pandas>=2.2", "scipy>=1.13"),
     ),
     "serving": ("numpy>=2", "onnxruntime>=1.20", "pyarrow>=18", "uvloop>=0.21"),
@@ -26,6 +27,11 @@ EXTRAS = {
         *("jupyter_server>=2.21,<2.22", "jupyterlab>=4.7,<4.8", "nbclient>=0.11,<0.12"),
         *("nbformat>=5.10.4,<6", "plotly>=7.3"),
     ),
+}
+#: The packages that break an extra in other versions. MLflow's two packages share their files.
+_INTERNALS = {
+    "mlflow": [name + _MLFLOW for name in ("mlflow", "mlflow-skinny")],
+    "workbench": [text for text in EXTRAS["workbench"] if text.startswith("jupyter")],
 }
 
 
@@ -40,6 +46,40 @@ def installer(python: str) -> list[str]:
 def install_extra(extra: str) -> str:
     """Returns the command that installs an extra into the environment of this process."""
     return shlex.join([*installer(sys.executable), *EXTRAS[extra]])
+
+
+def installed_version(package: str) -> str | None:
+    from importlib import metadata  # Imported here, so that it doesn't slow down a node's start.
+
+    try:
+        return metadata.version(package)
+    except metadata.PackageNotFoundError:
+        return None
+
+
+def has_packages(extra: str) -> bool:
+    """Returns True if all packages of an extra are installed, in any version."""
+    return all(installed_version(text.partition(">=")[0]) for text in EXTRAS[extra])
+
+
+def unsupported_versions(extra: str) -> str:
+    """Names the installed packages whose internals an extra uses, but not in that version, and
+    the command that replaces them. Returns "" if there are none."""
+    from packaging.requirements import Requirement
+
+    found, replacements = [], []
+    for text in _INTERNALS.get(extra, ()):
+        wanted = Requirement(text)
+        version = installed_version(wanted.name)
+        if version and not wanted.specifier.contains(version, prereleases=True):
+            found.append(f"{wanted.name} {version}")
+            replacements.append(text)
+    if not found:
+        return ""
+    if not has_packages(extra):
+        replacements += [text for text in EXTRAS[extra] if text not in replacements]
+    command = shlex.join([*installer(sys.executable), *replacements])
+    return f"Grampus doesn't support {' or '.join(found)}. To fix that, run: {command}"
 
 
 def missing_on_worker(module: str | None, who: str, extra: str) -> str:

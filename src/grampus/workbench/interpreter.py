@@ -18,8 +18,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, cast
 
-from grampus.tasks.extras import missing_on_worker
+from grampus.tasks.extras import missing_on_worker, unsupported_versions
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.relay.server import connect_notebook
+
+# This comes first, because another version may already fail to import.
+if __name__ == "__main__" and (problem := unsupported_versions("workbench")):
+    warn(f"on this worker, {problem}")
 
 try:
     from jupyter_client.kernelspec import NoSuchKernel

@@ -30,15 +30,13 @@ from grampus.tasks.notebook.working_copy.places import (
     linked_name,
     person_copy,
 )
-from grampus.tasks.notebook.working_copy.store import NoteStore, attempt_store, learn_servers
+from grampus.tasks.notebook.working_copy.store import NoteStore, attempt_store
 from grampus.workbench.status.notices import NOTICES
 
 #: Seconds for which the start waits for the notes. Then it goes on with the files that are there.
 START_WITHIN_S = 10.0
 #: Minimum time between two changes of the key of the copy, in ms.
 REPORT_INTERVAL_MS = 5000
-#: Minimum time between two requests for the addresses of the servers, in ms.
-LEARN_INTERVAL_MS = 5000
 _EMPTY = "Cells work in an empty folder, and files that they write are not saved"
 
 
@@ -52,7 +50,6 @@ class InterpreterFiles:
         self._keeper: Keeper | None = None
         self._reported: CopyReport | None = None
         self._is_closing = False
-        self._learn_at = 0
 
     @property
     def note_folder(self) -> str:
@@ -173,10 +170,6 @@ class InterpreterFiles:
         assert self.copy is not None
         if not self.copy.sides.top:  # A folder of the user is not the worker's to report.
             self._report()
-        now = self.copy.sides.clock.ticks()
-        if now >= self._learn_at and not self._is_closing:
-            self._learn_at = now + LEARN_INTERVAL_MS
-            learn_servers(self.copy.sides.store)
 
     def _report(self) -> None:
         """Tells the cluster how many files are only on this worker."""

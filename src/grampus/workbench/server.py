@@ -13,7 +13,12 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from grampus.tasks.extras import missing_on_worker
+from grampus.tasks.extras import missing_on_worker, unsupported_versions
+from grampus.tasks.run_warnings import warn
+
+# This comes first, because another version may already fail to import.
+if __name__ == "__main__" and (problem := unsupported_versions("workbench")):
+    warn(f"on this worker, {problem}")
 
 try:
     from jupyter_server.serverapp import ServerApp

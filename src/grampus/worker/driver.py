@@ -23,6 +23,7 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.errors import GrampusError, Refused
+from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
 from grampus.protocol import Message, ReadLog
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
@@ -155,6 +156,8 @@ class Worker:
         for_installers = with_installer_cache(environ, folder)
         env = task_environment(environ, sys.executable, state, pass_env)
         env |= {COPIES_VARIABLE: str(self._copies), WORKER_VARIABLE: name}
+        self._contact = ContactFile(folder.absolute() / "contact")
+        env[CONTACT_VARIABLE] = str(self._contact.path)
         self._clock, offer = SystemClock(), offer or Offer()
         self._gpus = GpuMonitor(
             offer.gpus,
@@ -268,6 +271,7 @@ class Worker:
             self._handle_inputs,
             self._reregister,
             self._on_registered,
+            on_lost=self._contact.on_lost,
             folder_id=folder_id,
             leased=leased,
             ticks=self._clock.ticks,
@@ -494,6 +498,7 @@ class Worker:
         self._health_checks.close()
         self._relay.close(leaves_behind=not self._is_stopping)
         self._executor.close()
+        self._contact.on_lost()
         if self._link is not None:
             self._link.close("the worker is stopping")
 
@@ -565,6 +570,7 @@ class Worker:
         self._log_sender.on_ended(stem, ended)
 
     def _on_registered(self) -> None:
+        self._contact.on_registered(() if self._link is None else self._link.api_urls)
         self._deleted_runs.on_registered()
         if self._is_stopping or self._gpus.is_on or self._is_ephemeral:
             # A new leader knows no GPUs, and would assign again what a stopping worker returns.

@@ -72,6 +72,7 @@ class Registration:
         reregister: Callable[[str], None],
         on_registered: Callable[[], None],
         *,
+        on_lost: Callable[[], None],
         folder_id: str,
         leased: bool,
         ticks: Callable[[], int],
@@ -84,9 +85,10 @@ class Registration:
         visits: Visits | None = None,
     ) -> None:
         """`on_inputs` passes inputs to the core. `reregister` closes the connection, with a reason,
-        so that the worker registers again. `on_registered` is called after each registration.
-        `ticks` returns the time since boot in ms, `capacity` the processors and the bytes of memory
-        that the worker may use, and `results` the numbers for `Register.results`."""
+        so that the worker registers again. `on_registered` is called after each registration, and
+        `on_lost` when it ends. `ticks` returns the time since boot in ms, `capacity` the processors
+        and the bytes of memory that the worker may use, and `results` the numbers for
+        `Register.results`."""
         #: Set while the worker is registered at a server.
         self.registered = asyncio.Event()
         #: Set after each message of the server, and when the connection is lost.
@@ -100,7 +102,7 @@ class Registration:
         self._transfer = transfer
         self._on_inputs = on_inputs
         self._reregister = reregister
-        self._on_registered = on_registered
+        self._on_registered, self._on_lost = on_registered, on_lost
         self._folder_id, self._leased = folder_id, leased
         self._ticks = ticks
         self._capacity, self._offer = capacity, offer
@@ -180,6 +182,7 @@ class Registration:
 
     def on_disconnected(self) -> None:
         self.registered.clear()
+        self._on_lost()
         self.changed.set()
         self._on_inputs(Disconnected())
 

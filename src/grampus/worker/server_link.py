@@ -162,6 +162,8 @@ class ServerLink:
         self._unreachable: set[Address] = set()
         #: Session of the newest registration.
         self._session = 0
+        #: `Registered.api` of the last registration.
+        self.api_urls: tuple[str, ...] = ()
         #: Whether the servers keep copies of logs; None before the first registration.
         self.keeps_logs: bool | None = None
         self.keeps_metrics: bool | None = None
@@ -413,6 +415,7 @@ class ServerLink:
             self._sent_load = None
             self._followers = [each for each in servers if each != address]
             self._set_workers(answer.workers)
+            self.api_urls = answer.api
             self.keeps_logs = answer.keeps_logs
             self.keeps_metrics = answer.keeps_metrics
             self.finds_deleted = answer.finds_deleted

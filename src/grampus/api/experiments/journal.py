@@ -12,8 +12,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from grampus.api.backend import Backend
-from grampus.api.experiments.process import MlflowProcess, is_installed
+from grampus.api.experiments.process import MlflowProcess
 from grampus.api.problems import unwrap_answer
+from grampus.domain.tracking.mlflow_address import NO_MLFLOW
 from grampus.errors import NotFound, Overloaded, Refused
 from grampus.experiments import messages
 from grampus.experiments.messages import EMPTY, TORN, Message, Reply
@@ -29,7 +30,7 @@ from grampus.ledger.experiments.commands import (
 )
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.tasks.extras import install_extra
+from grampus.tasks.extras import has_packages, install_extra, unsupported_versions
 
 #: A larger change is stored as a blob.
 INLINE_BYTES = 8 * 1024
@@ -37,6 +38,10 @@ INLINE_BYTES = 8 * 1024
 FOLD_BYTES = 8 * 1024 * 1024
 MAX_WAITING, WAIT_S = 128, 100.0
 _STREAM_BYTES = 4 * 1024 * 1024
+
+
+class BrokenMlflow(Refused):
+    """This server is meant to have MLflow, but can't use it."""
 
 
 async def read_blob(backend: Backend, hash: str) -> bytes:
@@ -64,10 +69,16 @@ class Journal:
         """Raises Refused if this server has no MLflow address."""
         if self.process.is_running:
             return
-        if not await asyncio.to_thread(is_installed):
-            raise Refused(f"experiments need MLflow on the servers: {install_extra('mlflow')}")
-        if not await self.backend.reads.query(RunQueries.has_version, EXPERIMENT_VERSION):
-            raise Refused("experiments need the newest Grampus on every server")
+        reads = self.backend.reads
+        if problem := await asyncio.to_thread(unsupported_versions, "mlflow"):
+            raise BrokenMlflow(f"{NO_MLFLOW}another MLflow on this server. {problem}")
+        has_journal = await reads.query(RunQueries.has_version, EXPERIMENT_VERSION)
+        if not await asyncio.to_thread(has_packages, "mlflow"):
+            has_experiments = has_journal and any(await reads.query(queries.measure_journal))
+            text = f"{NO_MLFLOW}MLflow on the servers: {install_extra('mlflow')}"
+            raise BrokenMlflow(text) if has_experiments else Refused(text)
+        if not has_journal:
+            raise Refused(f"{NO_MLFLOW}the newest Grampus on every server")
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[None]:

@@ -16,29 +16,6 @@ from grampus.errors import ServerUnreachable
 from grampus.experiments.messages import LENGTH, Message, Reply
 
 ANSWER_TIMEOUT_S = 300.0
-#: As in the extra `mlflow`.
-_NEEDED = {
-    "mlflow-skinny": ">=3.18,<3.20",
-    "flask": "",
-    "flask-cors": "",
-    "alembic": "",
-    "pandas": "",
-    "scipy": "",
-}
-
-
-def is_installed() -> bool:
-    # Imported here, so that they don't slow down a server's start.
-    from importlib import metadata
-
-    from packaging.specifiers import SpecifierSet
-
-    try:
-        return all(
-            metadata.version(name) in SpecifierSet(versions) for name, versions in _NEEDED.items()
-        )
-    except metadata.PackageNotFoundError:
-        return False
 
 
 async def start_program(module: str, folder: Path, stderr: int | None = None) -> Process:

@@ -12,7 +12,7 @@ from starlette.responses import JSONResponse, StreamingResponse
 
 from grampus.api.dependencies import caller_of
 from grampus.api.experiments.artifacts import Artifact
-from grampus.api.experiments.journal import Journal
+from grampus.api.experiments.journal import BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
@@ -24,6 +24,7 @@ from grampus.api.routes.services.models import actor_name, read_actor
 from grampus.domain.model import MAX_MODEL_BYTES, Manifest
 from grampus.domain.tracking.mlflow_address import (
     ARTIFACT_ROUTE,
+    BROKEN_MLFLOW,
     KEY_HEADER,
     MLFLOW_PATH,
     STATUS_ROUTE,
@@ -53,6 +54,7 @@ _ERRORS: tuple[tuple[type[GrampusError], int, str], ...] = (
     (UsageError, 400, "INVALID_PARAMETER_VALUE"),
     (Overloaded, 429, "REQUEST_LIMIT_EXCEEDED"),
     (NotLeader, 503, "TEMPORARILY_UNAVAILABLE"),
+    (BrokenMlflow, 409, BROKEN_MLFLOW),
     (Refused, 409, "RESOURCE_CONFLICT"),
     (GrampusError, 503, "TEMPORARILY_UNAVAILABLE"),
 )

@@ -29,7 +29,7 @@ from grampus.cli.doctor.resource_checks import check_gpus, check_limits
 from grampus.config import Config
 from grampus.errors import GrampusError
 from grampus.tasks.cache import watcher
-from grampus.tasks.extras import EXTRAS, install_extra
+from grampus.tasks.extras import EXTRAS, has_packages, install_extra, unsupported_versions
 from grampus.worker.process import cgroup
 from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
@@ -46,7 +46,8 @@ def check_machine(config: Config) -> list[Finding]:
     """Runs all checks, in the order of the output."""
     probes: list[Callable[[Config], Finding]] = [
         *(_versions, _kernel, _containment, _pid_namespaces, _user_namespaces, _cgroup, _ptrace),
-        *(_warm, _packages, _serving, _workbench, _clock, _disk, _working_copies, _fsync, _files),
+        *(_warm, _packages, _serving, _workbench, _mlflow),
+        *(_clock, _disk, _working_copies, _fsync, _files),
         *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
     ]
     return [_run_check(probe, config) for probe in probes]
@@ -252,20 +253,23 @@ def _workbench(config: Config) -> Finding:
     return _extra("workbench", "run JupyterLab")
 
 
+def _mlflow(config: Config) -> Finding:
+    return _extra("mlflow", "serve experiments")
+
+
 def _extra(name: str, purpose: str) -> Finding:
     """Reports whether an extra is installed. It is optional, so its absence is no warning."""
     from packaging.requirements import Requirement
 
-    def is_met(wanted: Requirement) -> bool:
-        try:
-            return wanted.specifier.contains(version(wanted.name), prereleases=True)
-        except PackageNotFoundError:
-            return False
-
-    if all(is_met(Requirement(text)) for text in EXTRAS[name]):
-        return Finding(f"{name} extra", "ok", "installed")
-    found = f"not installed. To {purpose} on this machine, run: {install_extra(name)}"
-    return Finding(f"{name} extra", "ok", found)
+    if problem := unsupported_versions(name):
+        return Finding(f"{name} extra", "warn", problem)
+    advice = f"To {purpose} on this machine, run: {install_extra(name)}"
+    if not has_packages(name):
+        return Finding(f"{name} extra", "ok", f"not installed. {advice}")
+    for wanted in map(Requirement, EXTRAS[name]):
+        if not wanted.specifier.contains(found := version(wanted.name), prereleases=True):
+            return Finding(f"{name} extra", "warn", f"{wanted.name} {found} is untested. {advice}")
+    return Finding(f"{name} extra", "ok", "installed")
 
 
 # Clock, disk, limits

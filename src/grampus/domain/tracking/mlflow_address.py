@@ -3,6 +3,10 @@
 MLFLOW_PATH = "/api/v1/mlflow"
 #: Answers 200 if the server has MLflow, without starting it.
 STATUS_ROUTE = "/health"
+#: How the refusal of a server without a usable MLflow begins, in all releases.
+NO_MLFLOW = "experiments need "
+#: Its error code if the server should have one: MLflow is installed, or there are experiments.
+BROKEN_MLFLOW = "INVALID_STATE"
 ARTIFACT_ROUTE = "/api/2.0/mlflow-artifacts/artifacts"
 #: A write that is repeated with the same value in this header happens only once.
 KEY_HEADER = "Idempotency-Key"

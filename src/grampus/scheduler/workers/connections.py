@@ -170,6 +170,8 @@ class WorkerConnections:
         #: Called for each worker that is registered here, and for each that is sent to the leader.
         self.on_registered: Callable[[Register], None] = lambda worker: None
         self.on_redirected: Callable[[Register], None] = lambda worker: None
+        #: Returns `Registered.api`.
+        self.api_urls: Callable[[], tuple[str, ...]] = tuple
         #: Control connections by session.
         self._control: dict[int, Peer] = {}
         self._sessions: dict[Peer, int] = {}
@@ -418,6 +420,7 @@ class WorkerConnections:
             self._cluster_size(),
             self._logs is not None and self._report_writer.takes_metrics(),
             drains=self._departures is not None,
+            api=self.api_urls(),
         )
 
     def _cluster_size(self) -> int:

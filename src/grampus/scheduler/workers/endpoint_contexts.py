@@ -51,7 +51,7 @@ class EndpointContexts:
     ) -> ApiAccess | None:
         """Returns the credential and the addresses with which an attempt uses the API, or None
         before a server has an address."""
-        servers = self._servers()
+        servers = self.servers()
         if not servers:
             return None
         secret = attempt_secret(self._token.endpoint_key, run, fencing_token)
@@ -66,13 +66,13 @@ class EndpointContexts:
         secret = attempt_secret(self._token.endpoint_key, run, fencing_token)
         is_spark = workflow.service is not None and is_spark_server(workflow.tasks[0])
         token = spark_token(self._token.endpoint_key, name) if is_spark else ""
-        return EndpointContext(secret, service_path(name), self._servers(), token)
+        return EndpointContext(secret, service_path(name), self.servers(), token)
 
     def cache_salt(self, workflow: str) -> bytes:
         """Returns the key for a workflow's cache digests, so that they give away no secret."""
         return hmac.digest(self._token.endpoint_key, f"\0cache {workflow}".encode(), "sha256")
 
-    def _servers(self) -> tuple[str, ...]:
+    def servers(self) -> tuple[str, ...]:
         """Returns the URLs of the API of all servers that are alive."""
         now = self._ticks()
         if not self._list or now - self._read_at > MAX_LIST_AGE_MS:

@@ -6,7 +6,6 @@ import os
 import shutil
 import sys
 import tempfile
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -20,19 +19,13 @@ from grampus.domain.flow.calls import REPLAY_EXIT, WAIT_S, CallOutcome, Exchange
 from grampus.domain.workflow import Python
 from grampus.errors import (
     GrampusError,
-    Lagging,
     NotAdmitted,
-    NotFound,
-    NotLeader,
-    Overloaded,
-    Refused,
     UsageError,
 )
-from grampus.http_client.transport import Transport
+from grampus.http_client.attempt_client import AttemptClient, attempt_addresses, is_outage
 from grampus.ids import content_hash
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
-from grampus.sdk.http.attempt_addresses import attempt_addresses
 from grampus.tasks.dynamic.arguments import OwnFolders
 from grampus.tasks.output import report_failure
 from grampus.tasks.run_warnings import warn
@@ -40,9 +33,6 @@ from grampus.tasks.spec import Input, Spec, load_inputs
 
 T = TypeVar("T")
 
-#: After this long without a server, the driver exits. Its next attempt gets new addresses.
-_PATIENCE_S = 60
-_REQUEST_TIMEOUT_S = 15
 #: The run gets a warning once its function has uploaded this much.
 _MANY_BYTES = 100_000_000
 _BINARY = {"Content-Type": "application/octet-stream"}
@@ -65,9 +55,9 @@ class ClusterHistory:
     def __init__(self, spec: Spec) -> None:
         self._spec, self._pid = spec, os.getpid()
         self.folders = OwnFolders(spec.bundle or "", spec.scratch)
-        if not (addresses := attempt_addresses()):
+        if not attempt_addresses():
             _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)
-        self._transport = Transport(addresses, _REQUEST_TIMEOUT_S)
+        self._transport = AttemptClient()
         self._stored: set[str] = set()
         self._stored_bytes = 0
 
@@ -76,13 +66,13 @@ class ClusterHistory:
             self._transport.request, "POST", "/api/v1/calls",
             content=msgspec.msgpack.encode(request), headers=_BINARY, work=WAIT_S,
         )  # fmt: skip
-        return msgspec.msgpack.decode(self._patiently(send).content, type=HistoryPage)
+        return msgspec.msgpack.decode(self._send_or_exit(send).content, type=HistoryPage)
 
     def store(self, data: bytes) -> str:
         hash = content_hash(data)
         if hash not in self._stored:
             path = f"/api/v1/calls/arguments/{hash}"
-            self._patiently(
+            self._send_or_exit(
                 partial(self._transport.request, "PUT", path, content=data, headers=_BINARY)
             )
             self._stored.add(hash)
@@ -102,7 +92,7 @@ class ClusterHistory:
         os.makedirs(self._spec.scratch, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=self._spec.scratch) as folder:
             file, path = Path(folder, "value"), f"/api/v1/calls/{outcome.number}/value"
-            self._patiently(partial(self._transport.download, path, file))
+            self._send_or_exit(partial(self._transport.download, path, file))
             return self._decode(outcome, Input(value.encoding, path=str(file)))
 
     def _decode(self, outcome: CallOutcome, stored: Input) -> Any:
@@ -120,23 +110,16 @@ class ClusterHistory:
             raise UsageError(str(halt))  # A process pool would wait forever for a child that exits.
         _exit(text, 1)
 
-    def _patiently(self, send: Callable[[], T]) -> T:
-        """Repeats a request through an outage. The function never sees an error of the cluster."""
-        deadline, pause = None, 0.05
-        while True:
-            try:
-                return send()
-            except NotAdmitted as error:
-                _exit(f"the servers no longer accept this attempt: {error}", REPLAY_EXIT)
-            except GrampusError as error:
-                is_passing = isinstance(error, Overloaded | NotLeader | Lagging)
-                if isinstance(error, Refused | NotFound | UsageError) and not is_passing:
-                    self.on_halt(Halt(str(error)))
-                deadline = deadline or time.monotonic() + _PATIENCE_S
-                if time.monotonic() > deadline:
-                    _exit(f"the workflow function can't reach a server: {error}", REPLAY_EXIT)
-            time.sleep(pause)
-            pause = min(2 * pause, 1)
+    def _send_or_exit(self, send: Callable[[], T]) -> T:
+        """Sends a request. The function never sees an error of the cluster."""
+        try:
+            return send()
+        except NotAdmitted as error:
+            _exit(f"the servers no longer accept this attempt: {error}", REPLAY_EXIT)
+        except GrampusError as error:
+            if is_outage(error):
+                _exit(f"the workflow function can't reach a server: {error}", REPLAY_EXIT)
+            self.on_halt(Halt(str(error)))
 
 
 def _exit(reason: str, code: int) -> NoReturn:

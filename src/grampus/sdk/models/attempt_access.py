@@ -9,15 +9,11 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+from grampus.http_client.attempt_client import AttemptClient, attempt_addresses
 from grampus.http_client.transport import Transport
-from grampus.sdk.http.attempt_addresses import attempt_addresses
-
-#: Timeout in seconds of a request, over all servers. Within it a new leader can be elected.
-TIMEOUT_S = 30.0
 
 
 def task_transport(environ: Mapping[str, str] = os.environ) -> Transport | None:
     """Returns the connection, or None if this process is not a task that has one. The caller closes
     it."""
-    addresses = attempt_addresses(environ)
-    return Transport(addresses, TIMEOUT_S) if addresses else None
+    return AttemptClient(environ) if attempt_addresses(environ) else None

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import time
 from contextlib import closing
 from typing import Any
 
@@ -13,23 +11,11 @@ from grampus.domain.airflow import requests
 from grampus.domain.airflow.requests import Item, ItemKind, RunStatus, Started, TaskStatus
 from grampus.errors import (
     GrampusError,
-    InvalidInput,
-    Lagging,
-    NotAdmitted,
-    NotFound,
-    NotLeader,
-    Overloaded,
-    Refused,
-    UsageError,
 )
-from grampus.http_client.transport import Transport
-from grampus.sdk.http.attempt_addresses import attempt_addresses
+from grampus.http_client.attempt_client import AttemptClient
 from grampus.tasks.airflow.engine.masked_output import MaskedOutput
 from grampus.tasks.failure import TaskFailure
 
-#: How long a request waits for an outage to end, in seconds.
-_PATIENCE_S = 900
-_TIMEOUT_S = 30
 _BINARY = {"Content-Type": "application/octet-stream"}
 
 
@@ -39,7 +25,6 @@ class Cluster:
     def __init__(self, run: str, masked: MaskedOutput) -> None:
         self._run = run
         self._masked = masked
-        self._addresses = attempt_addresses(os.environ)
 
     def xcoms(
         self, task: str, run: str | None = None, index: int | None = None
@@ -108,25 +93,10 @@ class Cluster:
         return item.value
 
     def _ask(self, request: requests.Request) -> bytes:
-        if not self._addresses:
-            raise TaskFailure("an Airflow task needs a server, and this attempt has none")
         body = msgspec.json.encode(request)
-        deadline, pause = time.monotonic() + _PATIENCE_S, 0.05
-        # Each request has its own connection, because operators fork and start threads.
-        with closing(Transport(self._addresses, _TIMEOUT_S)) as transport:
-            while True:
-                try:
-                    return transport.request(
-                        "POST", requests.PATH, content=body, headers=_BINARY
-                    ).content
-                except GrampusError as error:
-                    if _is_final(error) or time.monotonic() > deadline:
-                        raise TaskFailure(str(error)) from None
-                time.sleep(pause)
-                pause = min(2 * pause, 1)
-
-
-def _is_final(error: GrampusError) -> bool:
-    if isinstance(error, Overloaded | NotLeader | Lagging):
-        return False
-    return isinstance(error, Refused | NotFound | UsageError | InvalidInput | NotAdmitted)
+        try:
+            # Each request has its own connection, because operators fork and start threads.
+            with closing(AttemptClient()) as client:
+                return client.request("POST", requests.PATH, content=body, headers=_BINARY).content
+        except GrampusError as error:
+            raise TaskFailure(str(error)) from None

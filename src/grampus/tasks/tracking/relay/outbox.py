@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
-from grampus.tasks.tracking.relay.servers import PATIENCE_S, UNAVAILABLE, Servers
+from grampus.tasks.tracking.relay.servers import UNAVAILABLE, Servers
 
 INTERVAL_S = 1.0
 MAX_HELD = 200_000
@@ -46,11 +46,7 @@ class Outbox:
 
     def flush(self) -> None:
         """Sends all that was added before. Raises MlflowError if no server answers."""
-        if not self._sending.acquire(timeout=PATIENCE_S):
-            raise MlflowError(
-                UNAVAILABLE, "TEMPORARILY_UNAVAILABLE", "no server of the cluster answers"
-            )
-        try:
+        with self._sending:
             with self._lock:
                 batches = {
                     run: max(math.ceil(len(held[kind]) / most) for kind, most in KINDS.items())
@@ -59,8 +55,6 @@ class Outbox:
             for run, count in batches.items():
                 for _ in range(count):
                     self._send_next(run)
-        finally:
-            self._sending.release()
 
     def _send_next(self, run: str) -> None:
         with self._lock:

@@ -54,7 +54,7 @@ class Relay:
             name := self._masks.find_secret(iter(partial(file.read, 1 << 20), b""))
         ):
             raise MlflowError(400, "INVALID_PARAMETER_VALUE", f"the file contains {name}")
-        self.servers.open("PUT", target, file).close()
+        self.servers.upload(target, file)
 
     def _masked(self, value: Any) -> Any:
         if self._masks is None:

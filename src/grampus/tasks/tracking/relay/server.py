@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
-import shutil
 import tempfile
 import threading
 from collections.abc import Mapping
 
 from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 from grampus.tasks.tracking.mlflow_server import USER, Handler, LoopbackServer
 from grampus.tasks.tracking.relay.requests import Relay
 from grampus.tasks.tracking.relay.servers import Servers
+
+_TIMEOUT_VARIABLE, _WEEK_S = "MLFLOW_HTTP_REQUEST_TIMEOUT", 7 * 24 * 3600
 
 
 class RelayServer(LoopbackServer):
@@ -20,6 +22,12 @@ class RelayServer(LoopbackServer):
         """Uploads wait in the folder `scratch`, so that they can be repeated."""
         super().__init__(_Handler)
         self.relay, self.scratch = relay, scratch
+
+    def variables(self) -> dict[str, str]:
+        # The relay decides how long to wait. If MLflow's client gave up first and sent a request
+        # again, both would be carried out after the outage.
+        timeout = os.environ.get(_TIMEOUT_VARIABLE, str(_WEEK_S))
+        return super().variables() | {_TIMEOUT_VARIABLE: timeout}
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         try:
@@ -46,12 +54,12 @@ class _Handler(Handler):
             self.send_json(200, {})
 
     def _download(self) -> None:
-        with self.server.relay.servers.open("GET", self.path) as response:
+        with self.server.relay.servers.download(self.path) as response:
             self.send_response(200)
             self.send_header("Content-Length", response.headers["Content-Length"])
             self.send_header("Connection", "close")  # So the client notices if the rest is missing.
             self.end_headers()
-            shutil.copyfileobj(response, self.wfile)
+            self.wfile.writelines(response.iter_bytes())
 
     def _upload(self) -> None:
         # The client sends only empty files in chunks.
@@ -73,7 +81,7 @@ def connect_notebook(secrets: Mapping[str, str]) -> None:
         if "MLFLOW_TRACKING_URI" in os.environ or not servers.have_mlflow():
             return
     except MlflowError as error:
-        print(f"MLflow isn't connected to the cluster: {error}", flush=True)
+        warn(f"MLflow isn't connected to the cluster, because {error}")
         return
     server = RelayServer(Relay(servers, secrets))
     threading.Thread(target=server.serve_forever, daemon=True).start()

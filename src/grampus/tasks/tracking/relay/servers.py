@@ -1,115 +1,132 @@
-"""Sends MLflow's requests to whichever server answers, with the credential of the attempt."""
+"""Sends MLflow's requests to a server that has MLflow, with the attempt's client."""
 
 from __future__ import annotations
 
 import json
 import os
-import ssl
-import time
-from collections.abc import Mapping
-from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
-from typing import IO
-from urllib.parse import urlsplit
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from typing import IO, BinaryIO, NoReturn, cast
 
-from grampus.domain.tracking.mlflow_address import KEY_HEADER, MLFLOW_PATH, STATUS_ROUTE
+import msgspec
+
+from grampus.domain.tracking.mlflow_address import (
+    BROKEN_MLFLOW,
+    KEY_HEADER,
+    MLFLOW_PATH,
+    NO_MLFLOW,
+    STATUS_ROUTE,
+)
+from grampus.errors import GrampusError, NoQuorum, ServerUnreachable
+from grampus.http_client.address import Address
+from grampus.http_client.attempt_client import AttemptClient, attempt_addresses
+from grampus.http_client.connections import Response, StreamedResponse
+from grampus.http_client.file_body import FileBody
+from grampus.http_client.transport import Transport
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 
-#: How long a request is repeated, in seconds. MLflow's client waits for 120, and then repeats it.
-PATIENCE_S = 100.0
-_PROBE_S, _CONNECT_S, _PAUSE_S = 10.0, 3.0, 0.25
 UNAVAILABLE = 503
+#: How long a server may need for a request, which includes starting MLflow, and for its status.
+_WORK_S, _STATUS_S = 100, 5
 
 
 class Servers:
     """Any thread may use it. Its methods raise MlflowError."""
 
     def __init__(self, environ: Mapping[str, str]) -> None:
-        self._urls = [urlsplit(url) for url in environ.get("GRAMPUS_API", "").split(",") if url]
-        self._login = f"Bearer {environ.get('GRAMPUS_API_CREDENTIAL')}"
-        self._authority = environ.get("GRAMPUS_CA")
-        self._turn = 0
+        self._environ = environ
 
     def have_mlflow(self) -> bool:
-        """Raises MlflowError only if no server answers."""
-        if not self._urls:
+        """Returns False only if the cluster isn't meant to have MLflow. Raises MlflowError if it
+        is, or may be, and no server offers it."""
+        if not (given := attempt_addresses(self._environ)):
             return False
-        try:
-            self.open("GET", STATUS_ROUTE, patience=_PROBE_S).close()
-        except MlflowError as error:
-            if error.status == UNAVAILABLE:
-                raise
-            return False
-        return True
+        with self._connect() as client:
+            return client.patiently(lambda: _find_mlflow(client.addresses, given))
 
     def ask(self, method: str, target: str, fields: Fields) -> Fields:
         body = None if method == "GET" else json.dumps(fields).encode()
-        with self.open(method, target, body) as response:
-            try:
-                answer: Fields = json.load(response)
-            except (OSError, HTTPException, ValueError) as error:
-                raise _unavailable(error) from None
+        answer: Fields = json.loads(self._send(method, target, body))
         return answer
 
-    def open(
-        self,
-        method: str,
-        target: str,
-        body: bytes | IO[bytes] | None = None,
-        patience: float = PATIENCE_S,
-    ) -> HTTPResponse:
-        """Returns a successful response, whose body isn't read yet."""
-        headers = {
-            "Authorization": self._login,
-            KEY_HEADER: os.urandom(16).hex(),
-            "Connection": "close",
-        }
-        deadline = time.monotonic() + patience
-        while True:
-            turn = self._turn
-            if body is not None and not isinstance(body, bytes):
-                headers["Content-Length"] = str(body.seek(0, os.SEEK_END))
-                body.seek(0)
-            try:
-                connection = self._connect(turn, patience)
-                try:
-                    connection.request(method, MLFLOW_PATH + target, body, headers)
-                    response = connection.getresponse()
-                except BaseException:
-                    connection.close()
-                    raise
-                if response.status == 200:
-                    return response
-                with response:
-                    failure: Exception = _refusal(response)
-                if response.status not in (429, 502, UNAVAILABLE, 504):
-                    raise failure
-            except (OSError, HTTPException, ValueError) as error:
-                failure = error
-            self._turn = turn + 1
-            if time.monotonic() >= deadline:
-                raise _unavailable(failure)
-            time.sleep(_PAUSE_S)
+    def upload(self, target: str, file: IO[bytes]) -> None:
+        self._send("PUT", target, FileBody(cast("BinaryIO", file)))
 
-    def _connect(self, turn: int, timeout: float) -> HTTPConnection:
-        url = self._urls[turn % len(self._urls)]
-        connection = HTTPConnection(url.netloc, timeout=_CONNECT_S)
-        if url.scheme == "https":
-            context = ssl.create_default_context(cafile=self._authority)
-            connection = HTTPSConnection(url.netloc, timeout=_CONNECT_S, context=context)
-        connection.blocksize = 1 << 20
-        connection.connect()
-        connection.sock.settimeout(timeout)
-        return connection
+    @contextmanager
+    def download(self, target: str) -> Iterator[StreamedResponse]:
+        with self._connect() as client, ExitStack() as stack:
+            path = MLFLOW_PATH + target
+            yield client.patiently(
+                lambda: stack.enter_context(client.stream(path, read_timeout=_WORK_S))
+            )
+
+    def _send(self, method: str, target: str, body: bytes | FileBody | None) -> bytes:
+        headers = {KEY_HEADER: os.urandom(16).hex()}
+        with self._connect() as client:
+            return client.request(
+                method, MLFLOW_PATH + target, content=body, headers=headers, work=_WORK_S
+            ).content
+
+    @contextmanager
+    def _connect(self) -> Iterator[AttemptClient]:
+        try:
+            with closing(_Client(self._environ)) as client:
+                yield client
+        except GrampusError as error:
+            raise MlflowError(UNAVAILABLE, "TEMPORARILY_UNAVAILABLE", str(error)) from None
 
 
-def _refusal(response: HTTPResponse) -> MlflowError:
-    found = json.load(response)
-    return MlflowError(
-        response.status, found.get("error_code", "BAD_REQUEST"), found.get("detail", "")
-    )
+def _find_mlflow(addresses: list[Address], alive: list[Address]) -> bool:
+    """Asks each server. `alive` are those that were alive when the attempt was assigned. Raises
+    ServerUnreachable if it is worth asking again."""
+    refusals: dict[str, MlflowError] = {}
+    silent = []
+    for address in addresses:
+        try:
+            with closing(_OneServer([address], _STATUS_S)) as server:
+                server.request("GET", MLFLOW_PATH + STATUS_ROUTE)
+            return True
+        except MlflowError as error:
+            refusals[address.url] = error
+        except ServerUnreachable:
+            if address in alive:
+                silent.append(address.url)
+    broken = [f"{url} says: {each}" for url, each in refusals.items() if each.code == BROKEN_MLFLOW]
+    reason = "; ".join([*(f"{url} is unavailable" for url in silent), *broken[:1]])
+    if silent and (broken or not refusals):
+        raise ServerUnreachable(reason)
+    if reason:
+        raise MlflowError(UNAVAILABLE, "TEMPORARILY_UNAVAILABLE", reason)
+    return False
 
 
-def _unavailable(cause: Exception) -> MlflowError:
-    return MlflowError(
-        UNAVAILABLE, "TEMPORARILY_UNAVAILABLE", f"no server of the cluster answers: {cause}"
-    )
+class _OneServer(Transport):
+    def _raise_problem(self, response: Response) -> NoReturn:
+        error = _read_error(response)
+        if error.status == 429 or error.status >= 500:
+            raise ServerUnreachable(str(error))
+        raise error
+
+
+class _Client(AttemptClient):
+    """Keeps MLflow's errors as they are, because its client acts on their codes."""
+
+    def _raise_problem(self, response: Response) -> NoReturn:
+        error = _read_error(response)
+        lacks_mlflow = error.status == 409 and str(error).startswith(NO_MLFLOW)
+        if lacks_mlflow or error.status in (429, 502, UNAVAILABLE, 504):
+            raise NoQuorum(str(error))  # The transport then tries the next server.
+        raise error
+
+
+class _Refusal(msgspec.Struct):
+    error_code: str = "BAD_REQUEST"
+    detail: str = ""
+
+
+def _read_error(response: Response) -> MlflowError:
+    try:
+        refusal = msgspec.json.decode(response.content, type=_Refusal)
+    except msgspec.DecodeError:
+        refusal = _Refusal(detail=f"the server returned {response.status_code}")
+    return MlflowError(response.status_code, refusal.error_code, refusal.detail)
