@@ -52,11 +52,12 @@ from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file
 from grampus.sdk.local_run.decisions import LocalDecisions
+from grampus.sdk.local_run.differences import Differences
 from grampus.sdk.local_run.flow import LocalFlow
 from grampus.sdk.local_run.host import CallerHost, for_caller, temporary_variables
 from grampus.sdk.local_run.installed import check_installed
 from grampus.sdk.local_run.project_reads import in_project
-from grampus.sdk.local_run.results import passed_on
+from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
@@ -87,7 +88,7 @@ class Traceable(Protocol):
 
 @dataclass
 class LocalRun:
-    """The result of a run in this process. All but `params` is by name of the task. Elements of a
+    """The result of a run in this process. The dictionaries of tasks are by name. Elements of a
     task with `map` have names such as `load.17`.
 
     `params`: params of the run, with defaults.
@@ -96,6 +97,7 @@ class LocalRun:
     `attempts`: number of attempts of each task.
     `reasons`: why tasks did not run, for those that did not.
     `metrics`: the curves of each task that has logged any: by name, points with `step` and `value`.
+    `warnings`: what would go differently on a worker.
     """
 
     params: dict[str, Any]
@@ -105,6 +107,7 @@ class LocalRun:
     attempts: dict[str, int] = field(default_factory=dict)
     reasons: dict[str, str] = field(default_factory=dict)
     metrics: dict[str, dict[str, list[Point]]] = field(default_factory=dict)
+    warnings: list[str] = field(default_factory=list)
 
     def on_end(self, task: str, state: TaskState, reason: str, error: Exception | None) -> None:
         self.states[task] = state
@@ -165,6 +168,7 @@ def run_local(
         worker = _Worker(
             run, workflow, traced.functions, window, root or folder, delays, values, decisions,
             (secrets or {}, connections or {}), answers or {}, tracking,
+            Differences(flow.source, run.warnings),
         )  # fmt: skip
         scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
         LocalFlow(
@@ -193,6 +197,7 @@ class _Worker:
     given: tuple[Mapping[str, str], Connections]
     answers: Answers
     tracking: LocalTracking
+    differences: Differences
     #: The latest message of each task that waits for something, by name of the task.
     seen: dict[str, str] = field(default_factory=dict)
 
@@ -315,11 +320,22 @@ class _Worker:
             stack.enter_context(ending_mlflow_runs(task))
             # The times of files come from a coarser clock than Python's.
             started_ns = os.stat(output).st_ctime_ns
-            with DEFAULT_LOGGING if is_function else nullcontext():
+            with (
+                self.differences.watching(task, host, self.functions.get(task.name)),
+                DEFAULT_LOGGING if is_function else nullcontext(),
+            ):
                 result = runner.execute(host)
             if is_function:
-                return passed_on(result, started_ns, partial(self._brings_files, task))
+                return self._pass_on(task, result, started_ns, host.secrets())
             return notebook_result(result.content) if type(result) is ExecutedNotebook else result
+
+    def _pass_on(self, task: Task, result: Any, started_ns: int, secrets: SecretValues) -> Any:
+        inspection = Inspection(secrets.values)
+        result = passed_on(result, started_ns, partial(self._brings_files, task), inspection)
+        self.differences.files.returned.update(inspection.paths)
+        if refusal := inspection.refusal():
+            self.differences.warn(task, "result", f"it would fail on a worker, because {refusal}")
+        return result
 
     def _identity(self, name: str, number: int) -> dict[str, str]:
         tick = self.window.scope()
@@ -423,6 +439,7 @@ class _Worker:
             if other.returns in outputs:
                 self.decisions.partials[name] = outputs[other.returns]
             raise
+        self.local.warnings += run.warnings
         return run.outputs.get(other.returns)
 
     def _context(self, task: str, number: int, secrets: SecretValues) -> Context:

@@ -121,15 +121,18 @@ def load_with(data: memoryview, buffers: Iterable[Any], loaders: Mapping[Any, An
     return Unpickler(as_file(data), buffers=buffers).load()
 
 
-def visit_objects(value: object, visit: Callable[[object], None]) -> None:
-    """Visits all that a pickle of `value` contains, except built-in scalars and containers."""
+def visit_objects(
+    value: object, visit: Callable[[object], None], write: Callable[[Any], object] = id
+) -> None:
+    """Visits all that a pickle of `value` contains, except built-in scalars and containers.
+    `write` gets the pieces of that pickle."""
 
     class Visitor(pickle.Pickler):
         def reducer_override(self, each: Any) -> Any:
             visit(each)
             return NotImplemented
 
-    Visitor(SimpleNamespace(write=id), protocol=5).dump(value)
+    Visitor(SimpleNamespace(write=write), protocol=5).dump(value)
 
 
 def _open(path: str) -> memoryview:

@@ -1,0 +1,108 @@
+"""local() applies a task's options, or warns where a worker would do something else."""
+
+import os
+import threading
+import time
+from pathlib import Path
+from unittest.mock import MagicMock
+
+import pytest
+
+from grampus import context, shell, task, workflow
+
+TARGET = os.environ.get("DIFFERENCES_TARGET", "dev")
+TOKEN = "k3vx7tq2m4ab-Zq81xw"
+STEPS = []
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@task
+def step(number, earlier=None):
+    return STEPS[number]()
+
+
+@workflow(dynamic=True)
+def two_calls():
+    step(1, step(0))
+
+
+def run(*steps, dynamic=False, **options):
+    """Runs functions as a chain of tasks. pytest turns warnings into errors here."""
+    STEPS[:] = steps
+
+    @workflow
+    def flow():
+        result = None
+        for number in range(len(steps)):
+            result = (step.options(**options) if options else step)(number, result)
+
+    return (two_calls if dynamic else flow).local(secrets={"token": TOKEN})
+
+
+def write():
+    Path("rows.csv").write_text("1")
+
+
+def read():
+    return Path("rows.csv").read_text()
+
+
+def test_the_time_zone_applies_until_the_task_ends():
+    before = time.tzname
+    assert run(lambda: time.localtime(0).tm_hour, env={"TZ": "JST-9"}).outputs["step"] == 9
+    assert time.tzname == before
+
+
+@pytest.mark.parametrize(
+    ("steps", "options", "text"),
+    [
+        ([os.getcwd], {"cwd": "/usr"}, "not in its `cwd` /usr"),
+        ([lambda: time.sleep(0.01)], {"timeout": "1ms"}, "`timeout` of 1ms"),
+        ([int], {"image": "debian"}, "ignores `image`"),
+        ([int], {"env": {"DIFFERENCES_TARGET": "prod"}}, "read DIFFERENCES_TARGET on import"),
+        ([lambda: {"a": threading.Lock()}], {}, "cannot be pickled"),
+        ([lambda: (n for n in "ab")], {}, "cannot be pickled"),
+        ([lambda: [context().secrets["token"]]], {"secrets": ["token"]}, "value of secrets.token"),
+        ([write, read], {}, "it read rows.csv"),
+        ([write, read], {"dynamic": True}, "it read rows.csv"),
+    ],
+)
+def test_a_difference_is_a_warning_but_never_an_error(steps, options, text, capsys):
+    with pytest.warns(UserWarning, match=text):
+        run(*steps, **options)
+    (warning,) = run(*steps, **options).warnings
+    assert text in warning
+    assert warning in capsys.readouterr().err
+    assert TOKEN not in warning
+
+
+@pytest.mark.parametrize(
+    ("steps", "options"),
+    [
+        ([int], {"timeout": "1h", "cache": True, "group": "gpu", "resources": {"memory": "1G"}}),
+        ([lambda: os.environ["INSIDE"]], {"env": {"INSIDE": "1"}, "secrets": ["token"]}),
+        ([MagicMock, {}.keys], {}),
+        ([read, read], {}),
+        ([write, lambda: write() or read()], {}),
+        ([write, lambda: Path("rows.csv").absolute().read_text()], {}),
+        ([write, read], {"cwd": "."}),
+        ([lambda: write() or Path("rows.csv"), read], {"dynamic": True}),
+    ],
+)
+def test_correct_code_gets_no_warning(steps, options):
+    write()
+    assert run(*steps, **options).warnings == []
+
+
+def test_a_file_from_a_command_is_noticed(tmp_path):
+    STEPS[:] = [read]
+
+    @workflow
+    def flow():
+        step.options(after=shell("echo 1 > rows.csv", cwd=str(tmp_path)))(0)
+
+    assert "it read rows.csv" in flow.local().warnings[0]
