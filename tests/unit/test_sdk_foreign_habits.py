@@ -53,6 +53,45 @@ def test_a_frozen_clock_gets_a_warning(read, body, params, line, options):
     assert (note.line, "every run gets the same value" in note.message) == (line, True)
 
 
+CLOCKS = """
+import time
+from dataclasses import dataclass, field
+from datetime import datetime as dt
+from time import strftime as stamp
+from grampus import task, workflow
+
+@dataclass
+class Batch:
+    at: dt = field(default_factory=dt.now)
+
+@task
+def load(x): ...
+"""
+
+
+@pytest.mark.parametrize(
+    ("call", "warnings"),
+    [
+        ("time.strftime('%F')", 1), ("stamp('%F')", 1), ("time.time()", 1), ("dt.now().year", 1),
+        ("time.gmtime(None)[0]", 1), ("Batch().at.year", 1), ("Batch(dt.min).at.year", 0),
+        ("stamp('%F', time.gmtime(0))", 0), ("dt.min.strftime('%F')", 0),
+    ],
+)  # fmt: skip
+@pytest.mark.parametrize(
+    "flow",
+    [
+        "@workflow\ndef flow(): load({})",
+        "DAY = {}\n@workflow\ndef flow(): load(DAY)",
+        "def day(): return {}\n@workflow\ndef flow(): load(day())",
+    ],
+    ids=["body", "constant", "helper"],
+)
+def test_a_clock_is_recognized_under_any_name(tmp_path, flow, call, warnings):
+    (tmp_path / "clocks.py").write_text(CLOCKS + flow.format(call))
+    notes = load(tmp_path / "clocks.py")[0].notes
+    assert sum("runs once" in note.message for note in notes) == warnings
+
+
 def test_the_advice_about_the_clock_works(read):
     params = 'day: date = "{{ tick.date }}"'
     assert not read("one(day)  # not date.today()", DAILY, params, "x: date").notes

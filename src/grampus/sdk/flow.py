@@ -285,7 +285,6 @@ class WorkflowFunction(HasTarget):
         from grampus.sdk.tracing.clock_reads import with_clock_notes
         from grampus.sdk.tracing.observing import hooks
 
-        code = self.__wrapped__.__code__
         trace = Trace(self.source.parent, hooks)
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
@@ -358,7 +357,7 @@ class WorkflowFunction(HasTarget):
         problems = trace.drop_consequences(problems, source)
         notes = list(trace.reader.notes)
         if not is_dynamic:
-            notes = list(with_clock_notes(notes, code, place[0]))
+            notes = list(with_clock_notes(notes, function, place[0]))
             suggest_dynamic(self, trace.graph_limits, problems or notes)
         notes += checkout_path_notes(workflow, self.source.parent, trace.reader.places)
         include = tuple(self._options.get("include") or ())

@@ -16,29 +16,19 @@ changed, attempts start cold.
 
 from __future__ import annotations
 
-import datetime
 import os
 import sys
-import time
 from importlib.machinery import SourceFileLoader
-from types import CodeType, FrameType, ModuleType
+from types import FrameType, ModuleType
 from typing import Any
 
+from grampus.system.clocks import clock_of, named_clock
 from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR, gives_random_seed
 
-_VOLATILE: tuple[tuple[Any, str], ...] = (
-    (os, "getpid getppid urandom"),
-    (time, "time time_ns localtime gmtime strftime ctime"),
-    (datetime.datetime, "now utcnow today"),
-    (datetime.date, "today"),
-)
-_VOLATILE_CALLS = {getattr(owner, name) for owner, names in _VOLATILE for name in names.split()}
+_PER_PROCESS = (os.getpid, os.getppid, os.urandom)
 #: The code that `os.environ` runs when a variable is read. An attempt has GRAMPUS_ variables of its
 #: own.
 _GET_VARIABLE = type(os.environ).__getitem__.__code__
-#: `pandas.Timestamp.now()`, and `numpy.datetime64("now")`.
-_CLOCK_WORDS = frozenset(("now", "today", "utcnow"))
-_CLOCK_OWNERS = frozenset(("Timestamp", "Period", "to_datetime", "datetime64"))
 #: The position of numpy's global generator until it is used or given a seed.
 _UNUSED_POSITION = 623
 _LOADER: Any = SourceFileLoader
@@ -117,10 +107,13 @@ class ImportWatch:
                 if str(name := frame.f_locals.get("key")).startswith("GRAMPUS_"):
                     self._record_call(frame, str(name))
             elif self._is_own(frame.f_code.co_filename, frame.f_globals.get("__name__")):
-                if clock := _named_clock(frame.f_code):
+                if clock := named_clock(frame.f_code):
                     self._named = f"{clock} in {os.path.basename(frame.f_code.co_filename)}"
         elif event == "c_call" and (
-            called in _VOLATILE_CALLS or _is_random_draw(called) or gives_random_seed(called)
+            called in _PER_PROCESS
+            or clock_of(called)
+            or _is_random_draw(called)
+            or gives_random_seed(called)
         ):
             self._record_call(frame, called.__name__)
 
@@ -155,22 +148,6 @@ class ImportWatch:
                 return f"{os.path.basename(file)}:{frame.f_lineno}"
             frame = frame.f_back
         return ""
-
-
-def _named_clock(code: CodeType) -> str:
-    """Returns the clock function that this code names, functions defined within it excluded; or
-    ""."""
-    if not _CLOCK_WORDS.isdisjoint(code.co_names):
-        import dis  # Imported late, because few modules name a clock.
-
-        for step in dis.get_instructions(code):
-            if step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in _CLOCK_WORDS:
-                return str(step.argval)
-    if _CLOCK_OWNERS.isdisjoint(code.co_names):
-        return ""
-    return next(
-        (text for text in code.co_consts if isinstance(text, str) and text in _CLOCK_WORDS), ""
-    )
 
 
 def _numpy_position() -> int:

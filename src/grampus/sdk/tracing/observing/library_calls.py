@@ -47,7 +47,7 @@ def is_own(function: object) -> bool:
 
 def call_library(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -> Any:
     owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "this call")
-    if text := changing_call(function):
+    if text := changing_call(function, args, kwargs):
         trace.warn(text)
     for each in (*args, *kwargs.values()):
         trace.observer.observe_instance(each)
