@@ -4,13 +4,17 @@ import json
 import random
 import re
 import socket
+import subprocess
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from uv import find_uv_bin
 
 from grampus.errors import InvalidInput
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, until
+from tests.checkouts import write_files
+from tests.wheels import make_wheel
 
 #: A command with another result each time that it runs.
 RANDOM = 'echo "n=$(cat /proc/sys/kernel/random/uuid)" > "$GRAMPUS_OUTPUT"'
@@ -449,3 +453,60 @@ def {tmp_path.name}():
     assert why(client, flow) == "hit"
     data.write_text("n\n2\n")
     assert why(client, flow) == f"ran because {data} changed"
+
+
+SHOP = {
+    "grampus.yaml": "project: shop\nformat: 2\nworkflows: [flow.py]",
+    "pyproject.toml": """
+project = {name = "shop", version = "1.0", requires-python = ">=3.11"}
+build-system = {requires = [], build-backend = "backend", backend-path = ["."]}
+""",
+    "backend.py": """
+import os, shutil, zipfile
+def build_editable(folder, *args, **kwargs):
+    with zipfile.ZipFile(shutil.copy("shop-1.0-py3-none-any.whl", folder), "a") as wheel:
+        wheel.writestr("shop.pth", os.getcwd())
+    return "shop-1.0-py3-none-any.whl"
+""",
+    "utils.py": "import time\nRATE = 2\ndef stamp(): return time.time()\n",
+    "flow.py": """
+from grampus import task, workflow
+import utils
+
+@task(cache=True)
+def a(number):
+    return number * utils.RATE
+
+@task
+def choose():
+    return utils.stamp
+
+@task(cache=True)
+def apply(function):
+    return function()
+
+@workflow
+def shop(k: int = 1):
+    a(k * 2 + 1)
+    apply(choose())
+""",
+}
+
+
+def test_an_installed_project_keeps_its_results_until_the_used_code_changes(
+    ground, client, tmp_path
+):
+    def run_with(files):
+        write_files(tmp_path, files)
+        done = ground.cli("deploy", str(tmp_path))
+        assert done.returncode == 0, done.stderr
+        return reasons(client, client.start("shop", wait=True))
+
+    write_files(tmp_path, SHOP)
+    make_wheel(tmp_path, "shop", "")
+    subprocess.run([find_uv_bin(), "lock", "--offline"], cwd=tmp_path, env=ground.env, check=True)
+    assert "utils.py uses time.time" in run_with({})["apply"]
+    edited = "# A comment.\n" + SHOP["flow.py"].replace("function()", "1")
+    assert run_with({"NOTES.md": "", "flow.py": edited})["a"].startswith("cached from")
+    changed = {"utils.py": SHOP["utils.py"].replace("2", "3")}
+    assert run_with(changed)["a"] == "ran because utils.py changed"

@@ -125,7 +125,7 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     "option",
     [
         {"name": "b"}, {"action": Shell("false")}, {"env": {"A": "1"}}, {"cwd": "sub"},
-        {"group": "gpu"}, {"slots": 2}, {"python": "python3.12"}, {"requires": ("pandas",)},
+        {"group": "gpu"}, {"slots": 2}, {"python": "python3.12"},
         {"resources": Resources(gpu=1)}, {"secrets": ("key",)}, {"connections": ("db",)},
         {"files": ("*.csv",)}, {"image": "debian"}, {"mounts": ("/data",)}, {"strict": True},
         {"labels": {"zone": ("a",)}}, {"spark": "local"}, {"cache": HOUR},
@@ -143,6 +143,39 @@ def test_options_that_cannot_change_a_result_are_not(key):
         grace=1, description="new", cache=DAY,
     )  # fmt: skip
     assert key(other) == key(task)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "part"),
+    [
+        ("duckdb==1.3", "duckdb==1.4", ["the package duckdb"]),
+        ("./a.whl#sha256=1", "./a.whl#sha256=2", ["its requirements"]),
+        ("./uv.lock[a]#sha256=1", "./uv.lock[b]#sha256=1", ["its requirements"]),
+        ("./uv.lock#sha256=1", "./uv.lock#sha256=2", []),
+        ("./.#sha256=1", "./.#sha256=2", []),
+    ],
+)
+def test_requirements_count_without_the_digest_of_the_project(key, before, after, part):
+    many = [f"package{n}" for n in range(50)]
+    keys = [key(replace(TASK, requires=(line, *many))) for line in (before, after)]
+    assert changed(*keys)[:1] == part
+    keys = [key(replace(TASK, requires=(*many, line))) for line in (before, after)]
+    assert changed(*keys) == ["its requirements"] * len(part)
+
+
+def test_the_line_of_an_expression_is_not_in_the_key(key):
+    def key_for(place, data):
+        tree = ["at", place, ["len", ["at", place, ["value", data]]]]
+        return key(replace(TASK, action=Python("jobs:a", {"k": tree}, computed=("k",))))
+
+    assert key_for("jobs.py:1", "a") == key_for("jobs.py:2", "a")
+    assert key_for("jobs.py:1", ["at", "noon", 1]) != key_for("jobs.py:1", ["at", "night", 1])
+
+
+def test_a_run_is_not_offered_its_own_results():
+    cache = Cache()
+    cache.compute("r1")
+    assert (cache.offered(run="r1"), cache.offered(run="r2")) == ([], ["r1"])
 
 
 class Cache(Book):
@@ -215,7 +248,7 @@ def test_a_fresh_run_is_offered_nothing_and_drops_earlier_entries_even_if_it_fai
 def test_a_retry_is_offered_nothing():
     cache = Cache()
     cache.compute("r1")
-    assert cache.offered(run="r1") == ["r1"]
+    assert cache.offered() == ["r1"]
     cache.do(RetryRun(30, "r1", "a", "ann"))
     assert cache.offer(run="r1").reason == "the run was retried"
     assert cache.offered(run="r1") == []

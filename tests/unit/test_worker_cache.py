@@ -448,3 +448,102 @@ def test_a_copy_of_grampus_in_the_root_folder_exempts_no_other_code(attempt, mon
     monkeypatch.setattr(os.path, "exists", lambda path: path == hints or exists(path))
     with pytest.raises(NotCacheable, match="may depend on the time"):
         attempt.record(paths=seen(job))
+
+
+UTILS = """
+import time
+from time import strftime as text
+__all__ = ["stamp", "clean"]
+def stamp(): return time.time()
+def indirect(): return stamp()
+def clean():
+    "Unlike stamp, it doesn't call time.time()."
+class Timer:
+    def start(self): return time.time()
+"""
+
+
+def uses_the_clock(attempt, code, **hints):
+    attempt.write("project/utils.py", UTILS)
+    attempt.write("project/jobs.py", f"import utils\ndef used(x):\n    {code}")
+    attempt.task, attempt.expires = replace(attempt.task, action=Python("jobs:used")), True
+    paths = {"/jobs.py": False, "/utils.py": False}
+    return bool(
+        attempt.record(own_paths=paths, hints={"import": ["jobs", "utils"], **hints}).unseen
+    )
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "from time import strftime; strftime('%F')",
+        "from time import *; strftime(*x)",
+        "from time import time as seconds; seconds()",
+        "from time import time; field(default_factory=time)",
+        "import time as t; other = t; other.gmtime(None)",
+        "import time; getattr(time, 'time_ns')",
+        "from datetime import datetime as dt; field(default_factory=dt.now)",
+        "import datetime as d; kind = d.datetime; field(default_factory=kind.now)",
+        "import pendulum; pendulum.yesterday()",
+        "utils.text('%F')",
+        "from utils import *; text('%F')",
+        "from utils import indirect as other; other()",
+        "utils.Timer()",
+        "getattr(utils, x)()",
+        "utils.__dict__.get(x)()",
+        "from utils import stamp; globals()[x]()",
+        "library.call('utils.stamp')",
+        "x.execute('select datetime()')",
+        "x.execute(f\"select strftime('%s'), {x}\")",
+        "pd.Timestamp('now')",
+        "x.stat().st_mtime",
+        "func.now()",
+    ],
+)
+def test_a_clock_that_the_task_can_reach_counts(attempt, code):
+    assert uses_the_clock(attempt, code)
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "utils.clean()",
+        "from utils import stamp, clean; clean()",
+        "import time; time.strftime('%F', time.gmtime(x)); time.monotonic()",
+        "from datetime import time; time()",
+        "current_date = x.today; current_date.date().strftime('%F')",
+        "x.execute(\"select date(day), strftime('%Y', day)\")",
+        "x.eval(); x.utils",
+    ],
+)
+def test_unused_clocks_and_similar_names_do_not_count(attempt, code):
+    assert not uses_the_clock(attempt, code)
+
+
+def test_a_function_that_arrives_in_a_pickle_can_read_the_clock(attempt):
+    assert uses_the_clock(attempt, "x()", unpickled=["indirect"])
+
+
+@pytest.mark.parametrize(
+    ("installed", "change"),
+    [
+        (["pandas-2.2"], ""),
+        (["abc-1", "pandas-2.3"], "the package pandas changed from 2.2 to 2.3"),
+        (["abc-1", "pandas-2.2"], "the package abc was installed"),
+        ([], "the package pandas was removed"),
+    ],
+)
+def test_a_rebuilt_environment_differs_only_by_its_packages(attempt, installed, change):
+    def build(name, packages):
+        attempt.write(f"{name}/project/{name}.md", "")
+        attempt.write(f"{name}/site-packages/own.pth", f"{attempt.folder}/{name}/project")
+        for each in packages:
+            attempt.write(f"{name}/site-packages/{each}.dist-info/METADATA", "")
+        return PythonEnvironment(f"{attempt.folder}/{name}/bin/python", "/packages")
+
+    around = attempt.around(python=build("old", ["pandas-2.2"]))
+    site, copy = (f"{attempt.folder}/old/{name}" for name in ("site-packages", "project"))
+    listings = {site: listing(site), copy: listing(copy)}
+    observed = Observed(paths=seen(f"{site}/own.pth"), listings=listings, hints={"import": ["a"]})
+    record = make_record(attempt.contents, around, observed, False)
+    assert attempt.change(record, python=build("new", installed)) == change

@@ -8,13 +8,14 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.cache.entries import CacheOffer
+from grampus.domain.cache.entries import MAX_KEY_PARTS, CacheOffer
 from grampus.domain.cache.keys import (
     definition_of,
     first_difference,
     key_of,
     key_parts,
     referenced_values,
+    requirement_parts,
 )
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.scalars.duration import format_duration
@@ -42,6 +43,10 @@ def make_offer(
         last = read_last_key(db, invocation.workflow, invocation.task, is_trial)
         reason = first_difference(last, offer.key) if last else "it had no cached result"
         return replace(offer, reason=reason)
+    # Otherwise, how many samples `simulate.map([100] * 3)` draws would depend on the free slots.
+    entries = [each for each in entries if each.run != invocation.run]
+    if not entries:
+        return replace(offer, reason="it had no cached result from another run")
     if offer.expires:
         entries = [each for each in entries if 0 <= each.age < task.cache]
     if not entries:
@@ -76,4 +81,4 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
     given |= invocation.secrets
     if invocation.outlined:
         given["the use of its result in `when` or `map`"] = True
-    return given
+    return given | requirement_parts(task, room=MAX_KEY_PARTS - 1 - len(given))

@@ -35,6 +35,8 @@ def watch_imports(folder: str) -> None:
             hint("import", name.rpartition(".")[2])
 
     def on_event(event: str, arguments: tuple[object, ...]) -> None:
+        if event == "pickle.find_class":  # An input can bring a function that no code names.
+            hint("unpickled", str(arguments[1]).partition(".")[0])
         if event != "open" and event != "os.listdir":
             return
         path = arguments[0]

@@ -8,7 +8,13 @@ import re
 from typing import NamedTuple
 
 from grampus.tasks.cache.stamps import is_untouched, is_within, real_path, time_to_settle, version
-from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables, used_code
+from grampus.worker.cache.clock_use import Outline, outline_of
+from grampus.worker.cache.source_code import (
+    mentioned_clock,
+    mentioned_variables,
+    used_code,
+    words_in,
+)
 
 _MAX_REMEMBERED = 100_000
 #: Larger files are not taken for code.
@@ -16,6 +22,7 @@ _MAX_CODE_BYTES = 512 * 1024
 _LIBRARY = re.compile(
     r"/(site-packages|dist-packages|node_modules|lib(64)?/python3[^/]*)/"
     r"|^(/usr)?/(s?bin|lib\w*|share)/"
+    r"|/environments/packages-[0-9a-f]+/"  # The worker's copy of the libraries that Grampus needs.
 )
 #: These get at a module in the same way as an import, but use more of it.
 _READS_SOURCE = re.compile(
@@ -35,6 +42,9 @@ class Content(NamedTuple):
     #: Only for the user's own code: how it mentions the clock, and whether it reads source code.
     clock: str = ""
     reads_source: bool = False
+    #: Python code has an outline instead of `clock`. Other code may name Python functions.
+    outline: Outline | None = None
+    words: frozenset[str] = frozenset()
 
 
 class ModuleUse(NamedTuple):
@@ -49,11 +59,16 @@ class FileContents:
 
     def __init__(self, worker_folder: str) -> None:
         self._worker_folder = os.path.realpath(worker_folder)
-        self._known: dict[tuple[str, str, ModuleUse | None], Content] = {}
+        self._known: dict[tuple[str, str, ModuleUse | None, str], Content] = {}
 
-    def read(self, path: str, status: os.stat_result, use: ModuleUse | None = None) -> Content:
-        """Describes the version `status` of a file. Raises NotCacheable and OSError."""
-        key = path, version(status), use
+    def read(
+        self, path: str, status: os.stat_result, use: ModuleUse | None = None, environment: str = ""
+    ) -> Content:
+        """Describes the version `status` of a file. Raises NotCacheable and OSError.
+
+        `environment` is the Python environment that the file belongs to. Installers write that path
+        into scripts and `.pth` files, where it doesn't count."""
+        key = path, version(status), use, environment
         if known := self._known.get(key):
             return known
         is_settled = not time_to_settle(status)
@@ -65,7 +80,10 @@ class FileContents:
             if status.st_size > _MAX_CODE_BYTES:
                 content = Content(hashlib.file_digest(file, "sha256").hexdigest()[:32])
             else:
-                content = _describe(path, file.read(_MAX_CODE_BYTES + 1), use)
+                data = file.read(_MAX_CODE_BYTES + 1)
+                if environment:
+                    data = data.replace(os.fsencode(environment), b"/environment")
+                content = _describe(path, data, use)
             if not is_untouched(path, version(status), os.fstat(descriptor)):
                 raise NotCacheable(f"{path} was being changed")
         if len(self._known) >= _MAX_REMEMBERED:
@@ -105,4 +123,7 @@ def _describe(path: str, data: bytes, use: ModuleUse | None) -> Content:
     if not is_code or _LIBRARY.search(path):
         return Content(digest, mentioned_variables(text))
     reads_source = bool(_READS_SOURCE.search(text))
-    return Content(digest, mentioned_variables(text), mentioned_clock(text), reads_source)
+    content = Content(digest, mentioned_variables(text), reads_source=reads_source)
+    if path.endswith(".py") and (outline := outline_of(data, is_imported=use is not None)):
+        return content._replace(outline=outline)
+    return content._replace(clock=mentioned_clock(text), words=words_in(text))

@@ -20,7 +20,9 @@ from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse,
 
 #: Beyond this many bytes, the largest outside files are compared by their `version`.
 MAX_HASHED_BYTES = 1 << 30
-PROJECT = "{project}"
+PROJECT, ENVIRONMENT = "{project}", "{environment}"
+#: The copy of a project that its environment has installed in editable mode.
+_INSTALLED_PROJECT = f"{ENVIRONMENT}/project"
 
 
 class Observed(Struct, frozen=True):
@@ -76,6 +78,8 @@ class Files:
         for how, name, before in record.paths:
             if (now := self.state(how, name)) == before:
                 continue
+            if how == "packages":
+                return _describe_packages(set(before.split()), set(now.split()))
             if how in ("listing", "imports"):
                 return f"the list of files in {self.shown(name)} changed"
             change = "appeared" if before == ABSENT else "is gone" if now == ABSENT else "changed"
@@ -103,13 +107,24 @@ class Files:
         """Records all other paths. They must be as the attempt first saw them, which rules out both
         side effects and inputs that changed midway."""
         sizes = {path: _unchanged_size(path, seen) for path, seen in observed.paths.items()}
+        # These come first, because a package explains a miss better than one of its files.
+        for path in sorted(observed.listings):
+            if path.endswith(("/site-packages", "/dist-packages")):
+                self._add("packages", self._name(path))
         total = 0
         for path in sorted(sizes, key=lambda path: (sizes[path], path)):
             total += sizes[path]
             self._add("content" if total <= MAX_HASHED_BYTES else "version", self._name(path))
             _unchanged_size(path, observed.paths[path])
+        # Tasks import from their own folder first. If one has read no file of the installed copy,
+        # only imports have searched that.
+        is_searched = self._record.imports and not any(
+            is_within(name, _INSTALLED_PROJECT) and ".egg-info/" not in name for name in self.read
+        )
         for path, names in sorted(observed.listings.items()):
-            if self._add("listing", self._name(path)) != _digest(names):
+            if is_searched and is_within(self._name(path), _INSTALLED_PROJECT):
+                self._add("imports", self._name(path))
+            elif self._add("listing", self._name(path)) != _digest(names):
                 raise NotCacheable(f"the list of files in {path} changed while it ran")
 
     def _add(self, how: str, name: str) -> str:
@@ -118,12 +133,15 @@ class Files:
         return state
 
     def state(self, how: str, name: str) -> str:
-        """Describes a folder by its whole `listing`, or by the names that matter to `imports`.
+        """Describes a folder by its whole `listing`, its `packages`, or what matters to `imports`.
         Describes a file by its `content`, by its `version` on this machine, or by the code that is
         used of a `module` or of the task's `home` module."""
         path = self._path(name)
         if how == "listing":
             return _digest(listing(path))
+        if how == "packages":
+            names = (each.partition(".dist-info/") for each in listing(path))
+            return " ".join(package for package, suffix, _ in names if suffix)
         if how == "imports":
             return _digest([each for each in listing(path) if self._is_importable(each)])
         kind, status = stamp(path)
@@ -135,7 +153,8 @@ class Files:
         if how == "version":
             return f"{kind} {_boot_id()} {version(status)}"
         use = None if how == "content" else ModuleUse(self._record.functions, how == "home")
-        content = self.read[name] = self._contents.read(path, status, use)
+        environment = self._roots[ENVIRONMENT] if name.startswith(ENVIRONMENT) else ""
+        content = self.read[name] = self._contents.read(path, status, use, environment)
         return f"{kind} {content.digest}"
 
     def _is_importable(self, entry: str) -> bool:
@@ -165,6 +184,16 @@ def without_roots(text: str, roots: dict[str, str]) -> str:
     for placeholder, folder in roots.items():
         text = text.replace(folder, placeholder)
     return text
+
+
+def _describe_packages(before: set[str], now: set[str]) -> str:
+    """Both have names such as `pandas-2.2.3`."""
+    old, new = (
+        dict(each.partition("-")[::2] for each in side) for side in (before - now, now - before)
+    )
+    if name := min(old.keys() & new.keys(), default=""):
+        return f"the package {name} changed from {old[name]} to {new[name]}"
+    return f"the package {min(new or old)} was {'installed' if new else 'removed'}"
 
 
 def _unchanged_size(path: str, seen: tuple[str, str]) -> int:

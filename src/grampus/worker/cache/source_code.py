@@ -9,10 +9,13 @@ from collections.abc import Collection
 
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 _VARIABLE = re.compile(r"GRAMPUS_[A-Z_]*")
+#: For shell, SQL and other languages. `clock_use.py` follows Python code.
 _CLOCK = re.compile(
     r"\b(?:(?:utc)?now|today|getdate|curdate|get_current_time\w*|Sys\.(?:Date|time))\("
     r"|\b(?:date|datetime|Timestamp)\.(?:now|utcnow|today)\b|\btime\.strftime\b"
     r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|systime|unixepoch|new Date)\(\)"
+    r"|(?<![\w.])(?:(?:date|datetime|julianday)\(\s*\)|strftime\(\s*(['\"])[^'\"]*\1\s*\))"
+    r"|\b(?:(?:clock|statement|transaction|utc|unix)_timestamp|curtime|sysdatetime)\(\)"
     r"|\b(?:st_|get)[mca]time|['\"](?:now|today|yesterday)\\?['\"]"
     r"|\b(?:current_(?:date|time|timestamp)|localtimestamp|sysdate|EPOCH(?:SECONDS|REALTIME))\b"
     r"|(?<= )-(?:[mca]time|[mca]min|newer\w*|nt|ot)\b|\bls(?: -\w+)* -\w*t|%\([^)]*\)(?-i:T)",
@@ -24,6 +27,11 @@ _REFLECTION = {"globals", "vars", "dir", "eval", "exec", "modules", "getmembers"
 
 def mentioned_variables(text: str) -> frozenset[str]:
     return frozenset(_VARIABLE.findall(text))
+
+
+def words_in(text: str) -> frozenset[str]:
+    """Returns the words that could name a function."""
+    return frozenset(re.findall(r"[^\W\d]\w*", text))
 
 
 def mentioned_clock(text: str) -> str:

@@ -14,9 +14,17 @@ from grampus.domain.templates.template import texts_in
 from grampus.domain.workflow import Python
 from grampus.protocol import Invocation
 from grampus.tasks.launch import PythonEnvironment, identity_variables, plan
+from grampus.worker.cache.clock_use import find_clock
 from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
-from grampus.worker.cache.records import PROJECT, Files, Observed, Record, without_roots
-from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables
+from grampus.worker.cache.records import (
+    ENVIRONMENT,
+    PROJECT,
+    Files,
+    Observed,
+    Record,
+    without_roots,
+)
+from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables, words_in
 
 _READERS = "the use of its result by other tasks"
 _ADVICE = 'To allow that, set an age limit such as cache="6h"'
@@ -49,7 +57,7 @@ def surroundings_of(
     roots = {PROJECT: os.path.realpath(project)}
     interpreter = [sys.executable, __file__]
     if python is not None:
-        roots["{environment}"] = os.path.dirname(os.path.dirname(python.python))
+        roots[ENVIRONMENT] = os.path.dirname(os.path.dirname(python.python))
         interpreter += [python.python, python.packages]
     roots["{worker}"] = worker_folder
     if task.python is not None:
@@ -60,12 +68,15 @@ def surroundings_of(
         if not name.startswith("GRAMPUS_"):
             environment[f"the variable {name}"] = text
     text = "\n".join(texts_in([part.value for part in templated_fields(task)]))
+    call = task.action.call if isinstance(task.action, Python) else ""
     return Surroundings(
         roots,
         {name: digest(value, salt) for name, value in environment.items()},
         {name: digest(value, salt) for name, value in _facts(invocation).items()},
-        task.action.call.partition(":")[0] if isinstance(task.action, Python) else "",
-        Content("", mentioned_variables(text), mentioned_clock(text)),
+        call.partition(":")[0],
+        Content(
+            "", mentioned_variables(text), mentioned_clock(text), words=words_in(f"{call} {text}")
+        ),
         invocation.cache.expires,
     )
 
@@ -103,7 +114,7 @@ def make_record(
     files.add_outside(observed)
     code = {"its definition": around.definition}
     code |= {files.shown(name): content for name, content in files.read.items()}
-    clock = _find_clock(code)
+    clock = _find_clock(code, observed.hints.get("unpickled", []), around.module)
     if clock and not around.expires:
         raise NotCacheable(f"it may depend on the time, as {clock}. {_ADVICE}")
     record.unseen = "the network" if observed.uses_network else "the clock" if clock else ""
@@ -119,10 +130,11 @@ def make_record(
     return record
 
 
-def _find_clock(code: dict[str, Content]) -> str:
+def _find_clock(code: dict[str, Content], unpickled: list[str], home: str) -> str:
     for name, content in code.items():
         if content.clock:
             return f"{name} mentions {content.clock}"
         if name.endswith(("/bin/date", "/bin/stat")):
             return f"it ran {name}"
-    return ""
+    outlines = {name: each.outline for name, each in code.items() if each.outline}
+    return find_clock(outlines, set(unpickled).union(*(each.words for each in code.values())), home)
