@@ -39,7 +39,7 @@ def arguments_of(action: Python, scope: Mapping[str, Any]) -> dict[str, Any]:
 def load(name: str, hooks: Hooks | None) -> Callable[..., Any]:
     """Imports the function `name`, given as `module:function`."""
     has_to_import = name.partition(":")[0] not in sys.modules
-    function = find(name)
+    function: Callable[..., Any] = find(name)
     if has_to_import:
         with suppress(KeyError, OSError):
             os.utime(os.environ["GRAMPUS_SPEC"])  # The shim reads this as the end of the start-up.
