@@ -7,7 +7,12 @@ from pathlib import Path
 
 
 def make_wheel(
-    folder: Path, name: str, text: str, version: str = "1.0", more: dict[str, str] | None = None
+    folder: Path,
+    name: str,
+    text: str,
+    version: str = "1.0",
+    more: dict[str, str] | None = None,
+    requires: str = "",
 ) -> Path:
     """Writes a wheel with the module `name`, which has the content `text`, and returns its path.
     `more`: further files by name."""
@@ -20,6 +25,8 @@ def make_wheel(
         f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
         f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
     }
+    if requires:
+        files[f"{info}/METADATA"] += f"Requires-Dist: {requires}\n"
     files[f"{info}/RECORD"] = "".join(f"{name},,\n" for name in (*files, f"{info}/RECORD"))
     with zipfile.ZipFile(path, "w") as archive:
         for member, content in files.items():

@@ -6,6 +6,7 @@ The package builds itself only when the test allows it, so nothing depends on ho
 from __future__ import annotations
 
 import json
+import shutil
 import subprocess
 import sys
 from importlib.metadata import version
@@ -16,6 +17,8 @@ import pytest
 from grampus.domain.run import RunState, TaskState
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground, until
+from tests.package_index import serve_index
+from tests.waiting import PATIENCE
 from tests.wheels import make_wheel
 
 #: A build backend in the folder of its package, which needs no other packages.
@@ -255,3 +258,48 @@ def test_a_model_runs_with_what_it_requires_by_the_settings_of_the_worker(tmp_pa
         client.apply(ground.write("service.yaml", "service: ears\nmodel: ears@1\n"))
         client.service("ears").wait(timeout=90)
         assert list(client.models.predict("ears", {"X": [1, 2]})["heard"]) == ["song", "song"]
+        (resolution,) = client.packages.show("ears").lists[0].resolutions
+        assert (resolution.model, resolution.packages[0].name) == ("ears/1", "whale")
+
+
+PINNED = """
+from grampus import task, workflow
+
+@task(cache=True)
+def version() -> str:
+    import whale
+    return whale.version
+
+@workflow(requires=["whale"])
+def pinned():
+    return version()
+"""
+
+
+def test_a_release_changes_a_workflow_and_its_cache_only_after_a_refresh(tmp_path: Path) -> None:
+    ground = Ground(tmp_path)
+    with serve_index(tmp_path / "index") as index:
+        ground.env |= index.settings(tmp_path / "cache")
+        with ground.up(slots=1), ground.client() as client:
+
+            def run() -> tuple[str, object]:
+                id = client.submit("pinned").id
+                assert client.wait(id, timeout=PATIENCE).state is RunState.SUCCEEDED
+                return id, client.result(id, "version")
+
+            index.release("whale", "1")
+            client.apply(ground.write("pinned.py", PINNED))
+            first, _ = run()
+            index.release("whale", "2")
+            for folder in (
+                tmp_path / "cache",
+                *(ground.data / "worker/environments/made").iterdir(),
+            ):
+                shutil.rmtree(folder)
+            second, version = run()
+            assert version == "1"
+            assert "cached" in ground.cli("run", "show", second).stdout
+            assert ground.cli("packages", "refresh", "pinned").returncode == 0
+            assert run()[1] == "2"
+            assert ground.cli("packages", "show", "pinned").stdout.split()[-2:] == ["whale", "2"]
+            assert ground.cli("packages", "show", "--run", first).stdout.split()[-1] == "1"

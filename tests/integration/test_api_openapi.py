@@ -121,6 +121,8 @@ EXPECTED = {
     "GET /api/v1/hooks", "PUT /api/v1/hooks/{name}", "DELETE /api/v1/hooks/{name}",
     "POST /api/v1/hooks/{name}", "POST /api/v1/topics/{topic}",
     "GET /api/v1/topics/{topic}",
+    "GET /api/v1/workflows/{name}/packages", "POST /api/v1/workflows/{name}/packages/refresh",
+    "GET /api/v1/runs/{id}/packages",
     "GET /api/v1/pools", "GET /api/v1/pools/{name}", "PUT /api/v1/pools/{name}",
     "DELETE /api/v1/pools/{name}",
     "GET /api/v1/quotas", "PUT /api/v1/quotas/{pattern}", "DELETE /api/v1/quotas/{pattern}",

@@ -21,7 +21,7 @@ from grampus.worker.staging.environments import environments as environments_mod
 from grampus.worker.staging.environments.environment_build import (
     EnvironmentFailed,
 )
-from grampus.worker.staging.environments.environments import Environments
+from grampus.worker.staging.environments.environments import Environments, Waiter
 from tests.wheels import make_wheel
 
 
@@ -37,7 +37,7 @@ def test_many_attempts_share_one_installation_which_survives_the_worker(tmp_path
     async def install() -> None:
         first = made(tmp_path)
         assert first.acquire(requires) is None
-        await asyncio.gather(*(first.make(requires, tmp_path, f"r/{n}") for n in range(5)))
+        await asyncio.gather(*(first.make(requires, tmp_path, Waiter(f"r/{n}")) for n in range(5)))
 
     asyncio.run(install())
     left = [path for path in (tmp_path / "environments/made").iterdir()]
@@ -58,20 +58,20 @@ def test_a_failure_has_the_reason_of_the_installer(
 ) -> None:
     requires = canonical_lines(["no-such-whale==9"])
     installations = 0
-    build = environments_module.build
+    build = environments_module.Build.create
 
     async def count(*arguments: object) -> None:
         nonlocal installations
         installations += 1
         await build(*arguments)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(environments_module, "build", count)
+    monkeypatch.setattr(environments_module.Build, "create", count)
 
     async def scenario() -> None:
         each = made(tmp_path)
         for task in ("r/a", "r/b", "r/a"):
             with pytest.raises(EnvironmentFailed, match=r"No matching|not found") as failure:
-                await each.make(requires, None, task)
+                await each.make(requires, None, Waiter(task))
             assert "no-such-whale" in str(failure.value)
             # pip lists all versions of a package, of which there can be hundreds.
             assert "from versions" not in str(failure.value)

@@ -27,6 +27,7 @@ _GOTTEN = {
     "grampus.cluster.client": ("ClusterClient",),
     "grampus.sdk.backfills": ("Backfills",),
     "grampus.sdk.kv": ("Keys", "OpResult", "TxnResult"),
+    "grampus.sdk.packages": ("Packages",),
     "grampus.sdk.pools": ("Pools",),
     "grampus.sdk.quotas": ("Quotas",),
     "grampus.sdk.variables": ("Variables",),

@@ -1620,6 +1620,27 @@ export interface components {
             name: string;
             user: string;
         };
+        PackageList: {
+            resolutions: components["schemas"]["PackageResolution"][];
+            tasks: string[];
+        };
+        PackageRefreshAnswer: {
+            restarted: boolean;
+            workflow: string;
+        };
+        PackageResolution: {
+            model: string;
+            packages: components["schemas"]["PinnedPackage"][];
+            platform: string;
+            /** Format: date-time */
+            resolved: string;
+            worker: string;
+        };
+        PackagesAnswer: {
+            lists: components["schemas"]["PackageList"][];
+            version: number;
+            workflow: string;
+        };
         Param: {
             /** @default [] */
             any_of: components["schemas"]["Schema"][];
@@ -1647,6 +1668,12 @@ export interface components {
         PasswordRequest: {
             old: string;
             password: string;
+        };
+        PinnedPackage: {
+            commit: string;
+            hashes: string[];
+            name: string;
+            version: string;
         };
         PlannedTick: {
             local: string;

@@ -91,6 +91,7 @@ from grampus.api.routes.workflows import (
     grid,
     hooks,
     note_schedules,
+    packages,
     publishing,
     rollback,
     schedules,
@@ -162,7 +163,7 @@ MODULES = (
     models, model_rollback, model_files, mlflow,
     secrets, passwords, variables, attempts,
     alerts,
-    pools, questions, quotas, reservations, storage,
+    packages, pools, questions, quotas, reservations, storage,
     topics,
     users, tokens, audit,
 )  # fmt: skip

@@ -24,6 +24,7 @@ GROUPS = {
     "secret": Noun("commands.secret", "Store passwords and tokens for tasks."),
     "connection": Noun("commands.connection", "Manage connections to databases, APIs and chat."),
     "variable": Noun("commands.variable", "Manage the variables and connections of Airflow DAGs."),
+    "packages": Noun("commands.packages", "Show and refresh the pinned versions of packages."),
     "pool": Noun("commands.pool", "Limit how many tasks use a database or API at once."),
     "spark": Noun("commands.spark", "Run Spark jobs that stop with their task."),
     "notebook": Noun("note.commands", "Save, restore, run and schedule notebooks."),
@@ -45,7 +46,7 @@ GROUPS = {
 SECTIONS = {
     "Get started": "init up console login logout whoami import",
     "Workflows": "deploy workflow run schedule backfill event webhook alert secret connection"
-    " variable pool spark",
+    " variable packages pool spark",
     "Machine learning": "submit workbench notebook kernel experiment model service",
     "Operate": "doctor worker server cluster user quota token audit kv config",
 }

@@ -75,3 +75,5 @@ SCALING_VERSION = 9  # Services follow their load.
 BUCKET_VERSION = 9  # Large blobs can be kept in a bucket.
 ELASTIC_VERSION = 9  # Reusable join tokens, ephemeral workers, and workers that drain themselves.
 AIRFLOW_VERSION = 9  # Airflow DAGs, with their variables and connections.
+
+PACKAGE_VERSION = 10  # The first resolution of `requires` is recorded, and later workers follow it.

@@ -25,6 +25,7 @@ from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.notes.commands import NoteCommand
 from grampus.ledger.outputs.commands import OutputCommand
+from grampus.ledger.packages.commands import PackageCommand
 from grampus.ledger.pools.commands import PoolCommand
 from grampus.ledger.publishing.commands import PublishingCommand
 from grampus.ledger.quotas.commands import QuotaCommand
@@ -58,6 +59,7 @@ AnyCommand = (
     | LoginCommand
     | ModelCommand
     | NoteCommand
+    | PackageCommand
     | PoolCommand
     | QuotaCommand
     | PublishingCommand

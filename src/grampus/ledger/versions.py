@@ -42,6 +42,7 @@ from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
 from grampus.ledger.outputs import handlers as outputs
+from grampus.ledger.packages import handlers as packages
 from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.quotas import handlers as quotas
@@ -79,6 +80,7 @@ SUBJECTS: tuple[Subject, ...] = (
     outputs.OUTPUTS,
     experiments.CURVES,
     elastic.EPHEMERAL,
+    packages.PACKAGES,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -163,6 +165,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.airflow", "schema_9.sql"),
         ("grampus.ledger.services", "schema_9.sql"),
     ),
+    10: (("grampus.ledger.packages", "schema_10.sql"),),
 }
 
 

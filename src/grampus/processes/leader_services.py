@@ -66,6 +66,7 @@ from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
 from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
+from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.task_inputs import read_invocation
 from grampus.server.alerts.delivery import Delivery
@@ -189,6 +190,7 @@ class LeaderServices:
             self.clock, directory, receiver, self._find_deleted,
             partial(slots_of_ended, connections.loop_reader),
             Departures(self.proposer, queries, self.clock),
+            PackagePins(self.proposer, queries, self.clock),
         )  # fmt: skip
         #: Returns sentences about unreachable workers that keep attempts.
         self.advice_on_kept = partial(advice_on_kept, connections.loop_reader, queries.graphs)

@@ -61,6 +61,7 @@ from grampus.protocol.logs import (
     PutLogs,
     ReadLogCopy,
 )
+from grampus.protocol.packages import PackagesPinned, PinPackages, PinScope
 from grampus.protocol.peers import (
     Propose,
     Proposed,
@@ -178,6 +179,9 @@ __all__ = [
     "NamedLogPart",
     "OpenBulk",
     "OpenPort",
+    "PackagesPinned",
+    "PinPackages",
+    "PinScope",
     "Ping",
     "Pong",
     "PortOpened",
@@ -243,6 +247,8 @@ Message = (
     | Ack
     | Load
     | MakeEnvironment
+    | PinPackages
+    | PackagesPinned
     | Health
     | HealthAck
     | Forget

@@ -18,6 +18,7 @@ from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
 from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
 from grampus.protocol.endpoints import EndpointContext
+from grampus.protocol.packages import PinScope
 
 
 class ModelFiles(Struct, frozen=True, array_like=True):
@@ -108,6 +109,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     lost_attempts: tuple[int, ...] = ()
     #: Only for tasks with `cache`.
     cache: CacheOffer | None = None
+    #: Only for tasks with `requires` or a model, from apply version 10.
+    pins: PinScope | None = None
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.

@@ -13,6 +13,7 @@ from msgspec import Meta, Struct
 from grampus.domain.scalars.integers import Count
 from grampus.domain.training.booking import MAX_WORKER_GPUS, MAX_WORKER_LABELS, Gpu
 from grampus.protocol.attempts import ModelFiles
+from grampus.protocol.packages import PinScope
 
 #: Limit of `Register.results`.
 MAX_RESULTS = 1_000
@@ -77,6 +78,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     draining: bool = False
     #: True if it answers the requests in `visits`.
     takes_visits: bool = False
+    #: True if it follows `Invocation.pins`.
+    takes_pins: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):
@@ -169,6 +172,8 @@ class MakeEnvironment(Struct, frozen=True, array_like=True, tag="environment"):
     model: ModelFiles | None = None
     #: The image in which the tasks run, or "".
     image: str = ""
+    #: As in `Invocation`.
+    pins: PinScope | None = None
 
 
 class Drain(Struct, frozen=True, array_like=True, tag="drain"):

@@ -32,6 +32,7 @@ from grampus.sdk.operations.recent_runs import StartedRuns
 from grampus.sdk.operations.schedules import ScheduleOperations
 from grampus.sdk.operations.starts import StartOperations
 from grampus.sdk.operations.tracking import TrackingOperations
+from grampus.sdk.packages import Packages
 from grampus.sdk.pools import Pools
 from grampus.sdk.quotas import Quotas
 from grampus.sdk.secrets import Connections, Secrets
@@ -128,6 +129,8 @@ class Client(
         self.backfills = Backfills(self._transport)
         #: Limits for the number of tasks that use something at once. See `Pools`.
         self.pools = Pools(self._transport)
+        #: The versions that workers install for `requires`. See `Packages`.
+        self.packages = Packages(self._transport)
         #: The variables and connections of Airflow DAGs. See `Variables`.
         self.variables = Variables(self._transport)
         #: Limits on the slots, GPUs and priority of teams. See `Quotas`.

@@ -179,7 +179,12 @@ class Worker:
         transfer = self._transfer = BlobTransfer(blobs, self._request)
         installer = installer_environment(settings.env, for_installers)
         self._shared = SharedFolders(
-            folder, installer, self._clock, transfer.path, lambda: self._send_health()
+            folder,
+            installer,
+            self._clock,
+            transfer.path,
+            lambda: self._send_health(),
+            self._request,
         )
         self._work_folders = WorkFolders(folder / "copies", os.urandom(8).hex(), history)
         results = Results(folder / "attempts", self._logs, blobs)

@@ -387,7 +387,10 @@ class ServerLink:
         try:
             failed = tuple(address_text(*each) for each in sorted(self._unreachable))
             register = replace(
-                self._register(), unreachable=failed[:MAX_UNREACHABLE], opens_bulk=True
+                self._register(),
+                unreachable=failed[:MAX_UNREACHABLE],
+                opens_bulk=True,
+                takes_pins=True,
             )
             register = replace(register, address=register.address or connection.local_host)
             answer = await connection.request(register, REGISTER_TIMEOUT_S)

@@ -1,4 +1,4 @@
--- The ledger's schema at apply version 9. Written by `make generate`; don't edit it.
+-- The ledger's schema at apply version 10. Written by `make generate`; don't edit it.
 -- The scripts in src/grampus/ledger/*/schema*.sql explain the columns.
 
 CREATE TABLE access (
@@ -418,6 +418,27 @@ CREATE TABLE output_expiry (
     PRIMARY KEY (run, task)
 ) WITHOUT ROWID;
 CREATE INDEX output_expiry_by_due ON output_expiry (due);
+
+CREATE TABLE package_list (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, list TEXT NOT NULL,
+    PRIMARY KEY (workflow, version, list),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+CREATE INDEX package_list_by_list ON package_list (workflow, list);
+
+CREATE TABLE package_refresh (
+    workflow TEXT NOT NULL, generation INTEGER NOT NULL, PRIMARY KEY (workflow, generation)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE package_resolution (
+    workflow TEXT NOT NULL, generation INTEGER NOT NULL, list TEXT NOT NULL,
+    requirements TEXT NOT NULL, platform TEXT NOT NULL, digest TEXT NOT NULL, model TEXT NOT NULL,
+    worker TEXT NOT NULL, at INTEGER NOT NULL,
+    PRIMARY KEY (workflow, generation, list, requirements, platform)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX package_resolution_by_digest ON package_resolution (digest);
+
+CREATE TABLE package_set (digest TEXT PRIMARY KEY, pins BLOB NOT NULL) STRICT, WITHOUT ROWID;
 
 CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
 

@@ -67,12 +67,12 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.LIST, "listWorkflows", "searchWorkflows", "getOverview"),
     **_rows(VIEWER, On.WORKFLOW, "getWorkflow", "getGraph", "getGrid", "listVersions"),
     **_rows(OPERATOR, On.WORKFLOW, "pauseWorkflow", "resumeWorkflow"),
-    **_rows(VIEWER, On.WORKFLOW, "getDefinitionText", "getDiff"),
+    **_rows(VIEWER, On.WORKFLOW, "getDefinitionText", "getDiff", "getPackages"),
     **_rows(AUTHOR, On.WORKFLOW, "deleteWorkflow", "listSourceFiles", "getSourceFile"),
     **_rows(AUTHOR, On.BODY, "applyWorkflow", "applyWorkflows", "startTrial"),
     **_rows(AUTHOR, On.BODY, "deploy", "planDeployment"),
     **_rows(VIEWER, On.LIST, "getSource"),
-    **_rows(AUTHOR, On.WORKFLOW, "rollBackWorkflow", "recordOrigin"),
+    **_rows(AUTHOR, On.WORKFLOW, "rollBackWorkflow", "recordOrigin", "refreshPackages"),
     **_rows(AUTHOR, On.ANY, "putBundle"),
     **_rows(AUTHOR, On.FILE, "hasBundle", "listBundleFiles"),
     # Runs
@@ -86,7 +86,7 @@ RULES: dict[str, Rule] = {
     **_rows(OPERATOR, On.BODY, "startRun", "startRuns", "startBackfill", "previewBackfill"),
     **_rows(OPERATOR, On.RUN, "cancelRun", "pauseRun", "resumeRun", "retryRun"),
     **_rows(OPERATOR, On.RUN, "cancelTask", "setTask", "declareLost"),
-    **_rows(VIEWER, On.RUN, "listCalls"),
+    **_rows(VIEWER, On.RUN, "listCalls", "getRunPackages"),
     # These also require the credential of a dynamic run's live driver.
     **_rows(OPERATOR, On.ANY, "addCalls", "putCallArguments", "getCallValue"),
     **_rows(VIEWER, On.LIST, "listQuestions"),

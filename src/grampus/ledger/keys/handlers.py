@@ -80,4 +80,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     7: _VERSION_3,
     8: _VERSION_8,
     9: _VERSION_9,
+    10: _VERSION_9,
 }

@@ -28,6 +28,7 @@ from grampus.domain.workflow import (
     PoolClaim,
     Python,
     Score,
+    Serve,
     Shell,
     StartWorkflow,
     Task,
@@ -123,6 +124,12 @@ class Graph:
             else environment_key(task.requires)
             for i, task in enumerate(workflow.tasks)
             if (task.requires or task.image) and task.endpoint is None
+        }
+        #: The key of `requires`, for each task that has packages or can get some from its model.
+        self.package_lists = {
+            i: environment_key(task.requires)
+            for i, task in enumerate(workflow.tasks)
+            if (task.requires or isinstance(task.action, Serve | Score)) and not task.image
         }
         self._secret_names = secret_names
         self._secrets: dict[int, SecretNames] = {}

@@ -59,6 +59,7 @@ from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
+from grampus.scheduler.workers.package_pins import read_scope
 
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
 MAX_INLINE_INPUT_BYTES = 64 * 1024
@@ -232,6 +233,9 @@ class AssignmentBuilder:
                 holds_leftovers=run.is_trial,
             ),
         )  # fmt: skip
+        if task.requires or model is not None:
+            pins = read_scope(self._queries, order.run, order.index)
+            assign = replace(assign, invocation=replace(assign.invocation, pins=pins))
         if task.cache and not refusal:
             database, salt = self._queries.database, self._contexts.cache_salt(run.workflow)
             offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
@@ -317,10 +321,11 @@ class AssignmentBuilder:
         name = run.graph.environment_of(order.index, order.run)
         if task.image is not None:
             return MakeEnvironment((), name=name, image=task.image)
+        pins = read_scope(self._queries, order.run, order.index)
         if not isinstance(task.action, Score):
-            return MakeEnvironment(task.requires, bundle)
+            return MakeEnvironment(task.requires, bundle, pins=pins)
         model = self._model(order.run, order.index, task)
-        return MakeEnvironment(task.requires, bundle, name, model)
+        return MakeEnvironment(task.requires, bundle, name, model, pins=pins)
 
     def forget_run(self, run: str) -> None:
         self._runs.pop(run, None)

@@ -20,6 +20,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Protocol
 
 from grampus.clock import Clock
@@ -50,6 +51,7 @@ from grampus.protocol import (
     Message,
     OpenBulk,
     Ping,
+    PinPackages,
     Pong,
     PutBlob,
     PutLogs,
@@ -81,6 +83,7 @@ from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.keep_alives import KeepAliveBatches
 from grampus.scheduler.workers.offers import GpuWatch, offer_of
+from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.unreachable_workers import Heartbeats
 from grampus.scheduler.workers.worker_sessions import WorkerSessions
@@ -147,6 +150,7 @@ class WorkerConnections:
         find_deleted: Callable[[list[str]], Awaitable[list[str]]] | None = None,
         slots_of_ended: Callable[[int, Sequence[int]], int] = lambda session, numbers: 0,
         departures: Departures | None = None,
+        pins: PackagePins | None = None,
     ) -> None:
         """`admits` returns True if a Hello contains the credential of a worker. `logs` is None if
         only the workers store the output of attempts. `find_deleted` returns those of the given
@@ -154,6 +158,7 @@ class WorkerConnections:
         attempts of a session had that have ended in the ledger."""
         self._slots_of_ended = slots_of_ended
         self._departures = departures
+        self._pins = pins
         self._logs = logs
         self._find_deleted = find_deleted
         self._directory = directory or StandaloneDirectory()
@@ -200,6 +205,7 @@ class WorkerConnections:
         #: `Register.definitions`, by session.
         self._definitions: dict[int, int] = {}
         self._takes_visits: set[int] = set()
+        self._ignores_pins: set[int] = set()
         #: Name and boot ID of each connected worker, by session.
         self._boots: dict[int, tuple[str, str]] = {}
         #: What is left of `Register.results`, by session.
@@ -262,6 +268,9 @@ class WorkerConnections:
             # A worker may report only the attempts of its own session.
             if any(report.session != session for report, _ in reports):
                 raise ProtocolError("a worker can report only attempts of its own session")
+            if session in self._ignores_pins and self._pins is not None:
+                warn = partial(self._pins.warn_if_pinned, self._names[session])
+                reports = [(warn(r) if isinstance(r, Report) else r, ago) for r, ago in reports]
             self._report_writer.add(connection, reports)
 
     def on_acknowledged(self, session: int, numbers: list[int]) -> None:
@@ -326,6 +335,8 @@ class WorkerConnections:
                 hello = connection.greeting
                 worker = hello.node if isinstance(hello, Hello) else ""
                 return await self._blob_handler.answer(message, worker, self._clock.ticks())
+            case PinPackages() if self._pins and isinstance(connection.greeting, Hello):
+                return await self._pins.answer(connection.greeting.node, message)
             case PutLogs() if self._logs is not None:
                 return await self._put_logs(connection, message, self._logs)
             case FindDeleted(runs) if self._find_deleted is not None:
@@ -345,6 +356,7 @@ class WorkerConnections:
             self._containments.pop(session, None)
             self._definitions.pop(session, None)
             self._takes_visits.discard(session)
+            self._ignores_pins.discard(session)
             self._boots.pop(session, None)
             self._results.pop(session, None)
             self.gpu_watch.idle_since.pop(session, None)
@@ -394,6 +406,10 @@ class WorkerConnections:
         self._definitions[answer] = message.definitions
         if message.takes_visits:
             self._takes_visits.add(answer)
+        if message.takes_pins:
+            self._ignores_pins.discard(answer)
+        else:
+            self._ignores_pins.add(answer)
         self._results[answer] = set(message.results)
         # The next load is passed on even if it is the same as the last one: a request to make an
         # environment may be lost with the old connection.
@@ -514,6 +530,7 @@ class WorkerConnections:
         self._containments.clear()
         self._definitions.clear()
         self._takes_visits.clear()
+        self._ignores_pins.clear()
         self._boots.clear()
         self._results.clear()
         self.gpu_watch.idle_since.clear()

@@ -47,6 +47,13 @@ from grampus.sdk.answers.models import (
     ModelVersion,
 )
 from grampus.sdk.answers.notes import Note, NoteChange, NoteInfo, NoteVersion, SavedNote
+from grampus.sdk.answers.packages import (
+    PackageList,
+    PackageRefresh,
+    PackageResolution,
+    PackagesInfo,
+    PinnedPackage,
+)
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
 from grampus.sdk.answers.quotas import QuotaInfo
@@ -142,6 +149,11 @@ __all__ = [
     "NoteSession",
     "NoteVersion",
     "Origin",
+    "PackageList",
+    "PackageRefresh",
+    "PackageResolution",
+    "PackagesInfo",
+    "PinnedPackage",
     "PlannedTick",
     "PoolHolder",
     "PoolInfo",

@@ -79,6 +79,10 @@ class KeptFolders:
     def __contains__(self, name: str) -> bool:
         return name in self._kept
 
+    def path(self, name: str) -> Path | None:
+        """Returns a folder without counting that as a use."""
+        return self._kept[name].path if name in self._kept else None
+
     def names(self) -> list[str]:
         return list(self._kept)
 

@@ -147,4 +147,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     7: _VERSION_5,
     8: _VERSION_8,
     9: _VERSION_8,
+    10: _VERSION_8,
 }

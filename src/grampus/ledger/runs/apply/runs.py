@@ -18,6 +18,7 @@ from grampus.ledger.apply_versions import (
     FLOW_VERSION,
     FREE_ID_VERSION,
     LARGE_VALUE_VERSION,
+    PACKAGE_VERSION,
     WARNING_VERSION,
     WINDOW_VERSION,
 )
@@ -119,6 +120,8 @@ def create_run(
     to which the run belongs, or "". `owner` is the run whose task starts this one, with the name of
     that task. `part` contains the tasks that have ended before the run begins."""
     _insert(tx, command, graph, reason, alone)
+    if graph.package_lists and tx.version >= PACKAGE_VERSION:
+        keep_package_lists(tx, command.workflow, command.version)
     if backfill or is_named(schedule):
         tx.db.execute(
             "INSERT INTO origin (run, schedule, owner) VALUES (?, ?, ?)",
@@ -168,6 +171,13 @@ def _insert(tx: RunTransaction, command: SubmitRun, graph: Graph, reason: str, a
         " VALUES (?, ?, 'WAITING', '', 0, 0, 0, ?)",
         [(command.run, index, len(ups)) for index, ups in enumerate(graph.upstream)],
     )
+
+
+def keep_package_lists(tx: RunTransaction, workflow: str, version: int) -> None:
+    """Keeps the pins of a version's `requires` for as long as the version exists."""
+    for key in sorted(set(tx.graph(workflow, version).package_lists.values())):
+        sql = "INSERT OR IGNORE INTO package_list VALUES (?, ?, ?)"
+        tx.db.execute(sql, (workflow, version, key))
 
 
 def cancel_oldest(tx: RunTransaction, at: int, workflow: str, newer: str) -> None:

@@ -16,6 +16,7 @@ from itertools import islice
 from pathlib import Path
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.clock import Clock
 from grampus.domain.definition.requirements import environment_key, merged
@@ -23,13 +24,27 @@ from grampus.domain.model import Manifest
 from grampus.domain.training.images import image_key
 from grampus.domain.workflow import Notebook, Score, Serve, Task
 from grampus.errors import ServerUnreachable
-from grampus.protocol import EnvironmentState, Invocation, MakeEnvironment, ModelFiles
+from grampus.protocol import (
+    EnvironmentState,
+    Invocation,
+    MakeEnvironment,
+    Message,
+    ModelFiles,
+    PinScope,
+)
 from grampus.tasks.launch import PythonEnvironment
+from grampus.worker.staging.blob_transfer import SendRequest
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
-from grampus.worker.staging.environments.environments import FAILURE_MS, MAX_REPORTED, Environments
+from grampus.worker.staging.environments.environments import (
+    FAILURE_MS,
+    MAX_REPORTED,
+    Environments,
+    Waiter,
+)
 from grampus.worker.staging.environments.images.sandbox import Image
 from grampus.worker.staging.environments.images.store import Images
 from grampus.worker.staging.environments.installed_packages import InstalledPackages
+from grampus.worker.staging.environments.pinning import OWN_PYTHON, Pinning
 from grampus.worker.staging.model_files import FetchBlob, ModelFolders
 
 #: How long one part of a model may take to arrive.
@@ -63,10 +78,15 @@ class _Asked(Struct, frozen=True):
     #: When it failed, in wall ms.
     at: int = 0
     is_image: bool = False
+    scope: PinScope | None = None
 
 
 #: Most attempts have no dependencies.
 NONE = Dependencies()
+
+
+async def _no_servers(message: Message, timeout_s: float) -> Message:
+    raise ServerUnreachable("no server is connected")
 
 
 class SharedFolders:
@@ -79,12 +99,14 @@ class SharedFolders:
         clock: Clock,
         blob_path: Callable[[str], str],
         on_change: Callable[[], None] = lambda: None,
+        request: SendRequest = _no_servers,
     ) -> None:
         """`env` are the variables of an installer. `folder` is that of the worker. `on_change` is
         called when the making of an environment begins or ends."""
         self.environments = Environments(folder / "environments", env, clock, on_change)
         #: Lists that need no environment.
         self._installed = InstalledPackages()
+        self._pinning = Pinning(self.environments, self._installed, request)
         #: Descriptions of what attempts wait for, by their number.
         self._waiting: dict[int, str] = {}
         self._on_change = on_change
@@ -122,11 +144,14 @@ class SharedFolders:
                 }
             environment = None
             requires = _requirements(task.requires, manifest)
-            if requires and requires not in self._installed:
-                environment = self.environments.acquire(requires, _purpose(task))
+            variant = self._pinning.find(requires, invocation.pins) if requires else OWN_PYTHON
+            if variant is None:
+                return None
+            if variant != OWN_PYTHON:
+                environment = self.environments.acquire(requires, _purpose(task), variant)
                 if environment is None:
                     return None
-                names.append(_ENVIRONMENT + self.environments.name(requires))
+                names.append(_ENVIRONMENT + self.environments.name(requires, variant))
             taken = Dependencies(environment, variables, tuple(names))
             names = []
             return taken
@@ -152,10 +177,13 @@ class SharedFolders:
                     key, is_service = _image_key(invocation, task.image), task.endpoint is not None
                     await self._images.make(key, task.image, may_repeat=is_service)
                     continue
-                await self._make(
-                    task.requires, invocation.model, bundle, fetch, name, tell,
-                    has_slot=task.endpoint is None,
-                )  # fmt: skip
+                # Servers ask for no other installation while any variant of the list is ready.
+                is_ready = self.states().get(environment_key(task.requires)) == "ready"
+                waiter = Waiter(name, task.endpoint is None and not is_ready)
+                _, scope = await self._make(
+                    task.requires, invocation.model, invocation.pins, bundle, fetch, waiter, tell
+                )
+                invocation = replace(invocation, pins=scope)
         finally:
             tell("")
         return taken
@@ -164,16 +192,14 @@ class SharedFolders:
         self,
         requires: Sequence[str],
         model: ModelFiles | None,
+        scope: PinScope | None,
         bundle: Path | None,
         fetch: FetchBlob,
-        task: str = "",
+        waiter: Waiter,
         tell: Callable[[str], None] = lambda what: None,
-        *,
-        has_slot: bool = False,
-    ) -> Sequence[str]:
-        """Makes the environment for a task and its model, and returns its requirements. `tell` is
-        called with a description of each step. With `has_slot`, an installation that has just
-        failed is not repeated. Raises as `take`."""
+    ) -> tuple[Sequence[str], PinScope | None]:
+        """Makes the environment for a task and its model. Returns its requirements, and a scope
+        with their pins. `tell` is called with a description of each step. Raises as `take`."""
         manifest = None
         if model is not None:
             tell("its model is being fetched")
@@ -183,16 +209,17 @@ class SharedFolders:
                 self._models.release(model.manifest)
                 manifest = found[1]
         lines = _requirements(requires, manifest)
-        if not lines or lines in self.environments:
-            return lines
-        if await self._installed.check(lines):
-            self._on_change()
-        else:
-            if has_slot:
-                self.environments.raise_last_failure(lines)
+        if not lines or self._pinning.find(lines, scope) is not None:
+            return lines, scope
+        if not await self._installed.check(lines):
             tell("its Python packages are being installed")
-            await self.environments.make(lines, bundle, task)
-        return lines
+        if scope is not None:
+            label = "" if model is None else f"{model.model}/{model.version}"
+            scope = await self._pinning.provide(lines, scope, label, bundle, waiter)
+        elif lines not in self._installed:
+            await self.environments.make(lines, bundle, waiter)
+        self._on_change()
+        return lines, scope
 
     @contextmanager
     def working_on(self, request: MakeEnvironment) -> Iterator[bool]:
@@ -220,14 +247,19 @@ class SharedFolders:
         try:
             if request.image:
                 await self._images.make(request.name, request.image)
-            lines = await self._make(request.requires, request.model, bundle, fetch)
+            lines, scope = await self._make(
+                request.requires, request.model, request.pins, bundle, fetch, Waiter()
+            )
         except EnvironmentFailed:
-            if request.name:  # Otherwise `environments` reports it, and keeps the error.
+            # `environments` reports the failures of its installations, and keeps the error.
+            if request.name or environment_key(request.requires) not in self.environments.states():
                 self.on_failed(request)
             raise
         if request.name:
             hash = None if request.model is None else request.model.manifest
-            self._asked[request.name] = _Asked("ready", hash, tuple(lines), 0, bool(request.image))
+            self._asked[request.name] = _Asked(
+                "ready", hash, tuple(lines), 0, bool(request.image), scope
+            )
             self._on_change()
 
     def on_failed(self, request: MakeEnvironment) -> None:
@@ -261,7 +293,7 @@ class SharedFolders:
         if asked.model is not None and asked.model not in self._models:
             return False
         requires = asked.requires
-        return not requires or requires in self.environments or requires in self._installed
+        return not requires or self._pinning.find(requires, asked.scope) is not None
 
     def keep(self, names: Iterable[str]) -> None:
         """Adds an attempt that an earlier process has launched. `names` are those of its

@@ -12,11 +12,15 @@ import os
 import shutil
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from importlib.util import find_spec
 from pathlib import Path
+from typing import NamedTuple
 
+import msgspec
+
+from grampus.domain.definition.pins import Pin, Pins, canonical_pins
 from grampus.domain.definition.project_lines import (
     BUILT_MODULES,
     has_project,
@@ -27,11 +31,14 @@ from grampus.system.uv_program import find_uv
 from grampus.tasks.installer.installer_output import find_reason, read_log
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
+from grampus.worker.staging.environments.pin_files import compiled_pins, constraints, pinned_urls
 from grampus.worker.staging.environments.project_build import overriding_variables, project_steps
 
 #: The first version of pip that can install into another environment.
 _PIP_FOR_OTHERS = (22, 3)
-_LOG = "install.log"
+_LOG, _LIST, _PINS, _URLS = "install.log", "requirements.txt", "pins.txt", "urls.txt"
+#: These override the settings of a worker or project that would change the output.
+_COMPILE_OPTIONS = ("--no-universal", "--no-annotate", "--no-strip-extras", "--strip-markers")
 #: The folder with the copy of a project. It stays, because editable installs point to it.
 _PROJECT = "project"
 
@@ -45,20 +52,136 @@ class EnvironmentFailed(GrampusError):
         self.log = log
 
 
-async def build(
-    folder: Path, requires: Sequence[str], source: Path | None, env: Mapping[str, str]
-) -> None:
-    """Makes an environment with these requirements in the new folder `folder`.
+class _Steps(NamedTuple):
+    """The commands that make an environment, and their variables."""
 
-    `source`: folder to which paths in `requires` are relative; None if there are none.
-    Raises EnvironmentFailed, OSError."""
-    listed = await asyncio.to_thread(_write_list, folder, requires, source)
-    steps, env = await asyncio.to_thread(_steps, folder, listed, requires, env)
-    for step in steps:
-        await _run(step, folder, env)
-    await asyncio.to_thread(shutil.rmtree, folder / "sources", True)
-    if source is not None and has_project(requires):
-        await asyncio.to_thread(_mark_built_modules, folder, source)
+    #: These create it, and install what lock files name.
+    first: list[list[str]]
+    #: Installs everything else. Empty if there is nothing else.
+    install: list[str]
+    env: Mapping[str, str]
+    has_uv: bool = False
+
+
+class Build:
+    """Makes an environment in a new folder. Its methods raise EnvironmentFailed and OSError."""
+
+    def __init__(
+        self, folder: Path, requires: Sequence[str], source: Path | None, env: Mapping[str, str]
+    ) -> None:
+        """`source` is the folder to which paths in `requires` are relative, if there are any."""
+        self._folder, self._requires, self._source, self._env = folder, requires, source, env
+        self._steps: _Steps
+
+    async def create(self) -> None:
+        """Creates the environment with the packages of lock files. Call it first."""
+        folder, requires = self._folder, self._requires
+        listed = await asyncio.to_thread(_write_list, folder, requires, self._source)
+        self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env)
+        for step in self._steps.first:
+            await self._run(step)
+
+    async def resolve(self, is_refresh: bool) -> Pins | None:
+        """Returns what `install` would install, or None if only installing can tell: with pip, and
+        on top of a lock file. A refresh doesn't trust uv's cached copy of an index."""
+        if not self._steps.has_uv or len(self._steps.first) > 1:
+            return None
+        lines = await self._compile("--generate-hashes", *(self._refresh() if is_refresh else []))
+        return checked_pins(compiled_pins(lines))
+
+    async def install(self, pins: Pins | None, is_refresh: bool = False) -> None:
+        if self._steps.install and pins:
+            await self._install_pinned(pins)
+        elif self._steps.install:
+            await self._run([*self._steps.install, *(self._refresh() if is_refresh else [])])
+        await asyncio.to_thread(shutil.rmtree, self._folder / "sources", True)
+        if self._source is not None and has_project(self._requires):
+            await asyncio.to_thread(_mark_built_modules, self._folder, self._source)
+
+    async def _install_pinned(self, pins: Pins) -> None:
+        """Pins only constrain the list, so that its options and a project's sources still apply."""
+        has_uv = self._steps.has_uv
+        overrides = await self._pin_urls(pins) if has_uv else []
+        install = [*self._steps.install, *overrides]
+        # Given one hash, pip demands them for everything, even for folders.
+        limits = self._write(_PINS, constraints(pins, self._requires, with_hashes=has_uv))
+        lines = (self._folder / _LIST).read_text().splitlines()
+        if overrides:
+            # An override drops the extras with which other packages require it.
+            lines += [pin.name for pin in pins if pin.version]
+        if has_uv:
+            # uv ignores the hashes of constraints that a requirements file includes with `-c`.
+            install += self._file_options("constraint", limits)
+        else:
+            lines = ["".join(pinned_urls(pins, [line]).values()) or line for line in lines]
+            lines.append(f"-c {_PINS}")
+        self._write(_LIST, lines)
+        try:
+            await self._run(install)
+        except EnvironmentFailed as error:
+            if "No solution found" not in error.log and "Hash mismatch" not in error.log:
+                raise
+            # uv's cached copy of the index may be older than the release that was pinned.
+            await self._run([*install, *self._refresh()])
+
+    async def _pin_urls(self, pins: Pins) -> list[str]:
+        """Returns the arguments that pin packages from URLs and repositories. Pins have no URLs,
+        so uv has to find those that only a project or another package names."""
+        wanted = {pin.name for pin in pins if not pin.version}
+        if not wanted:
+            return []
+        urls = pinned_urls(pins, self._requires)
+        arguments = self._file_options("override", self._write(_URLS, urls.values()))
+        while wanted - urls.keys():
+            found = pinned_urls(pins, await self._compile(*arguments))
+            if found.keys() <= urls.keys():
+                break  # The others come from a lock file.
+            urls = found | urls
+            self._write(_URLS, urls.values())
+        return arguments
+
+    async def _compile(self, *options: str) -> list[str]:
+        """Runs `uv pip compile` on what `install` would install, and returns its lines."""
+        argv, editable, project = [], [], self._folder / _PROJECT
+        for argument in self._steps.install:
+            if argument.startswith("--editable="):
+                extras = argument.removeprefix(f"--editable={project}")
+                editable.append(f"-e {project.absolute().as_uri()}{extras}")
+            else:
+                argv.append(argument.removeprefix("--requirement="))
+        argv[argv.index("install")] = "compile"
+        if editable:
+            argv.append(str(self._write("editable.txt", editable)))
+        output = self._folder / "resolved.txt"
+        await self._run([*argv, *_COMPILE_OPTIONS, *options, f"--output-file={output}"])
+        text = output.read_text()
+        output.unlink()
+        return text.replace("\\\n", " ").splitlines()
+
+    def _file_options(self, option: str, file: Path) -> list[str]:
+        """Repeats the files in uv's variable, which the option would replace. `file` becomes a URL,
+        because uv splits a path at its spaces."""
+        others = self._steps.env.get(f"UV_{option.upper()}", "").split()
+        return [f"--{option}={each}" for each in (file.as_uri(), *others)]
+
+    def _refresh(self) -> list[str]:
+        """Returns the option with which uv checks its cached copies of indexes and files."""
+        return ["--refresh"] if self._steps.has_uv and not self._env.get("UV_OFFLINE") else []
+
+    def _write(self, name: str, lines: Iterable[str]) -> Path:
+        (self._folder / name).write_text("".join(f"{line}\n" for line in lines))
+        return self._folder.absolute() / name
+
+    async def _run(self, argv: list[str]) -> None:
+        await _run(argv, self._folder, self._steps.env)
+
+
+def checked_pins(found: Iterable[Pin]) -> Pins:
+    """Like `canonical_pins`, but raises EnvironmentFailed."""
+    try:
+        return canonical_pins(found)
+    except (ValueError, msgspec.DecodeError) as error:
+        raise EnvironmentFailed(f"the versions of its packages can't be pinned: {error}") from None
 
 
 def _mark_built_modules(folder: Path, source: Path) -> None:
@@ -97,7 +220,7 @@ def _write_list(folder: Path, requires: Sequence[str], source: Path | None) -> P
     if limits:
         (folder / "constraints.txt").write_text("".join(f"{line}\n" for line in limits))
         lines.append("-c constraints.txt")
-    listed = folder / "requirements.txt"
+    listed = folder / _LIST
     listed.write_text("".join(f"{line}\n" for line in lines))
     return listed
 
@@ -140,10 +263,7 @@ def find_installer(path: str | None) -> str:
     return "ensurepip" if find_spec("ensurepip") else ""
 
 
-def _steps(
-    folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str]
-) -> tuple[list[list[str]], Mapping[str, str]]:
-    """Returns the commands that make the environment, and their variables."""
+def _steps(folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str]) -> _Steps:
     # Imported here, because few workers need it and it takes a part of their start.
     from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv
 
@@ -159,14 +279,15 @@ def _steps(
         run = [uv, "--project", str(start)]
         # `folder` exists already, with the list.
         create = [*run, "venv", "--allow-existing", "--python", sys.executable, str(folder)]
-        install = ["pip", "install", "--python", python, *more, "--requirement", str(listed)]
+        install = ["pip", "install", "--python", python, *more, f"--requirement={listed}"]
         if not has_project(requires):
-            return [create, [*run, *install]], env
+            return _Steps([create], [*run, *install], env, has_uv=True)
         steps = project_steps(folder / _PROJECT, requires, python, install)
         unwanted = overriding_variables(folder / _PROJECT, requires)
         env = {name: text for name, text in env.items() if name not in unwanted}
         env = {**env, "UV_PROJECT_ENVIRONMENT": str(folder)}
-        return [create, *([uv, *step] for step in steps)], env
+        last = [uv, *steps.pop()] if "install" in steps[-1] else []
+        return _Steps([create, *([uv, *step] for step in steps)], last, env, has_uv=True)
     if has_project(requires):
         raise EnvironmentFailed("this worker needs uv to install a project: run `pip install uv`")
     if SITE_CONFIG.is_file():
@@ -175,11 +296,9 @@ def _steps(
     install = ["install", "--requirement", str(listed)]
     if _pip_version() >= _PIP_FOR_OTHERS:
         # Much faster than an environment with a pip of its own.
-        return [
-            [*own, "venv", "--without-pip", str(folder)],
-            [*own, "pip", "--python", python, *install],
-        ], env
-    return [[*own, "venv", str(folder)], [python, "-m", "pip", *install]], env
+        create = [*own, "venv", "--without-pip", str(folder)]
+        return _Steps([create], [*own, "pip", "--python", python, *install], env)
+    return _Steps([[*own, "venv", str(folder)]], [python, "-m", "pip", *install], env)
 
 
 def _pip_version() -> tuple[int, ...]:

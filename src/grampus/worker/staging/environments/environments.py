@@ -1,4 +1,5 @@
-"""Makes and keeps the Python environments of a worker: one for each list of requirements.
+"""Makes and keeps the Python environments of a worker: one for each list of requirements and
+*variant*. The variant is the digest of the list's pins, or "" if it was installed without any.
 
 The first attempt that needs an environment starts its installation, and all others wait for the
 same one. An installation writes to a folder with a name of its own, which is used only when it is
@@ -13,23 +14,26 @@ import logging
 import os
 import shutil
 import sys
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
 from grampus.clock import Clock
+from grampus.domain.definition.pins import Pins, digest_of
 from grampus.domain.definition.requirements import environment_key
 from grampus.protocol import EnvironmentState
 from grampus.system.side_work import contained
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.staging.environments.environment_build import (
+    Build,
     EnvironmentFailed,
-    build,
+    checked_pins,
     connect,
     environment_in,
     interpreter,
 )
+from grampus.worker.staging.environments.pin_files import installed_pins
 from grampus.worker.staging.kept_folders import KeptFolders, size_of
 
 log = logging.getLogger("grampus.worker")
@@ -46,6 +50,23 @@ FAILURE_MS = 10_000
 #: For this time an attempt with a slot gets the error of the last installation, and starts no other
 #: one. It may have been assigned just before the end of `FAILURE_MS`.
 REMEMBERED_MS = 60_000
+
+T = TypeVar("T")
+#: Fills a new environment, and returns its pins.
+_Fill = Callable[[Build, Path], Awaitable[Pins | None]]
+
+
+class Waiter(NamedTuple):
+    """The attempt that needs an environment."""
+
+    #: `<run>/<task>`
+    task: str = ""
+    #: True if an installation that has just failed is not repeated for it, because the servers ask
+    #: for another one before its retry.
+    takes_last_failure: bool = False
+
+
+NOBODY = Waiter()
 
 
 class Environments:
@@ -65,8 +86,8 @@ class Environments:
         self._clock = clock
         self._on_change = on_change
         self._kept = KeptFolders(folder / "made", clock, MAX_BYTES)
-        self._builds: dict[str, asyncio.Task[None]] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._builds: dict[str, asyncio.Task[Pins | None]] = {}
+        self._tasks: set[asyncio.Task[Any]] = set()
         self._slots = asyncio.Semaphore(MAX_INSTALLATIONS)
         #: Failed installations by name: wall time in ms, the error, and the tasks that have got it.
         #: With None as the error, the next task starts another installation.
@@ -76,13 +97,15 @@ class Environments:
         self._connected: set[Path] = set()
         self._closed = False
 
-    def __contains__(self, requires: Sequence[str]) -> bool:
-        return self.name(requires) in self._kept
+    def has(self, requires: Sequence[str], variant: str = "") -> bool:
+        return self.name(requires, variant) in self._kept
 
-    def acquire(self, requires: Sequence[str], purpose: str = "") -> PythonEnvironment | None:
+    def acquire(
+        self, requires: Sequence[str], purpose: str = "", variant: str = ""
+    ) -> PythonEnvironment | None:
         """Returns an environment and adds a user, or None if it has to be made first. `purpose` is
         that of `link_packages`. Raises OSError."""
-        path = self._kept.acquire(name := self.name(requires))
+        path = self._kept.acquire(name := self.name(requires, variant))
         if path is None:
             return None
         if not os.path.exists(interpreter(path)):
@@ -100,10 +123,11 @@ class Environments:
             self._kept.release(name)
             raise
 
-    def name(self, requires: Sequence[str]) -> str:
+    def name(self, requires: Sequence[str], variant: str = "") -> str:
         """Returns the name of an environment. It differs for each Python, because packages do."""
         python = f"{sys.version}\n{sys.base_prefix}"
-        return f"{environment_key(requires)}-{hashlib.sha256(python.encode()).hexdigest()[:8]}"
+        parts = environment_key(requires), variant, hashlib.sha256(python.encode()).hexdigest()[:8]
+        return "-".join(filter(None, parts))
 
     def _link(self, purpose: str) -> str:
         if purpose not in self._packages:
@@ -123,7 +147,7 @@ class Environments:
 
     def states(self) -> dict[str, EnvironmentState]:
         """Returns the environments that exist, are being made, or have failed within `FAILURE_MS`,
-        by the name that servers have for them."""
+        by the name that servers have for them. That is the same for all variants of a list."""
         found: dict[str, EnvironmentState] = {}
         now = self._clock.now()
         for name, (at, _, _) in list(self._failures.items()):
@@ -131,28 +155,81 @@ class Environments:
                 found[name] = "failed"
             elif not 0 <= now - at < REMEMBERED_MS:
                 del self._failures[name]
-        found |= dict.fromkeys(self._kept.names(), "ready")
         found |= dict.fromkeys(self._builds, "making")
         own = self.name(())[-9:]
-        states = {name[:-9]: state for name, state in found.items() if name.endswith(own)}
+        states: dict[str, EnvironmentState] = {}
+        for name in self._kept.names():
+            if name.endswith(own):
+                states.pop(_list_of(name), None)  # The newest variant decides the order.
+                states[_list_of(name)] = "ready"
+        # A variant that is missing must not hold up the tasks of one that exists.
+        states |= {_list_of(n): state for n, state in found.items() if _list_of(n) not in states}
         return dict(list(states.items())[-MAX_REPORTED:])
 
-    async def make(self, requires: Sequence[str], source: Path | None, task: str = "") -> None:
+    async def read_pins(self, requires: Sequence[str]) -> Pins | None:
+        """Returns what the environment without pins contains, or None if there is none."""
+        path = self._kept.path(self.name(requires))
+        if path is None or not os.path.exists(interpreter(path)):  # noqa: ASYNC240
+            return None
+        return await asyncio.to_thread(checked_pins, installed_pins(path))
+
+    async def make(
+        self,
+        requires: Sequence[str],
+        source: Path | None,
+        waiter: Waiter = NOBODY,
+        pins: Pins | None = None,
+    ) -> None:
         """Waits until the environment exists. Starts its installation if none is running.
 
-        `source`: folder to which paths in `requires` are relative. `task`: the endpoint that
-        needs it, or "". Raises EnvironmentFailed, OSError."""
-        name = self.name(requires)
-        if name in self._kept:
-            return
-        self._raise_known(name, task)
+        `source`: folder to which paths in `requires` are relative. Raises EnvironmentFailed,
+        OSError."""
+
+        async def fill(build: Build, folder: Path) -> Pins | None:
+            await build.install(pins)
+            return pins
+
+        name = self.name(requires, _variant(pins))
+        if name not in self._kept:
+            await self._wait_for(name, requires, source, waiter, fill)
+
+    async def resolve(
+        self,
+        requires: Sequence[str],
+        source: Path | None,
+        waiter: Waiter,
+        label: str,
+        is_refresh: bool,
+    ) -> Pins:
+        """Like `make`, for the newest versions, which it returns. Calls with the same `label`
+        share one installation, and its failure."""
+
+        async def fill(build: Build, folder: Path) -> Pins:
+            pins = await build.resolve(is_refresh)
+            if pins is None:
+                await build.install(None, is_refresh)
+                return await asyncio.to_thread(checked_pins, installed_pins(folder))
+            if not self.has(requires, digest_of(pins)):
+                await build.install(pins)
+            return pins
+
+        pins = await self._wait_for(self.name(requires, label), requires, source, waiter, fill)
+        assert pins is not None
+        return pins
+
+    async def _wait_for(
+        self, name: str, requires: Sequence[str], source: Path | None, waiter: Waiter, fill: _Fill
+    ) -> Pins | None:
+        if waiter.takes_last_failure:
+            self._raise_last_failure(name)
+        self._raise_known(name, waiter.task)
         if name not in self._builds:
-            self._builds[name] = self._start_task(self._build(name, requires, source))
+            self._builds[name] = self._start_task(self._build(name, requires, source, fill))
             self._on_change()
         try:
-            await asyncio.shield(self._builds[name])
+            return await asyncio.shield(self._builds[name])
         except EnvironmentFailed:
-            self._raise_known(name, task)
+            self._raise_known(name, waiter.task)
             raise
 
     def on_failed(self, requires: Sequence[str]) -> None:
@@ -161,9 +238,9 @@ class Environments:
         self._failures[self.name(requires)] = self._clock.now(), None, set()
         self._on_change()
 
-    def raise_last_failure(self, requires: Sequence[str]) -> None:
+    def _raise_last_failure(self, name: str) -> None:
         """Raises the error of the last installation, if that has failed a short time ago."""
-        at, error, _ = self._failures.get(self.name(requires), (0, None, None))
+        at, error, _ = self._failures.get(name, (0, None, None))
         if error is not None and 0 <= self._clock.now() - at < REMEMBERED_MS:
             raise EnvironmentFailed(str(error), error.log)
 
@@ -181,8 +258,12 @@ class Environments:
             told.add(task)
             raise EnvironmentFailed(str(error), error.log)
 
-    async def _build(self, name: str, requires: Sequence[str], source: Path | None) -> None:
-        folder = self._kept.folder / f"{name}.{os.urandom(4).hex()}"
+    async def _build(
+        self, name: str, requires: Sequence[str], source: Path | None, fill: _Fill
+    ) -> Pins | None:
+        # The path stays short, because the scripts of packages have it in their first line.
+        folder = self._kept.folder / f"{self.name(requires)}.{os.urandom(4).hex()}"
+        is_kept = False
         listed = ", ".join(requires)
         try:
             async with self._slots:
@@ -190,19 +271,26 @@ class Environments:
                     await self._remove_old()
                 began = self._clock.ticks()
                 log.info("an environment is being made: %.200s", listed)
-                await build(folder, requires, source, self._env)
-                size = await asyncio.to_thread(size_of, folder)
-                self._kept.add(name, folder, size)
+                build = Build(folder, requires, source, self._env)
+                await build.create()
+                pins = await fill(build, folder)
                 self._failures.pop(name, None)
+                if self.has(requires, _variant(pins)):
+                    return pins  # `fill` may have left the folder empty.
+                size = await asyncio.to_thread(size_of, folder)
+                if not self.has(requires, _variant(pins)):
+                    self._kept.add(self.name(requires, _variant(pins)), folder, size)
+                    is_kept = True
                 took = (self._clock.ticks() - began) / 1000
                 log.info("it took %.1f s, and %d MiB: %.200s", took, size >> 20, listed)
+                return pins
         except EnvironmentFailed as error:
             log.warning("an environment cannot be made: %.200s: %s", listed, error)
             self._failures[name] = self._clock.now(), error, set()
             raise
         finally:
             del self._builds[name]
-            if name not in self._kept and not self._closed:
+            if not is_kept and not self._closed:
                 self._start_task(_remove(folder))
             self._on_change()
 
@@ -210,13 +298,13 @@ class Environments:
         for path in self._kept.take_old():
             await _remove(path)
 
-    def _start_task(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def _start_task(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._on_done)
         return task
 
-    def _on_done(self, task: asyncio.Task[None]) -> None:
+    def _on_done(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
         if not task.cancelled():
             # All waiting attempts have got the exception. If there were none, asyncio would log it.
@@ -227,6 +315,14 @@ class Environments:
         self._closed = True
         for task in list(self._tasks):
             task.cancel()
+
+
+def _variant(pins: Pins | None) -> str:
+    return "" if pins is None else digest_of(pins)
+
+
+def _list_of(name: str) -> str:
+    return name.partition("-")[0]
 
 
 async def _remove(path: Path) -> None:

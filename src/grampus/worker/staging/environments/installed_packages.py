@@ -20,6 +20,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from grampus.domain.definition.canonical_forms import canonical_name
 from grampus.domain.definition.requirements import CONSTRAINT
 from grampus.system.side_work import log_failure
 
@@ -38,8 +39,8 @@ class InstalledPackages:
     def __init__(self, folders: Sequence[str] | None = None) -> None:
         """`folders` have the packages that a task can import. Default: those of this Python."""
         self._folders = _package_folders() if folders is None else tuple(folders)
-        #: Satisfied lists, with what `_state` returned before they were checked.
-        self._satisfied: dict[tuple[str, ...], tuple[int, ...]] = {}
+        #: Satisfied lists, with what `_state` returned before they were checked, and `versions`.
+        self._satisfied: dict[tuple[str, ...], tuple[tuple[int, ...], dict[str, str]]] = {}
         self._turn = asyncio.Lock()
         self._checks = 0
         #: Finds packages, and remembers them while checks wait and `_state` returns `_found_in`.
@@ -49,8 +50,12 @@ class InstalledPackages:
     def __contains__(self, requires: Sequence[str]) -> bool:
         """Returns True if a check has found all packages, and none was installed or removed
         since."""
-        state = self._satisfied.get(tuple(requires))
-        return state is not None and state == self._state()
+        return self.versions(requires) is not None
+
+    def versions(self, requires: Sequence[str]) -> dict[str, str] | None:
+        """Returns what `used_versions` has found for a list that is in `self`, or else None."""
+        state, versions = self._satisfied.get(tuple(requires), (None, None))
+        return versions if state is not None and state == self._state() else None
 
     async def check(self, requires: Sequence[str]) -> bool:
         """Returns True if all packages are installed. Reads their metadata in a thread if
@@ -70,33 +75,54 @@ class InstalledPackages:
         if (state := self._state()) != self._found_in:
             importlib.invalidate_caches()
             self._find, self._found_in = cache(partial(_find, list(self._folders))), state
-        if not await self._check_in_thread(requires):
+        if (versions := await self._check_in_thread(requires)) is None:
             return False
         self._satisfied.pop(key := tuple(requires), None)
-        self._satisfied[key] = state
+        self._satisfied[key] = state, versions
         if len(self._satisfied) > MAX_REMEMBERED:
             del self._satisfied[next(iter(self._satisfied))]
         return True
 
-    async def _check_in_thread(self, requires: Sequence[str]) -> bool:
+    async def _check_in_thread(self, requires: Sequence[str]) -> dict[str, str] | None:
         for _ in range(MAX_TRIES):
             try:
-                return await asyncio.to_thread(is_satisfied, requires, self._find)
+                return await asyncio.to_thread(used_versions, requires, self._find)
             except Exception as error:
                 log_failure("checking the installed packages", error)
-        return False
+        return None
 
     def lists(self) -> list[tuple[str, ...]]:
         """Returns the lists that are in `self`."""
         if not self._satisfied:
             return []
         now = self._state()
-        return [requires for requires, state in self._satisfied.items() if state == now]
+        return [requires for requires, (state, _) in self._satisfied.items() if state == now]
 
     def _state(self) -> tuple[int, ...]:
         """Returns when an entry of each folder was last added or removed. Each installation, update
         or removal of a package does that, because the folder of its metadata has its version."""
         return tuple(map(_changed_at, self._folders))
+
+
+def used_versions(requires: Sequence[str], find: _Find) -> dict[str, str] | None:
+    """Returns the versions of the packages that satisfy a list, or None if some are missing.
+
+    What only this machine can have is left out: Grampus, packages that came from no index, and
+    labels of builds such as `+cpu`."""
+    versions = {}
+
+    def record(name: str) -> _Package | None:
+        found = find(name)
+        if found is not None and found.is_from_index:
+            versions[canonical_name(name)] = found.version.partition("+")[0]
+        return found
+
+    wanted = [line for line in requires if not line.startswith(CONSTRAINT)]
+    limits = [line for line in requires if line.startswith(CONSTRAINT)]
+    if not is_satisfied(wanted, record) or (limits and not is_satisfied(limits, find)):
+        return None
+    versions.pop("grampus", None)
+    return versions
 
 
 def is_satisfied(requires: Sequence[str], find: _Find) -> bool:
@@ -119,6 +145,7 @@ def is_satisfied(requires: Sequence[str], find: _Find) -> bool:
 class _Package(NamedTuple):
     version: str
     requires: Sequence[Requirement]
+    is_from_index: bool
 
 
 _Find = Callable[[str], _Package | None]
@@ -171,7 +198,11 @@ def _find(folders: list[str], name: str) -> _Package | None:
         return None
     fields = found.metadata  # Each access reads the file again.
     lines = fields.get_all("Requires-Dist") or found.requires or ()
-    return _Package(fields["Version"], [Requirement(line) for line in lines])
+    # conda's packages name the folder in which they were built.
+    is_from_index = not found.read_text("direct_url.json") or "conda" in (
+        found.read_text("INSTALLER") or ""
+    )
+    return _Package(fields["Version"], [Requirement(line) for line in lines], is_from_index)
 
 
 def _package_folders() -> tuple[str, ...]:

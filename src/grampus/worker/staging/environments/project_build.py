@@ -55,6 +55,13 @@ def project_steps(
     return steps
 
 
+def is_locked(source: Path | None, requires: Sequence[str]) -> bool:
+    """Returns True if lock files in the bundle `source` leave nothing to resolve."""
+    return (
+        source is not None and "install" not in project_steps(source, requires, "", ["install"])[-1]
+    )
+
+
 def overriding_variables(copy: Path, requires: Sequence[str]) -> set[str]:
     """Returns the worker's variables that would take precedence over a project's own indexes."""
     found = {"UV_LOCKED"}

@@ -1,0 +1,1 @@
+"""The versions to which workers have resolved the `requires` of workflows."""

@@ -1,0 +1,35 @@
+"""The commands that pin and refresh packages. They belong to apply version 10."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from grampus.domain.definition.pins import Pins
+
+
+class RecordPins(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-pins"
+):
+    """Records a worker's resolution, unless another one was first. See `protocol.PinPackages`."""
+
+    at: int
+    worker: str
+    run: str
+    index: int
+    requirements: str
+    platform: str
+    model: str
+    pins: Pins
+
+
+class RefreshPackages(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="refresh-packages"
+):
+    """Makes later runs resolve their packages again. Answers True if it restarts a service."""
+
+    at: int
+    workflow: str
+    by: str
+
+
+PackageCommand = RecordPins | RefreshPackages

@@ -1,0 +1,100 @@
+"""Reads pinned packages. Needs apply version 10."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from grampus.domain.definition.pins import Pins, decode_pins
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.storage.sqlite import Database
+
+#: How many resolutions of one list are shown, or named in an assignment. These are the newest.
+MAX_LISTED = 50
+_OF_LIST = "workflow = ? AND generation = ? AND list = ?"
+_NEWEST = f"ORDER BY at DESC, requirements, platform LIMIT {MAX_LISTED}"
+
+
+class ListKey(NamedTuple):
+    """Identifies the `requires` of a workflow's tasks between two refreshes."""
+
+    workflow: str
+    generation: int
+    list: str
+
+
+class ResolutionView(Struct, frozen=True):
+    platform: str
+    model: str
+    worker: str
+    resolved: int
+    pins: Pins
+
+
+class ListView(Struct, frozen=True):
+    tasks: list[str]
+    resolutions: list[ResolutionView]
+
+
+def read_generation(db: Database, workflow: str, run: str | None = None) -> int:
+    """Returns the generation of a run, or the one that a new run would get."""
+    generation: int = db.value(
+        "SELECT coalesce(max(generation), 0) FROM package_refresh WHERE workflow = ?1"
+        " AND (?2 IS NULL OR generation <= (SELECT seq FROM run WHERE id = ?2))",
+        (workflow, run),
+    )
+    return generation
+
+
+def read_digests(db: Database, key: ListKey) -> dict[str, str]:
+    """Returns `PinScope.digests`."""
+    sql = "SELECT requirements || '/' || platform, digest FROM package_resolution"
+    return dict(db.query(f"{sql} WHERE {_OF_LIST} {_NEWEST}", key))
+
+
+def read_pins(db: Database, key: ListKey, requirements: str, platform: str) -> Pins | None:
+    data = db.value(
+        "SELECT pins FROM package_resolution JOIN package_set USING (digest)"
+        f" WHERE {_OF_LIST} AND requirements = ? AND platform = ?",
+        (*key, requirements, platform),
+    )
+    return None if data is None else decode_pins(data)
+
+
+def newest_version(queries: RunQueries, workflow: str) -> int | None:
+    """Returns the published version, or else the newest one, such as that of a job."""
+    version: int | None = queries.database.value(
+        "SELECT coalesce((SELECT version FROM workflow WHERE name = ?1 AND deleted = 0),"
+        " (SELECT max(version) FROM workflow_version WHERE name = ?1))",
+        (workflow,),
+    )
+    return version
+
+
+def list_resolutions(
+    queries: RunQueries, workflow: str, version: int, run: str | None
+) -> list[ListView]:
+    """Returns the lists of a version, with the pins that `run` has or that a new run would get."""
+    db, graph = queries.database, queries.graph(workflow, version)
+    if graph is None:
+        return []
+    generation = read_generation(db, workflow, run)
+    lists: dict[str, ListView] = {}
+    for index, key in graph.package_lists.items():
+        if key not in lists:
+            lists[key] = ListView([], _read_resolutions(db, ListKey(workflow, generation, key)))
+        lists[key].tasks.append(graph.tasks[index].name)
+    return list(lists.values())
+
+
+def _read_resolutions(db: Database, key: ListKey) -> list[ResolutionView]:
+    rows = db.query(
+        "SELECT platform, model, worker, at, pins FROM package_resolution"
+        f" JOIN package_set USING (digest) WHERE {_OF_LIST} {_NEWEST}",
+        key,
+    )
+    return [
+        ResolutionView(platform, model, worker, at, decode_pins(pins))
+        for platform, model, worker, at, pins in rows
+    ]

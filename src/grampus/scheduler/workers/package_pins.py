@@ -1,0 +1,72 @@
+"""Tells workers which versions of packages to install, and records what they resolve."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from grampus.clock import Clock
+from grampus.domain.flow.elements import task_index
+from grampus.domain.run_warnings import within_limits
+from grampus.errors import NotFound, Refused
+from grampus.ledger.apply_versions import PACKAGE_VERSION
+from grampus.ledger.packages.commands import RecordPins
+from grampus.ledger.packages.queries import ListKey, read_digests, read_generation, read_pins
+from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.protocol import PackagesPinned, PinPackages, PinScope, Report
+
+
+def read_scope(queries: RunQueries, run: str, index: int) -> PinScope | None:
+    """Returns None if the task has no packages, or the cluster can't pin them yet."""
+    key = _list_key(queries, run, index)
+    if key is None:
+        return None
+    digests = read_digests(queries.database, key)
+    return PinScope(run, task_index(index), key.workflow, key.generation, digests)
+
+
+def _list_key(queries: RunQueries, run: str, index: int) -> ListKey | None:
+    row = queries.database.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
+    if row is None or not queries.has_version(PACKAGE_VERSION):
+        return None
+    workflow, version = row
+    graph = queries.graph(workflow, version)
+    if graph is None or (key := graph.package_lists.get(task_index(index))) is None:
+        return None
+    return ListKey(workflow, read_generation(queries.database, workflow, run), key)
+
+
+class PackagePins:
+    def __init__(self, proposer: Proposer, queries: RunQueries, clock: Clock) -> None:
+        self._proposer, self._queries, self._clock = proposer, queries, clock
+
+    async def answer(self, worker: str, asked: PinPackages) -> PackagesPinned:
+        """Raises NotFound, Refused, and the errors of `propose`."""
+        if asked.pins is not None:
+            command = RecordPins(
+                self._clock.now(), worker, asked.run, asked.index, asked.requirements,
+                asked.platform, asked.model, asked.pins,
+            )  # fmt: skip
+            (answer,) = await self._proposer.propose(command)
+            if isinstance(answer, Refusal) and answer.code != "not-found":
+                raise Refused(answer.reason)
+        await self._proposer.read_barrier()
+        key = _list_key(self._queries, asked.run, asked.index)
+        if key is None:
+            raise NotFound(f"there is no run {asked.run} with such a task")
+        db = self._queries.database
+        return PackagesPinned(read_pins(db, key, asked.requirements, asked.platform))
+
+    def warn_if_pinned(self, worker: str, report: Report) -> Report:
+        """Adds a warning to the report of a worker that is too old to follow its task's pins."""
+        sql = "SELECT run, task FROM attempt WHERE session = ? AND n = ?"
+        attempt = self._queries.database.one(sql, (report.session, report.n))
+        scope = None if attempt is None else read_scope(self._queries, *attempt)
+        if scope is None or not scope.digests:
+            return report
+        text = (
+            f"may have run with other package versions than the pinned ones, because worker"
+            f" {worker} is too old for pins: install the newest Grampus there"
+        )
+        return replace(report, warnings=within_limits((text, *report.warnings)))

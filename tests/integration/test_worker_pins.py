@@ -1,0 +1,221 @@
+"""Workers with real uv agree on their packages through a real ledger, while the index changes."""
+
+import asyncio
+import os
+import shutil
+import subprocess
+import sys
+from importlib.metadata import version
+from pathlib import Path
+
+import pytest
+
+from grampus.clock import SystemClock
+from grampus.domain.workflow import Shell, Task
+from grampus.errors import OutcomeUnknown
+from grampus.ledger.packages.commands import RefreshPackages
+from grampus.protocol import Invocation
+from grampus.scheduler.workers.package_pins import PackagePins, read_scope
+from grampus.system.uv_program import find_uv
+from grampus.worker.staging.environments.dependencies import SharedFolders
+from grampus.worker.staging.environments.environment_build import EnvironmentFailed
+from tests.package_index import serve_index
+from tests.unit.runs_book import Book
+from tests.wheels import make_wheel
+
+FIRST, SECOND = {"whale-1", "krill-1"}, {"whale-1", "krill-2"}
+BACKEND = """
+import glob, os, shutil
+def build_wheel(folder, *args, **more):
+    return os.path.basename(shutil.copy(max(glob.glob("*.whl")), folder))
+build_editable = build_wheel
+"""
+
+
+class Cluster:
+    def __init__(self, folder, index):
+        self.folder, self.index, self.bundle = folder, index, folder / "bundle"
+        self.bundle.mkdir()
+        self.workers, self.requests = {}, 0
+
+    def deploy(self, *requires):
+        self.task = Task("a", Shell("true"), requires=requires)
+        self.book = Book(self.task)
+        self.book.submit("old")
+
+    def refresh(self):
+        self.book.do(RefreshPackages(2, "w", "ann"))
+        self.book.submit("new")
+
+    async def propose(self, command):
+        return [self.book.do(command)]
+
+    async def read_barrier(self):
+        pass
+
+    async def request(self, message, timeout_s):
+        self.requests += 1
+        return await PackagePins(self, self.book.queries, SystemClock()).answer("w1", message)
+
+    def worker(self, name, index=None, request=None):
+        if name not in self.workers:
+            folder = self.folder / f"worker {name}"
+            env = {"PATH": os.environ["PATH"], **(index or self.index).settings(folder / "cache")}
+            request = request or self.request
+            self.workers[name] = SharedFolders(folder, env, SystemClock(), str, request=request)
+        return self.workers[name]
+
+    async def take(self, worker, run="old", can_pin=True):
+        work = Invocation(
+            run=run, workflow="w", version=1, task="a", attempt=1, fencing_token=1, spec=b"",
+            params=b"{}", tick=0, tz="UTC", bundle=None, inputs={},
+            pins=read_scope(self.book.queries, run, 0) if can_pin else None,
+        )  # fmt: skip
+        taken = await self.worker(worker).take(1, work, self.task, self.bundle, None)
+        if taken.environment is None:
+            return "its own Python"
+        return packages_in(Path(taken.environment.python).parents[1])
+
+    def run(self, *args, **more):
+        return asyncio.run(self.take(*args, **more))
+
+
+def packages_in(environment):
+    return {path.stem for path in environment.glob("lib/*/site-packages/*.dist-info")}
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with serve_index(tmp_path / "index") as index:
+        index.release("whale", "1", requires="krill")
+        index.release("krill", "1")
+        cluster = Cluster(tmp_path, index)
+        cluster.deploy("whale")
+        yield cluster
+
+
+def write_project(folder, name, version, requires):
+    make_wheel(folder, name, "", version, requires=requires)
+    (folder / "backend.py").write_text(BACKEND)
+    (folder / "pyproject.toml").write_text(
+        '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
+        f'[project]\nname = "{name}"\nversion = "{version}"\ndependencies = ["{requires}"]\n'
+    )
+
+
+def test_a_release_arrives_only_with_a_refresh_and_only_in_new_runs(cluster):
+    assert cluster.run("a") == FIRST
+    cluster.index.release("krill", "2")
+    assert cluster.run("b") == FIRST
+    cluster.index.release("krill", "3")  # Neither worker's cached copy of the index has it.
+    cluster.refresh()
+    assert cluster.run("a", "new") == cluster.run("b", "new") == {"whale-1", "krill-3"}
+    requests = cluster.requests
+    assert cluster.run("a") == cluster.run("b") == FIRST
+    assert cluster.requests == requests
+
+
+def test_the_loser_of_a_race_installs_the_winners_versions_from_its_own_index(cluster, tmp_path):
+    lost_answers = [OutcomeUnknown("the leader has changed")]
+
+    async def overtaken(message, timeout_s):
+        if message.pins is not None and lost_answers:
+            assert message.pins[0].version == "2"
+            assert await cluster.take("a") == FIRST
+            shutil.rmtree(cluster.index.folder)
+            raise lost_answers.pop()
+        return await cluster.request(message, timeout_s)
+
+    with serve_index(shutil.copytree(cluster.index.folder, tmp_path / "mirror")) as mirror:
+        mirror.release("krill", "2")
+        cluster.worker("b", mirror, overtaken)
+        assert cluster.run("b") == FIRST
+    assert not lost_answers
+
+
+def test_environments_from_before_pins_are_kept_if_they_are_first(cluster):
+    assert cluster.run("a", can_pin=False) == FIRST
+    cluster.index.release("krill", "2")
+    assert (cluster.run("b", can_pin=False), cluster.requests) == (SECOND, 0)
+    shutil.rmtree(cluster.folder / "worker a/cache")
+    assert cluster.run("a") == cluster.run("b") == FIRST
+    assert len(list((cluster.folder / "worker a/environments/made").iterdir())) == 1
+
+
+@pytest.mark.parametrize("change", ["deleted", "replaced", "replaced at its URL"])
+def test_a_pinned_file_that_is_gone_fails_with_advice_that_works(cluster, change):
+    if "URL" in change:
+        cluster.deploy("whale", f"krill @ {cluster.index.url}/krill/krill-1-py3-none-any.whl")
+    cluster.run("a")
+    file = cluster.index.release("krill", "1", text="other = True")
+    if change == "deleted":
+        file.unlink()
+        cluster.index.release("krill", "2")
+    with pytest.raises(EnvironmentFailed, match=r"krill.*grampus packages refresh w$"):
+        cluster.run("b")
+    cluster.refresh()
+    assert cluster.run("b", "new") == (SECOND if change == "deleted" else FIRST)
+
+
+def test_a_yanked_release_stays_installable(cluster):
+    cluster.run("a")
+    new = cluster.index.release("krill", "2")
+    links = f'<a href="krill-1-py3-none-any.whl" data-yanked="">a</a><a href="{new.name}">b</a>'
+    new.with_name("index.html").write_text(links)
+    assert cluster.run("b") == FIRST
+
+
+@pytest.mark.parametrize("is_direct", [True, False])
+def test_a_branch_is_pinned_to_its_commit(cluster, tmp_path, is_direct):
+    def commit(version, requires):
+        write_project(tmp_path / "seal", "seal", version, requires)
+        script = "git init -qb main; git add .; git -c user.name=a -c user.email=a@b commit -qm x"
+        subprocess.run(script, shell=True, cwd=tmp_path / "seal", check=True)
+
+    line = f"seal @ git+file://{tmp_path}/seal@main"
+    write_project(cluster.bundle, "app", "1", line)
+    cluster.deploy(line if is_direct else "./pyproject.toml")
+    commit("1", "krill")
+    assert cluster.run("a") == {"seal-1", "krill-1"}
+    cluster.index.release("krill", "2")
+    commit("2", "krill>=2")
+    assert cluster.run("b") == {"seal-1", "krill-1"}
+    assert b"file:" not in cluster.book.ledger.database.value("SELECT pins FROM package_set")
+
+
+@pytest.mark.parametrize(
+    "requires", [("./.", "./pyproject.toml"), ("./app-1-py3-none-any.whl",)], ids=str
+)
+def test_the_dependencies_of_local_packages_are_pinned(cluster, requires):
+    write_project(cluster.bundle, "app", "1", "whale")
+    cluster.deploy(*requires)
+    assert cluster.run("a") == {"app-1", *FIRST}
+    cluster.index.release("krill", "2")
+    assert cluster.run("b") == {"app-1", *FIRST}
+
+
+def lock(cluster):
+    write_project(cluster.bundle, "app", "1", "krill")
+    env = cluster.index.settings(cluster.folder / "cache")
+    argv = [find_uv(), "lock", "--python", sys.executable]
+    subprocess.run(argv, cwd=cluster.bundle, env=env, check=True)
+
+
+def test_a_lock_file_decides_and_packages_beside_it_are_pinned(cluster):
+    lock(cluster)
+    cluster.index.release("krill", "2")
+    cluster.deploy("./uv.lock", "whale")
+    assert cluster.run("a") == FIRST
+    cluster.index.release("whale", "2", requires="krill")
+    assert cluster.run("b") == FIRST
+    cluster.refresh()
+    assert cluster.run("a", "new") == {"whale-2", "krill-1"}
+
+
+def test_a_workers_own_python_counts_only_with_the_pinned_versions(cluster, tmp_path):
+    cluster.deploy("msgspec")
+    cluster.index.release("msgspec", version("msgspec"))
+    assert cluster.run("a") == cluster.run("b") == "its own Python"
+    shutil.unpack_archive(cluster.index.release("msgspec", "99"), tmp_path / "site", "zip")
+    cluster.worker("c")._installed._folders = (str(tmp_path / "site"),)
+    assert cluster.run("c") == {f"msgspec-{version('msgspec')}"}

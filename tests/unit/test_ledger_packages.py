@@ -1,0 +1,151 @@
+"""Which pins a run gets, who may record them, and how long they stay."""
+
+import msgspec
+import pytest
+
+from grampus.clock import SystemClock
+from grampus.domain.definition.pins import MAX_HASHES, Pin, canonical_pins
+from grampus.domain.run import AttemptState
+from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.packages.commands import RecordPins, RefreshPackages
+from grampus.ledger.packages.queries import list_resolutions
+from grampus.ledger.runs import commands as c
+from grampus.protocol import Report
+from grampus.scheduler.workers.package_pins import PackagePins, read_scope
+from tests.unit.runs_book import Book, refused
+from tests.unit.services_book import ServiceBook
+
+TASK = Task("a", Shell("true"), requires=("whale",))
+
+
+def record(book, run, version, platform="x86", worker="w1"):
+    return book.do(RecordPins(5, worker, run, 0, "key", platform, "", (Pin("whale", version),)))
+
+
+def pinned(book, run):
+    view = book.queries.run(run)
+    (found,) = list_resolutions(book.queries, view.workflow, view.version, run)
+    return {each.platform: each.pins[0].version for each in found.resolutions}
+
+
+def packed(name, text, *requires):
+    return c.pack_definition(Workflow(name, (Task("a", Shell(text), requires=requires),)).content())
+
+
+def rows(book):
+    tables = ("package_set", "package_resolution", "package_refresh")
+    return [book.ledger.database.value(f"SELECT count(*) FROM {table}") for table in tables]
+
+
+@pytest.fixture
+def book():
+    book = Book(TASK, Task("plain", Shell("true")))
+    book.submit("r1")
+    assert record(book, "r1", "1") is True
+    return book
+
+
+def test_the_first_resolution_of_each_platform_wins(book):
+    book.submit("r2")
+    assert record(book, "r2", "2") is False
+    assert record(book, "r2", "2", platform="arm") is True
+    assert pinned(book, "r1") == pinned(book, "r2") == {"x86": "1", "arm": "2"}
+    assert read_scope(book.queries, "r1", 1) is None
+
+
+def test_only_a_changed_list_is_resolved_again(book):
+    for version, line, expected in (
+        (2, "whale", {"x86": "1"}),
+        (3, "whale>0", {}),
+        (4, "whale", {"x86": "1"}),
+    ):
+        book.do(c.ApplyWorkflow(2, "w", packed("w", "date", line)))
+        book.do(c.SubmitRun(3, f"r{version}", "w", version, b"{}", "x", 0, 3))
+        assert pinned(book, f"r{version}") == expected
+
+
+def test_a_worker_of_another_group_cannot_pin(book):
+    book.do(c.OpenWorkerSession(0, "w2", "i2", "m2", "b", True, "other", 4))
+    assert "group default" in refused(record(book, "r1", "6", "arm", "w2"), "conflict")
+    refused(record(book, "none", "6"), "not-found")
+    refused(book.do(RefreshPackages(6, "none", "ann")), "not-found")
+
+
+def test_runs_keep_their_pins_after_a_refresh_and_the_newest_outlive_all_runs(book):
+    for run in ("2", "3"):
+        assert book.do(RefreshPackages(6, "w", "ann")) is False
+        book.submit(f"r{run}")
+        assert pinned(book, f"r{run}") == {}
+        record(book, f"r{run}", run)
+    book.do(c.CancelRun(7, "r2", "ann"), c.DeleteRun(8, "r2"))
+    assert [pinned(book, "r1"), pinned(book, "r3")] == [{"x86": "1"}, {"x86": "3"}]
+    assert rows(book) == [2, 2, 1]
+    book.do(c.CancelRun(7, "r1", "ann"), c.CancelRun(7, "r3", "ann"), c.Retain(99, 99, 10))
+    assert rows(book) == [1, 1, 1]
+    book.submit("r4")
+    assert pinned(book, "r4") == {"x86": "3"}
+
+
+def test_the_pins_of_a_job_go_with_its_last_run(book):
+    for run in ("j1", "j2"):
+        definition = packed("job", run, "whale")
+        book.do(
+            c.SubmitTrial(
+                at=2,
+                run=run,
+                workflow="job",
+                needs=1,
+                packed=definition,
+                params=b"{}",
+                request=run,
+                priority=0,
+                tick=2,
+            )
+        )
+    record(book, "j1", "1")
+    book.do(c.CancelRun(7, "j1", "ann"), c.DeleteRun(8, "j1"))
+    assert (pinned(book, "j2"), rows(book)) == ({"x86": "1"}, [1, 2, 0])
+    book.do(c.CancelRun(7, "j2", "ann"), c.DeleteRun(8, "j2"))
+    assert rows(book) == [1, 1, 0]
+
+
+def test_a_refresh_replaces_the_replicas_of_a_service():
+    book = ServiceBook()
+    book.apply(replicas=2)
+    book.settle()
+    before = set(book.live.values())
+    assert book.do(RefreshPackages(book.at, "web", "ann")) is True
+    book.settle()
+    assert len(set(book.live.values()) - before) == len(book.live) == 2
+
+
+def test_pins_begin_with_apply_version_10_and_old_workers_then_cause_a_warning():
+    book = Book(TASK, version=9)
+    book.submit("r1")
+    book.start("r1")
+    report = Report(book.session, 1, AttemptState.SUCCEEDED, 20)
+
+    def warnings():
+        return PackagePins(None, book.queries, SystemClock()).warn_if_pinned("w1", report).warnings
+
+    assert (read_scope(book.queries, "r1", 0), warnings()) == (None, ())
+    book.do(RaiseVersion(11, 10))
+    assert (read_scope(book.queries, "r1", 0).digests, warnings()) == ({}, ())
+    record(book, "r1", "1")
+    assert "w1 is too old" in warnings()[0]
+
+
+@pytest.mark.parametrize(
+    "pin", [Pin("a @ https://x"), Pin("a", "1\n"), Pin("-r"), Pin("a", commit="u:p@host")]
+)
+def test_a_pin_has_no_room_for_urls_or_options(pin):
+    with pytest.raises(msgspec.ValidationError):
+        canonical_pins([pin])
+
+
+def test_a_huge_resolution_fits_into_a_command():
+    pins = canonical_pins(Pin(f"package-{n}", "1.2.3", (bytes(32),) * n) for n in range(200))
+    assert len(pins) == 200
+    assert MAX_HASHES - 200 < sum(len(pin.hashes) for pin in pins) <= MAX_HASHES
+    assert len(msgspec.msgpack.encode(pins)) < c.COMMAND_LIMIT
