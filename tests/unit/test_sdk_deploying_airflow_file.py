@@ -57,6 +57,8 @@ def test_accepted_differences_add_up():
         ("apache-airflow-providers-http==2.0", True),
         ("apache-airflow>=2", True),
         ("apache-airflow; python_version < '4'", True),
+        ("apache-airflow>=3.1,<4", True),
+        ("apache-airflow~=3.1", True),
         ("apache-airflow==3.1.0", False),
         ("apache-airflow<3.2", False),
     ],

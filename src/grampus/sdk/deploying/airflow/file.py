@@ -142,12 +142,28 @@ def requirements_of(file: AirflowFile, root: Path, notes: list[Problem]) -> tupl
             reader.problems.append(Problem(text, at, field="requires"))
     is_locked = any(re.match(r"\./\S*(uv\.lock|pyproject\.toml)", line) for line in lines)
     has_version = any(re.search("==|~=|@|<", line.partition(";")[0]) for line in named)
+    if "untested_version" not in file.accepted and all(map(_is_open_range, named)):
+        has_version = False
     if not (is_locked or has_version or reader.problems):
         lines = read_requires(reader, [*given, DEFAULT_REQUIREMENT], "requires", root)
     if reader.problems:
         raise InvalidInput(reader.problems)
     notes += reader.notes
     return lines
+
+
+def _is_open_range(line: str) -> bool:
+    """Returns True if a line allows the default version of Airflow, and the next minor one too."""
+    from packaging.requirements import InvalidRequirement, Requirement
+
+    default = DEFAULT_REQUIREMENT.partition("~=")[2]
+    major, minor, _ = default.split(".")
+    try:
+        found = Requirement(line)
+    except InvalidRequirement:
+        return False  # It has hashes.
+    versions = default, f"{major}.{int(minor) + 1}.0"
+    return not found.url and all(map(found.specifier.contains, versions))
 
 
 def environment_of(file: AirflowFile, paths: Iterable[Path]) -> dict[str, str]:
