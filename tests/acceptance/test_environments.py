@@ -303,3 +303,5 @@ def test_a_release_changes_a_workflow_and_its_cache_only_after_a_refresh(tmp_pat
             assert run()[1] == "2"
             assert ground.cli("packages", "show", "pinned").stdout.split()[-2:] == ["whale", "2"]
             assert ground.cli("packages", "show", "--run", first).stdout.split()[-1] == "1"
+            saved = ground.cli("run", "debug", first, "version", "--yes", f"--to={tmp_path}/case")
+            assert list(tmp_path.glob("case/**/whale-1.dist-info")), saved.stderr

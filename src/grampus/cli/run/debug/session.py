@@ -8,11 +8,33 @@ import sys
 from pathlib import Path
 
 from grampus.cli.output import note
+from grampus.domain.definition.pins import Pin, Pins, canonical_pins
 from grampus.domain.workflow import Shell, Task
+from grampus.errors import NotFound, VersionMismatch
+from grampus.sdk.client import Client
 from grampus.sdk.local_run.debugging import ask_for_secrets
 
 
-def choose_python(task: Task, folder: Path, installs: bool) -> str:
+def read_pins(client: Client, run: str, task: Task) -> Pins | None:
+    """Returns the versions that a task had in a run, if they suit this machine."""
+    from grampus.worker.staging.environments.pinning import this_platform
+
+    try:
+        lists = client.packages.of_run(run).lists
+    except (NotFound, VersionMismatch):
+        return None  # The servers are too old for pins.
+    found = {r.platform: r for each in lists if task.name in each.tasks for r in each.resolutions}
+    if this_platform() in found:
+        return canonical_pins(
+            Pin(each.name, each.version, tuple(map(bytes.fromhex, each.hashes)), each.commit)
+            for each in found[this_platform()].packages
+        )
+    if found:
+        note(f"note: its packages are pinned for {', '.join(found)}, so versions may differ here")
+    return None
+
+
+def choose_python(task: Task, folder: Path, installs: bool, pins: Pins | None = None) -> str:
     """Returns the interpreter for the task. If `installs`, it has the task's packages."""
     if other := task.image or task.python:
         note(f"note: the task runs with your Python here, and not with {other}")
@@ -20,7 +42,7 @@ def choose_python(task: Task, folder: Path, installs: bool) -> str:
         return sys.executable
     from grampus.cli.run.debug.packages import install
 
-    return install(task.requires, folder)
+    return install(task.requires, folder, pins)
 
 
 def run(python: str, script: Path, task: Task) -> int:

@@ -98,7 +98,7 @@ class Pinning:
                 raise EnvironmentFailed(f"{error}. {_advice(scope)}", error.log) from None
         digest = digest_of(pins)
         self._known.pop((key, digest), None)
-        self._known[key, digest] = _versions(pins), variant
+        self._known[key, digest] = versions_of(pins), variant
         if len(self._known) > MAX_REMEMBERED:
             del self._known[next(iter(self._known))]
         return replace(scope, digests={f"{key}/{this_platform()}": digest})
@@ -121,7 +121,7 @@ class Pinning:
         self, requires: Sequence[str], pins: Pins, source: Path | None, waiter: Waiter
     ) -> str:
         await self._installed.check(requires)
-        if self._installed.versions(requires) == _versions(pins):
+        if self._installed.versions(requires) == versions_of(pins):
             return OWN_PYTHON
         if await self._environments.read_pins(requires) == pins:
             return ""
@@ -149,13 +149,13 @@ class Pinning:
         return answer.pins
 
 
-def _versions(pins: Pins) -> dict[str, str]:
+def versions_of(pins: Pins) -> dict[str, str]:
     """Returns the pins in the form of `InstalledPackages.versions`."""
     return {pin.name: pin.version.partition("+")[0] for pin in pins}
 
 
 def _advice(scope: PinScope) -> str:
     return (
-        "Their versions are pinned. If one is gone for good, resolve them again for new runs:"
-        f" grampus packages refresh {scope.workflow}"
+        "Their versions are pinned. If one is gone for good, exclude it in `requires`, or resolve"
+        f" them again for new runs: grampus packages refresh {scope.workflow}"
     )
