@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,11 +12,13 @@ from pathlib import Path
 import pytest
 
 from grampus.clock import SystemClock
+from grampus.domain.definition.project_lines import project_line
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import OutcomeUnknown
 from grampus.ledger.packages.commands import RefreshPackages
 from grampus.protocol import Invocation
 from grampus.scheduler.workers.package_pins import PackagePins, read_scope
+from grampus.sdk.tracing.uv_projects import check_project
 from grampus.system.uv_program import find_uv
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
@@ -219,3 +222,32 @@ def test_a_workers_own_python_counts_only_with_the_pinned_versions(cluster, tmp_
     shutil.unpack_archive(cluster.index.release("msgspec", "99"), tmp_path / "site", "zip")
     cluster.worker("c")._installed._folders = (str(tmp_path / "site"),)
     assert cluster.run("c") == {f"msgspec-{version('msgspec')}"}
+
+
+@pytest.mark.parametrize("is_mirror", [True, False])
+def test_locked_packages_of_pypi_come_from_the_workers_index_if_it_has_them(
+    cluster, tmp_path, is_mirror
+):
+    lock(cluster)
+    file = cluster.bundle / "uv.lock"
+    # The URLs of its files still point to the test's index.
+    text = re.sub('registry = ".*?"', 'registry = "https://pypi.org/simple"', file.read_text())
+    file.write_text(text)
+    cluster.index.release("krill", "2")
+    cluster.deploy("./.", "./uv.lock")
+    if is_mirror:
+        cluster.index.folder.rename(tmp_path / "own")
+    with serve_index(tmp_path / "own") as own:
+        cluster.worker("a", own)
+        assert cluster.run("a") == {"app-1", "krill-1"}
+
+
+@pytest.mark.parametrize(("name", "table"), [("pyproject.toml", "[tool.uv]"), ("uv.toml", "")])
+def test_a_project_may_require_another_uv(cluster, name, table):
+    lock(cluster)
+    with (cluster.bundle / name).open("a") as file:
+        file.write(f'{table}\nrequired-version = "==0.0.1"\n')
+    (doubt,) = check_project(cluster.bundle, project_line("./uv.lock"))
+    assert doubt.endswith("on your PATH")
+    cluster.deploy("./uv.lock")
+    assert cluster.run("a") == {"krill-1"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -161,7 +162,21 @@ def _export(folder: Path, line: ProjectLine, contents: tuple[bytes, ...]) -> str
 
 
 def _run_uv(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
-    argv = [find_uv() or "uv", "--color=never", "--no-python-downloads", *arguments]
+    """If the project's `required-version` excludes Grampus's uv, tries those on the PATH."""
+    own = find_uv() or "uv"
+    others = filter(None, (shutil.which("uv", path=each) for each in os.get_exec_path()))
+    for uv in dict.fromkeys([own, *others]):
+        done = _run(uv, folder, *arguments)
+        if "Required uv version" not in done.stderr:
+            return done
+    if "--frozen" in arguments:  # Reading a lock file needs none of the project's settings.
+        return _run(own, folder, "--no-config", *arguments)
+    done.stderr = "put a uv that matches the project's `required-version` on your PATH"
+    return done
+
+
+def _run(uv: str, folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
+    argv = [uv, "--color=never", "--no-python-downloads", *arguments]
     env = {
         name: text for name, text in os.environ.items() if name not in ("UV_FROZEN", "UV_LOCKED")
     }

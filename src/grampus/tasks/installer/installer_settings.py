@@ -64,6 +64,11 @@ def for_uv(env: Mapping[str, str], requires: Sequence[str]) -> tuple[dict[str, s
     return found, arguments
 
 
+def has_own_index(env: Mapping[str, str]) -> bool:
+    """Returns True if uv has other sources than PyPI. `env` comes from `for_uv`."""
+    return bool(_uv_index_source(env) or env.get("UV_FIND_LINKS"))
+
+
 def _authorities(env: Mapping[str, str]) -> dict[str, str]:
     """Returns the variables with which uv trusts the authorities that pip trusts. By itself it
     knows only a built-in list, without the authority of a company's index."""

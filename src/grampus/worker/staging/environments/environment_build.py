@@ -8,6 +8,7 @@ package that is built from its source runs code of its own.
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 import shutil
 import signal
@@ -32,7 +33,14 @@ from grampus.tasks.installer.installer_output import find_reason, read_log
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
 from grampus.worker.staging.environments.pin_files import compiled_pins, constraints, pinned_urls
-from grampus.worker.staging.environments.project_build import overriding_variables, project_steps
+from grampus.worker.staging.environments.project_build import (
+    mirror_steps,
+    overriding_variables,
+    project_steps,
+)
+from grampus.worker.staging.environments.project_copy import adapt_project
+
+log = logging.getLogger("grampus.worker")
 
 #: The first version of pip that can install into another environment.
 _PIP_FOR_OTHERS = (22, 3)
@@ -61,6 +69,8 @@ class _Steps(NamedTuple):
     install: list[str]
     env: Mapping[str, str]
     has_uv: bool = False
+    #: These fetch the PyPI packages of lock files from the worker's own index.
+    mirror: Sequence[list[str]] = ()
 
 
 class Build:
@@ -78,7 +88,15 @@ class Build:
         folder, requires = self._folder, self._requires
         listed = await asyncio.to_thread(_write_list, folder, requires, self._source)
         self._steps = await asyncio.to_thread(_steps, folder, listed, requires, self._env)
-        for step in self._steps.first:
+        create, *syncs = self._steps.first
+        await self._run(create)
+        try:
+            for step in self._steps.mirror:
+                await self._run(step)
+        except EnvironmentFailed as error:
+            # The index may have only private packages.
+            log.info("the URLs of uv.lock are used in place of the worker's index: %s", error)
+        for step in syncs:
             await self._run(step)
 
     async def resolve(self, is_refresh: bool) -> Pins | None:
@@ -243,6 +261,7 @@ def _with_files(requires: Sequence[str], source: Path | None, folder: Path) -> l
         if source is not None and has_project([line]):
             if not (folder / _PROJECT).exists():
                 shutil.copytree(source, folder / _PROJECT)
+                adapt_project(folder / _PROJECT)
             continue
         if found.is_dir():
             # The build of a package writes into its folder, which belongs to all attempts.
@@ -265,7 +284,7 @@ def find_installer(path: str | None) -> str:
 
 def _steps(folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str, str]) -> _Steps:
     # Imported here, because few workers need it and it takes a part of their start.
-    from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv
+    from grampus.tasks.installer.installer_settings import SITE_CONFIG, for_uv, has_own_index
 
     python, own = interpreter(folder), [sys.executable, "-m"]
     if uv := find_uv(env.get("PATH")):
@@ -287,7 +306,12 @@ def _steps(folder: Path, listed: Path, requires: Sequence[str], env: Mapping[str
         env = {name: text for name, text in env.items() if name not in unwanted}
         env = {**env, "UV_PROJECT_ENVIRONMENT": str(folder)}
         last = [uv, *steps.pop()] if "install" in steps[-1] else []
-        return _Steps([create, *([uv, *step] for step in steps)], last, env, has_uv=True)
+        mirror = []
+        if has_own_index(env):
+            exported = folder / "locked.txt"
+            mirror = [[uv, *step] for step in mirror_steps(steps, install[:-1], exported)]
+        first = [create, *([uv, *step] for step in steps)]
+        return _Steps(first, last, env, has_uv=True, mirror=mirror)
     if has_project(requires):
         raise EnvironmentFailed("this worker needs uv to install a project: run `pip install uv`")
     if SITE_CONFIG.is_file():
@@ -313,10 +337,10 @@ def _pip_version() -> tuple[int, ...]:
 
 async def _run(argv: list[str], folder: Path, env: Mapping[str, str]) -> None:
     """Runs a command until its end. Its processes are killed if this is cancelled."""
-    with (folder / _LOG).open("wb") as log:
+    with (folder / _LOG).open("wb") as file:
         process = await asyncio.create_subprocess_exec(
             *bound_to_parent(argv),
-            stdin=asyncio.subprocess.DEVNULL, stdout=log, stderr=log, cwd=folder, env=env,
+            stdin=asyncio.subprocess.DEVNULL, stdout=file, stderr=file, cwd=folder, env=env,
             start_new_session=True,
         )  # fmt: skip
     reason = ""

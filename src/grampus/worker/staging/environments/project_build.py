@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import tomllib
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,6 +16,8 @@ from grampus.domain.definition.project_lines import (
     project_line,
 )
 from grampus.system.toml_limits import load_toml
+
+_PYPI = {"registry": "https://pypi.org/simple"}
 
 
 def project_steps(
@@ -53,6 +56,27 @@ def project_steps(
     if unlocked or not all(is_itself(line) or project_line(line) for line in requires):
         steps.append([f"--directory={copy / next(iter(projects), '')}", *install, *unlocked])
     return steps
+
+
+def mirror_steps(
+    syncs: Sequence[list[str]], install: Sequence[str], exported: Path
+) -> Iterator[list[str]]:
+    """Yields the calls that install what `syncs` would download from PyPI, with the locked versions
+    and hashes. `uv sync --frozen` follows the URLs in the lock, but skips what is installed."""
+    for directory, _, *options in syncs:
+        try:
+            text = Path(directory.removeprefix("--directory="), LOCK).read_text("utf-8-sig")
+            packages = tomllib.loads(text)["package"]
+            others = [each["name"] for each in packages if each["source"] != _PYPI]
+        except (OSError, ValueError, KeyError, TypeError, RecursionError):
+            continue  # uv reports a damaged file itself.
+        if len(others) < len(packages):
+            export = [
+                each for each in options if not each.startswith(("--inexact", "--no-install"))
+            ]
+            export += [f"--no-emit-package={name}" for name in ("grampus", *others)]
+            yield [directory, "export", *export, f"--output-file={exported}"]
+            yield [directory, *install, "--no-deps", f"--requirement={exported}"]
 
 
 def is_locked(source: Path | None, requires: Sequence[str]) -> bool:
