@@ -2,11 +2,17 @@
 
 import os
 import subprocess
+import tomllib
+import unicodedata
 
 import pytest
 
 from grampus.cli.project.template import project_files
-from grampus.sdk.checkout.git import ignored_paths, read_checkout
+from grampus.errors import UsageError
+from grampus.sdk.checkout import git as git_module
+from grampus.sdk.checkout.file_rule import FileRule
+from grampus.sdk.checkout.git import ignored_paths, read_checkout, version_files
+from grampus.worker.staging.environments.project_copy import adapt_project
 
 
 def git(folder, *arguments):
@@ -58,3 +64,47 @@ def test_the_ci_job_deploys_the_default_branch(top):
     git(clone := top.parent / "clone", "checkout", "-qb", "add-grampus")
     files = project_files(clone, "shop", with_example=False)
     assert 'branches: ["trunk"]' in files[clone / ".github/workflows/grampus.yml"]
+
+
+def test_nothing_is_selected_if_git_cannot_list_the_ignored_files(top, monkeypatch):
+    run = git_module._run
+
+    def slow(folder, *arguments):
+        if "--ignored" in arguments:
+            raise subprocess.TimeoutExpired("git", 60)
+        return run(folder, *arguments)
+
+    monkeypatch.setattr(git_module, "_run", slow)
+    with pytest.raises(UsageError, match="git status --ignored"):
+        FileRule(top).select()
+
+
+def test_names_that_git_composes_match_those_on_the_disk(top, monkeypatch):
+    code, key = top / "cle\u0301.py", top / "cle\u0301.json"
+    code.touch()
+    key.touch()
+    git(top, "add", "-A")
+    run = git_module._run
+    monkeypatch.setattr(git_module, "_run", lambda *args: unicodedata.normalize("NFC", run(*args)))
+    rule = FileRule(top)
+    assert rule.is_tracked(code)
+    assert rule.is_ignored(key)
+
+
+@pytest.mark.parametrize(
+    ("fallback", "is_ahead", "version"),
+    [("fallback_version = '0'", False, "2.3.19"), ("", True, "2.3.20.dev1")],
+)
+def test_pdm_backend_gets_the_version_of_the_checkout(top, fallback, is_ahead, version):
+    file = top / "pyproject.toml"
+    file.write_text(
+        f"build-system.build-backend = 'pdm.backend'\n[tool.pdm.version]\nsource='scm'\n{fallback}"
+    )
+    git(top, "tag", "v2.3.19")
+    if is_ahead:
+        git(top, "commit", "--allow-empty", "-qm", "More")
+        version += "+g" + git(top, "rev-parse", "--short", "HEAD")
+    for name, content in version_files(top).items():
+        (top / name).write_bytes(content)
+    adapt_project(top)
+    assert tomllib.loads(file.read_text())["tool"]["pdm"]["version"]["fallback_version"] == version

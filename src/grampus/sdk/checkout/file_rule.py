@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import glob
 import os
+import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -42,9 +43,16 @@ _Rules = list[tuple[Path, GitIgnoreSpec]]
 
 
 class _Git(NamedTuple):
+    folder: Path
     #: Tracked files, and the folders around them.
     tracked: set[Path]
     ignored: set[Path]
+
+    def composed(self, path: Path) -> Path:
+        """On macOS, git composes accented letters, even if their name on disk is decomposed."""
+        if str(path).isascii() or not path.is_relative_to(self.folder):
+            return path
+        return self.folder / unicodedata.normalize("NFC", str(path.relative_to(self.folder)))
 
 
 @dataclass
@@ -99,12 +107,14 @@ class FileRule:
         if self.is_ignored(path.parent):
             return True
         if (git := self._git(path.parent)) is not None:
-            return path in git.ignored
+            return path in git.ignored or (
+                path not in git.tracked and git.composed(path) in git.ignored
+            )
         return bool(_verdict(self._rules(path.parent, ".git/info/exclude", ".gitignore"), path))
 
     def is_tracked(self, path: Path) -> bool:
         git = self._git(path.parent)
-        return git is not None and path in git.tracked
+        return git is not None and (path in git.tracked or git.composed(path) in git.tracked)
 
     @property
     def has_git(self) -> bool:
@@ -123,7 +133,7 @@ class FileRule:
                 path = path.parent
         ignored = {folder / name for name in ignored_paths(folder)}
         # Git also lists a folder that merely holds nothing but ignored files, along with those.
-        return _Git(tracked, ignored - {each for path in ignored for each in path.parents})
+        return _Git(folder, tracked, ignored - {each for path in ignored for each in path.parents})
 
     def _read_rules(self, folder: Path, *names: str) -> _Rules:
         rules = [] if folder == self._top else list(self._rules(folder.parent, *names))

@@ -19,6 +19,7 @@ _BRANCH_VARIABLES = (
 )  # fmt: skip
 #: Git sets these for its hooks. They would make it take any folder for the top of the checkout.
 _HOOK_VARIABLES = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE")
+_VERSION_FROM_GIT = re.compile(rb"setuptools.scm|hatch.vcs|source\s*=\s*.scm")
 _SUBMODULE = "160000"
 _SUBMODULE_PATH = re.compile(rb'^[ \t]*path[ \t]*=[ \t]*"?(.+?)"?[ \t\r]*$', re.MULTILINE)
 
@@ -159,12 +160,18 @@ def list_ancestors(folder: Path, commit: str, deployed: str) -> list[str]:
 
 
 def ignored_paths(folder: Path) -> frozenset[str]:
-    """Returns the files and folders below `folder` that git ignores, relative to it."""
+    """Returns the files and folders below `folder` that git ignores, relative to it. Raises
+    UsageError if git fails, because ignored files often hold secrets."""
     options = ("--others", "--ignored", "--exclude-standard", "--directory", "-z")
-    listed = _git(folder, "ls-files", *options) or ""
+    listed = _git(folder, "ls-files", *options)
+    if listed is None:
+        raise UsageError(
+            f"git failed or timed out while listing the ignored files in {folder}, so nothing was"
+            " sent. To see why, run `git status --ignored` there"
+        )
     found = {path.rstrip("/") for path in listed.split("\0")} - {"", "."}
     for name in _submodules(folder):
-        if os.path.exists(folder / name / ".git"):
+        if os.path.exists(folder / name / ".git") and tracked_paths(folder / name) is not None:
             found.update(f"{name}/{path}" for path in ignored_paths(folder / name))
     return frozenset(found)
 
@@ -180,9 +187,9 @@ def tracked_paths(folder: Path) -> list[str] | None:
 
 def version_files(folder: Path) -> dict[str, bytes]:
     """Returns the file from which setuptools-scm and hatch-vcs read a version where there is no
-    `.git`, if the project in `folder` uses one of them."""
+    `.git`, if the project in `folder` uses one of them. Workers read it for pdm-backend."""
     project = folder / "pyproject.toml"
-    if not (project.is_file() and re.search(rb"setuptools.scm|hatch.vcs", project.read_bytes())):
+    if not (project.is_file() and _VERSION_FROM_GIT.search(project.read_bytes())):
         return {}
     if not (
         text := _git(
