@@ -46,7 +46,7 @@ def leave(): sys.exit(7)
             first[i] = second[i]
         assert first == second
         assert house.ground.file(1, "out").read_text() == "imported\nout\nat exit\n"
-        assert house.ground.file(n, "out").read_text() == "out\nat exit\n"
+        assert house.ground.file(n, "out").read_text() == "imported\nout\nat exit\n"
         assert house.ground.file(n, "err").read_text() == "err\n"
         drawn = {(await house.run("chance"))[1] for _ in range(3)}
         assert len(drawn) == 3
@@ -122,9 +122,11 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
          "libc.pthread_create(c.byref(c.c_ulong()), None, libc.pause, None)", "native threads"),
         ("GRAMPUS_WARM = True; import tempfile; left = tempfile.TemporaryDirectory(dir='..')",
          "temporary folder"),
+        ("import iniconfig", "imports iniconfig"),
+        ("import os; os.chdir('/')", "working directory"),
     ],
     ids=["asked", "threads", "socket", "device", "memory", "value", "number", "raises", "exits",
-         "native", "temporary"],
+         "native", "temporary", "untested", "folder"],
 )  # fmt: skip
 def test_starts_modules_cold_that_cannot_be_shared(
     tmp_path: Path, source: str, reason: str

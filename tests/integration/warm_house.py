@@ -16,7 +16,7 @@ from grampus.protocol import Invocation
 from grampus.tasks.launch import LaunchSettings, Process, prepare
 from grampus.tasks.output import ReportedError, TaskOutput, read_output
 from grampus.worker.process.process_tree import children, descendants
-from grampus.worker.process.warden_messages import Ended, Launch, WarmModule
+from grampus.worker.process.warden_messages import Ended, Launch, WarmLibraries, WarmModule
 
 KIND = "pid-namespace"
 SLOTS = 2
@@ -31,12 +31,24 @@ class House:
         self.bundle.mkdir(exist_ok=True)
         (self.bundle / "mod.py").write_text(source)
         self._next = 0
+        self.workflow, self.env = "flow", {}
+        #: Fields that replace those of each launch.
+        self.fields = {}
+
+    def preload(self, imports, **fields) -> None:
+        """Lets attempts share only these libraries, or nothing."""
+        libraries = imports and WarmLibraries(tuple(imports), str(self.bundle), True, **fields)
+        self.fields |= {"warm": None, "libraries": libraries}
+
+    def preloaded(self) -> list[str]:
+        command = Path(f"/proc/{children(self.outer())[0]}/cmdline").read_text()
+        return command.rstrip("\0").partition("libraries: ")[2].split()
 
     def process(self, n: int, call: str, args: dict[str, object], **task: object) -> Process:
         spec = msgspec.json.encode(Task("t", Python(f"mod:{call}", args), **task))  # type: ignore[arg-type]
         work = Invocation(
             run="run",
-            workflow="flow",
+            workflow=self.workflow,
             version=1,
             task="t",
             attempt=n,
@@ -52,7 +64,7 @@ class House:
         env = {"PATH": path, "PYTHONDONTWRITEBYTECODE": "1"}
         if "PYTHONPATH" in os.environ:  # The packages of an interpreter without them.
             env["PYTHONPATH"] = os.environ["PYTHONPATH"]
-        settings = LaunchSettings(env)
+        settings = LaunchSettings(env | self.env)
         return prepare(work, settings, str(self.bundle), str, str(self.bundle))
 
     def start(
@@ -61,13 +73,12 @@ class House:
         self._next += 1
         n = self._next
         process = self.process(n, call, args)
-        assert process.warm is not None
-        warm = WarmModule(*process.warm)
+        warm = WarmModule("mod", str(self.bundle))
         launch = Launch(
             n, process.argv, process.env, process.cwd, timeout, grace, f"run/task.{n}", warm, 1,
             process.spec,
         )  # fmt: skip
-        self.ground.client.send(launch)
+        self.ground.client.send(msgspec.structs.replace(launch, **self.fields))
         return n
 
     async def run(self, call: str, **args: object) -> tuple[Ended, object]:

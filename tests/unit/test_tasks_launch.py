@@ -39,7 +39,7 @@ def test_a_task_with_an_environment_uses_its_programs_first() -> None:
     assert shell.env["VIRTUAL_ENV"] == "/envs/a"
     python = process(Python("m:f"), OWN, requires=("six",))
     assert (python.argv[0], python.argv[-1]) == (OWN.python, OWN.packages)
-    assert python.warm == ("m", "/bundle")
+    assert python.python == OWN.python
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from grampus.errors import ServerUnreachable
 from grampus.worker.driver import Worker
 from grampus.worker.gpus import monitor
 from grampus.worker.gpus.devices import Cuda, Device, Reading
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts
 
 DOWN = ServerUnreachable("down")

@@ -63,6 +63,7 @@ LAUNCH = Launch(
                 False,
                 None,
                 "",
+                None,
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
@@ -89,9 +90,9 @@ LAUNCH = Launch(
         (WatchStall(1), ["watch-stall", 1]),
         (PrepareNext(), ["stand-by"]),
         (StillAlive(1), ["struggling", 1]),
-        (ModuleReady(), ["prepared"]),
+        (ModuleReady(), ["prepared", [], 0]),
         (Declined("why"), ["declined", "why"]),
-        (ForkShim("/a", 3, 4096, "i/3"), ["rise", "/a", 3, 4096, "i/3", "pid-namespace", ""]),
+        (ForkShim("/a", 3, 4096, "i/3"), ["rise", "/a", 3, 4096, "i/3", "pid-namespace", "", []]),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, msgspec.Struct) else "",
 )

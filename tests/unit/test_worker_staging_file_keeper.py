@@ -19,7 +19,7 @@ from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging import file_keeper
 from grampus.worker.staging.left_files import find_dangling, judge
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 LOST, LINK = LeftOut("big", "too large"), LeftOut("link", "a link", "skipped")
 UNMATCHED = LeftOut("*.csv", "no match", "unmatched")

@@ -25,7 +25,7 @@ from grampus.worker.process.shim import make_ended
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.output_reader import OutputReader
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 STEM = "run/task.1"
 VALUE = "correct horse battery"

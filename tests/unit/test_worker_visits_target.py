@@ -11,7 +11,7 @@ from grampus.domain.workflow import Python, Task
 from grampus.tasks import rendered_env
 from grampus.tasks.launch import Process
 from grampus.tasks.tracking import mlflow_launch
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.visits import target
 
 

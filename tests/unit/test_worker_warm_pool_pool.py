@@ -179,12 +179,12 @@ def test_shared_libraries_get_a_fork_server_at_once_within_a_limit_of_their_own(
 
 @pytest.mark.parametrize(
     ("changes", "waits"),
-    [({}, True), ({"idle": [HOME]}, False), ({"has_old_mounts": True}, False),
-     ({"deadline": None}, False)],
+    [({}, True), ({"idle": [WarmSlot(2, "/", 1, "i", None)]}, False),
+     ({"has_old_mounts": True}, False), ({"deadline": None}, False)],
 )  # fmt: skip
-def test_only_an_airflow_task_waits_and_only_for_a_slot_that_is_coming(clock, changes, waits):
+def test_a_task_waits_only_for_a_slot_that_is_coming(clock, changes, waits):
     pool, launch = Quiet(), with_libraries(module.AIRFLOW)
-    assert not pool.should_wait(with_libraries("pandas"))
+    assert not pool.should_wait(with_libraries("pandas", is_shared=False))
     assert pool.should_wait(launch)
     [server] = pool._servers.values()
     for name, value in changes.items():

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
@@ -26,6 +27,10 @@ class Host:
 
     #: The attempt may handle signals, and replace the process.
     owns_process = True
+    #: The attempt may start over in a fresh interpreter.
+    can_restart = False
+    #: The module was imported with the task's `env`, and may have changed it since.
+    has_environment = False
 
     def __init__(self, spec: Spec, hooks: python.Hooks | None = None) -> None:
         self.spec, self.hooks = spec, hooks
@@ -41,6 +46,8 @@ class Host:
     def variables(self, rendered: Mapping[str, str]) -> Iterator[None]:
         """Sets variables of the task's `env` for the block."""
         os.environ.update(rendered)
+        if "TZ" in rendered and hasattr(time, "tzset"):
+            time.tzset()
         with showing(name for name in rendered if is_template(self.spec.task.env[name])):
             yield
 
@@ -55,6 +62,10 @@ class Host:
     def folder_of(self, file: str | None) -> str | None:
         """Returns the folder that a SQL file or notebook is relative to."""
         return self.spec.bundle
+
+    def import_module(self, action: Python) -> None:
+        """Precedes `inputs`, which would otherwise import libraries ahead of the module's code."""
+        python.load(action.call, None)
 
     def function(self, action: Python) -> Callable[..., Any]:
         return python.load(action.call, self.hooks)

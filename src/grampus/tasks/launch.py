@@ -12,6 +12,7 @@ import os
 import shutil
 import sys
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Protocol
 
@@ -25,6 +26,7 @@ from grampus.domain.templates.references import SECRET_ROOTS, TemplateError
 from grampus.domain.templates.template import (
     is_simple,
     is_template,
+    references,
     render_simple,
     sole_reference,
     tick_scope,
@@ -39,6 +41,8 @@ from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.spec import Input, Spec, encode_spec, scope_of
 
 _BOOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "boot.py")
+#: Linux limits the size of a new program's variables, so the runner sets longer ones.
+_MAX_RENDERED = 16 * 1024
 #: The program of a replica of a model.
 _SERVING = "grampus.serving"
 #: The folder from which grampus is imported.
@@ -120,10 +124,17 @@ class Process(Struct, frozen=True):
     cwd: str
     #: Content of the file `$GRAMPUS_SPEC`; None if the process needs none.
     spec: bytes | None
-    #: For a function that may start warm: its module, and the folder of its bundle.
-    warm: tuple[str, str] | None = None
     #: Whether it may be the process of an earlier attempt (`reuse`).
     is_shared: bool = False
+    #: The interpreter of the runner, even if `argv` begins with another program.
+    python: str = ""
+    #: The variables of a Python task that only its own process sets.
+    unrendered: tuple[str, ...] = ()
+    #: Why it can't be a fork at all, and why not one that has imported its module.
+    why_no_fork: str = ""
+    why_no_module: str = ""
+    #: The settings of the cache's watcher, if `argv` starts with that.
+    watcher: str = ""
 
     def __repr__(self) -> str:
         return f"Process({self.argv[:1]})"
@@ -152,7 +163,7 @@ class Plan(Struct, frozen=True):
     secret_env: dict[str, str] = {}
     #: `reuse` of the task. `task` lacks it, because the runner of another interpreter may be older.
     is_shared: bool = False
-    #: Whether it is booked or has a `stall`. It then starts cold, and its shim keeps its limits.
+    #: Whether it is booked or has a `stall`. Its shim then enforces its limits.
     is_booked: bool = False
 
     @property
@@ -230,20 +241,7 @@ def prepare(
     scope: dict[str, Any] | None = None
     copied = _copy_secrets(task_plan, invocation.secrets) if task_plan.secret_env else {}
     if direct and (task_plan.needs_scope or copied is None):
-        outputs = {n: msgspec.json.decode(v.data or b"") for n, v in invocation.inputs.items()}
-        scope = scope_of(
-            params=_PARAMS.decode(invocation.params),
-            after=task.after,
-            outputs=outputs,
-            tick=invocation.tick if task_plan.needs_tick else None,
-            tz=invocation.tz,
-            tick_start=invocation.tick_start,
-            states=invocation.states,
-            run=invocation.run,
-            workflow=invocation.workflow,
-            version=invocation.version,
-            secrets=SecretValues(invocation.secrets, dict(secret_files or {})),
-        )
+        scope = _scope(invocation, task_plan, secret_files)
     common = settings.env
     if environment is not None:
         common = {**common, **environment.variables(common.get("PATH", ""))}
@@ -256,10 +254,14 @@ def prepare(
         # Only the first check has to render the path.
         return Process(wait.argv(path, invocation.seen, task.action.strict), env, cwd, None)
     if not direct:
-        warm = _warm(task_plan, bundle) if settings.warm else None
-        return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, warm, environment, scratch
+        unrendered: tuple[str, ...] = ()
+        if task_plan.templated_env and isinstance(task.action, Python):
+            env |= (rendered := _render_early(invocation, task_plan))
+            unrendered = tuple(name for name in task_plan.templated_env if name not in rendered)
+        process = _with_runner(
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch
         )
+        return msgspec.structs.replace(process, unrendered=unrendered)
     if scope is not None:
         for name, text in task_plan.templated_env.items():
             env[name] = render_simple(text, scope, quote=False)
@@ -290,9 +292,45 @@ def prepare(
     # The runner adds the warnings about values to the run.
     if argv is None or (scope is not None and check_values(action.command, scope)):
         return _with_runner(
-            invocation, task_plan, import_folder, blob_path, env, cwd, None, environment, scratch
+            invocation, task_plan, import_folder, blob_path, env, cwd, environment, scratch
         )
     return Process(argv, env, cwd, None)
+
+
+def _scope(
+    invocation: InvocationFields, task_plan: Plan, secret_files: Mapping[str, str] | None
+) -> dict[str, Any]:
+    """Returns the scope of simple templates, without large and pickled inputs."""
+    inputs = invocation.inputs.items()
+    return scope_of(
+        params=_PARAMS.decode(invocation.params),
+        after=task_plan.task.after,
+        outputs={n: msgspec.json.decode(v.data or b"") for n, v in inputs if _is_text(v)},
+        tick=invocation.tick if task_plan.needs_tick else None,
+        tz=invocation.tz,
+        tick_start=invocation.tick_start,
+        states=invocation.states,
+        run=invocation.run,
+        workflow=invocation.workflow,
+        version=invocation.version,
+        secrets=SecretValues(invocation.secrets, dict(secret_files or {})),
+    )
+
+
+def _render_early(invocation: InvocationFields, task_plan: Plan) -> dict[str, str]:
+    """Returns the templated variables that a Python process can start with. Secrets aren't among
+    them, because they would appear in `/proc/PID/environ`."""
+    rendered: dict[str, str] = {}
+    if not task_plan.needs_scope:
+        return rendered
+    scope = _scope(invocation, task_plan, None)
+    for name, template in task_plan.templated_env.items():
+        with suppress(TemplateError):  # The runner has all inputs, and reports real errors.
+            if is_simple(template) and not references(template).secrets:
+                text = render_simple(template, scope, quote=False)
+                if len(text) <= _MAX_RENDERED and "\0" not in text:
+                    rendered[name] = text
+    return rendered
 
 
 def _copy_secrets(task_plan: Plan, secrets: Mapping[str, str]) -> dict[str, str] | None:
@@ -350,7 +388,6 @@ def _with_runner(
     blob_path: Callable[[str], str],
     env: dict[str, str],
     cwd: str,
-    warm: tuple[str, str] | None,
     environment: PythonEnvironment | None,
     scratch: str,
 ) -> Process:
@@ -391,24 +428,7 @@ def _with_runner(
     )
     # A notebook is executed by the worker's own Jupyter; only its kernel is in the environment.
     argv = _interpreter(task_plan.task, env, cwd, None if is_notebook else environment)
-    return Process(argv, env, cwd, encode_spec(spec), warm, task_plan.is_shared)
-
-
-def _warm(task_plan: Plan, bundle: str | None) -> tuple[str, str] | None:
-    """Returns module and bundle of a function that may start warm, or None.
-
-    Its module may be imported before the attempt is known only if that makes no difference: the
-    bundle never changes, and the environment must not depend on the attempt."""
-    action = task_plan.task.action
-    if bundle is None or not isinstance(action, Python) or task_plan.is_shared:
-        return None
-    if task_plan.task.dynamic == "driver":
-        return None  # Only slots have warm processes.
-    if task_plan.templated_env or (task_plan.task.python and task_plan.task.airflow is None):
-        return None
-    if any(name.startswith("GRAMPUS_") for name in task_plan.plain_env):
-        return None  # A warm shim sets these after the import, and keeps them for later attempts.
-    return action.call.partition(":")[0], bundle
+    return Process(argv, env, cwd, encode_spec(spec), is_shared=task_plan.is_shared, python=argv[0])
 
 
 def _boot(environment: PythonEnvironment | None) -> list[str]:

@@ -12,7 +12,7 @@ import os
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 import msgspec
@@ -20,7 +20,7 @@ import msgspec
 from grampus.domain.definition.import_path import import_path
 from grampus.domain.definition.polling import NOT_YET_EXIT, poll_interval
 from grampus.domain.templates.references import STRICT, TemplateError
-from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain, render
+from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
@@ -31,6 +31,8 @@ from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.secret_values import SecretValues, hold
 from grampus.tasks.spec import Spec, decode_spec, scope_of
+from grampus.tasks.startup.attempt_host import AttemptHost, Preloaded
+from grampus.tasks.startup.environment import task_environment
 from grampus.tasks.stream_order import ORDER_RECORDER
 from grampus.tasks.user_traceback import user_traceback
 
@@ -41,11 +43,12 @@ def main(
     spec: Spec | None = None,
     arguments: Mapping[str, Any] | None = None,
     hooks: python.Hooks | None = None,
+    preloaded: Preloaded | None = None,
 ) -> int:
     """Runs the attempt, and returns its exit code.
 
     `spec`: content of `$GRAMPUS_SPEC`; None to read it from there. `arguments`: the result of
-    `plain_arguments` for it, if that was called.
+    `plain_arguments` for it, if that was called. `preloaded` is None unless this is a fork.
     """
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and not stream.line_buffering:
@@ -67,7 +70,7 @@ def main(
     code = 1
     try:
         folder = os.getcwd()
-        result = execute(Host(spec, hooks), arguments)
+        result = execute(AttemptHost(spec, hooks, preloaded), arguments)
         if spec.task.airflow is None:
             write_result(output, result, spec, folder)
         else:
@@ -137,11 +140,19 @@ def _is_plain(value: Any) -> bool:
 
 def template_scope(host: Host) -> dict[str, Any]:
     """Returns the values that the templates of an attempt can use."""
+    return _scope_with(host, _load_outputs(host))
+
+
+def _load_outputs(host: Host) -> dict[str, Any]:
+    return {} if host.spec.task.dynamic else host.inputs()
+
+
+def _scope_with(host: Host, outputs: dict[str, Any]) -> dict[str, Any]:
     spec = host.spec
     scope = scope_of(
         params=spec.params,
         after=spec.task.after,
-        outputs={} if spec.task.dynamic else host.inputs(),
+        outputs=outputs,
         tick=spec.tick if _needs_tick(spec) else None,
         tz=spec.tz,
         run=spec.run,
@@ -168,15 +179,15 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
             watch_imports(spec.bundle)
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
+        host.import_module(spec.task.action)
         return python.call(host.function(spec.task.action), arguments, host.hooks)
-    scope = template_scope(host)
     is_reported = isinstance(spec.task.action, Notebook) and spec.task.action.report
     start = os.getcwd() if is_reported else ""  # The worker collects files from here.
-    rendered = {name: render(text, scope, quote=False) for name, text in spec.task.env.items()}
-    with host.variables(rendered):
-        if spec.task.cwd is not None and is_template(spec.task.cwd):
-            host.enter(render(spec.task.cwd, scope, quote=False))
-        return _run_action(host, scope, start)
+    outputs = cache(partial(_load_outputs, host))
+    with task_environment(host, outputs, partial(_scope_with, host)):
+        if isinstance(spec.task.action, Python) and spec.task.airflow is None:
+            host.import_module(spec.task.action)
+        return _run_action(host, _scope_with(host, outputs()), start)
 
 
 def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:

@@ -17,6 +17,8 @@ class SecretValues(Struct, frozen=True):
     values: dict[str, str] = {}
     #: Paths of the files with the values that templates use with `| file`, by the same names.
     files: dict[str, str] = {}
+    #: After a restart: the rendered `env` and `cwd`, which may contain secrets.
+    rendered: dict[str, str] = {}
 
     def __repr__(self) -> str:
         return f"SecretValues({', '.join(self.values)})"

@@ -89,6 +89,9 @@ class CallerHost(Host):
     def folder_of(self, file: str | None) -> str:
         return str(base_of(self._folder, [file or ""]))
 
+    def import_module(self, action: Python) -> None:
+        """The caller has imported it."""
+
     def function(self, action: Python) -> Callable[..., Any]:
         assert self._function is not None
         return self._function

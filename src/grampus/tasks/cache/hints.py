@@ -26,6 +26,11 @@ def hint(kind: str, text: str) -> None:
         os.access(f"{HINT}{kind}/{text}", os.F_OK)
 
 
+def forget_sent() -> None:
+    """For a fork, whose watcher hasn't seen all hints of its parent."""
+    _sent.clear()
+
+
 def watch_imports(folder: str) -> None:
     """Marks what Python reads in `folder` only to import modules. Without the mark, all names in a
     listing count, and all bytes of a source file."""

@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import Any
 
 from grampus.tasks.cache.hints import HINT
 from grampus.tasks.cache.stamps import (
@@ -52,7 +53,7 @@ class Observer:
         #: Inside it: whether the whole file or listing counts, or only what an import needs.
         self._own_paths: dict[str, bool] = {}
         self._own_listings: dict[str, bool] = {}
-        self._hints: dict[str, set[str]] = {}
+        self.hints: dict[str, set[str]] = {}
         #: The threads whose next call belongs to an import, and the folder that each has opened so.
         self._importing: set[int] = set()
         self._import_folders: dict[int, str] = {}
@@ -71,9 +72,16 @@ class Observer:
             "listings": self._listings,
             "own_paths": self._own_paths,
             "own_listings": self._own_listings,
-            "hints": {kind: sorted(texts) for kind, texts in self._hints.items()},
+            "hints": {kind: sorted(texts) for kind, texts in self.hints.items()},
             "uses_network": self._uses_network,
         }
+
+    def continue_from(self, result: dict[str, Any]) -> None:
+        """Takes over the `result` of the observer that watched the attempt's fork server."""
+        self._paths, self._listings = result["paths"], result["listings"]
+        self._own_paths, self._own_listings = result["own_paths"], result["own_listings"]
+        self.hints = {kind: set(texts) for kind, texts in result["hints"].items()}
+        self._uses_network = result["uses_network"]
 
     def on_call(self, thread: int, name: str, arguments: Sequence[int]) -> None:
         """Handles a call before the kernel executes it. Raises OSError."""
@@ -109,7 +117,7 @@ class Observer:
             if kind == "importing":
                 self._importing.add(thread)
             else:
-                self._hints.setdefault(kind, set()).add(text)
+                self.hints.setdefault(kind, set()).add(text)
             return
         is_import = thread in self._importing
         self._importing.discard(thread)

@@ -16,33 +16,44 @@ import struct
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import Any, NoReturn
 
 from grampus.tasks.cache.hints import WATCHED
 from grampus.tasks.cache.observer import Observer
 from grampus.tasks.cache.system_calls import MACHINES, call_names, filter_steps
 
-_CONTINUE, _SEIZE, _LISTEN, _GET_CALL = 7, 0x4206, 0x4208, 0x420E
-_EVENT_EXEC, _EVENT_SECCOMP, _EVENT_STOP = 4, 7, 128
+_CONTINUE, SEIZE, _LISTEN, GET_CALL = 7, 0x4206, 0x4208, 0x420E
+EVENT_EXEC, _EVENT_SECCOMP, _EVENT_STOP = 4, 7, 128
 #: Follow forks, vforks and threads, report execs and the filter's stops, and kill all if we die.
 _OPTIONS = 0x2 | 0x4 | 0x8 | 0x10 | 0x80 | 0x100000
-_ALL_THREADS = 0x40000000
+ALL_THREADS = 0x40000000
 _PR_SET_SECCOMP, _PR_SET_NO_NEW_PRIVS, _MODE_FILTER = 22, 38, 2
 #: How long other processes may outlive the command, in seconds: once before TERM, and once after.
 _LINGER_S = 2
 #: These name the files through which an attempt talks to its worker.
-_CHANNELS = ("GRAMPUS_OUTPUT", "GRAMPUS_SPEC", "GRAMPUS_METRICS", "GRAMPUS_STOP")
+_CHANNELS = (
+    "GRAMPUS_OUTPUT",
+    "GRAMPUS_SPEC",
+    "GRAMPUS_METRICS",
+    "GRAMPUS_STOP",
+    "GRAMPUS_IMPORT_REPORT",
+)
 
-_libc = ctypes.CDLL(None, use_errno=True)
-_libc.ptrace.argtypes = [ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p]
-_libc.prctl.argtypes = [ctypes.c_int, *[ctypes.c_void_p] * 4]
+LIBC = ctypes.CDLL(None, use_errno=True)
+LIBC.ptrace.argtypes = [ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p]
+LIBC.prctl.argtypes = [ctypes.c_int, *[ctypes.c_void_p] * 4]
 
 
 def argv(report: str, own: str, cwd: str, ignored: list[str], command: Sequence[str]) -> list[str]:
     """Returns the command line that runs `command`, and writes its observations to `report`."""
+    return [*python_command(__name__), json.dumps([report, own, cwd, ignored]), *command]
+
+
+def python_command(module: str) -> list[str]:
+    """Returns the command that calls `main` of one of our modules, whatever the task's `env` is."""
     root = os.path.abspath(__file__).rsplit("/", 4)[0]
-    code = f"import sys; sys.path.append({root!r}); from {__name__} import main; main()"
-    settings = json.dumps([report, own, cwd, ignored])
-    return [sys.executable, "-I", "-S", "-X", "utf8", "-c", code, settings, *command]
+    code = f"import sys; sys.path.append({root!r}); from {module} import main; main()"
+    return [sys.executable, "-I", "-S", "-X", "utf8", "-c", code]
 
 
 class Tracer:
@@ -62,9 +73,10 @@ class Tracer:
         """Returns the exit code of `child` when all traced processes have ended."""
         code = 1
         signal.signal(signal.SIGTERM, self._on_term)
+        signal.pthread_sigmask(signal.SIG_SETMASK, ())  # A warm shim forks with signals blocked.
         with suppress(ChildProcessError, SystemExit):
             while True:
-                thread, status = os.waitpid(-1, _ALL_THREADS)
+                thread, status = os.waitpid(-1, ALL_THREADS)
                 if os.WIFSTOPPED(status):
                     self._threads.add(thread)
                     self._on_stop(thread, status >> 16, os.WSTOPSIG(status))
@@ -87,7 +99,7 @@ class Tracer:
         self._observer.doubt = "it left a process running"
         for thread in self._threads:
             with suppress(OSError):
-                os.waitid(os.P_PID, thread, os.WEXITED | os.WNOHANG | os.WNOWAIT | _ALL_THREADS)
+                os.waitid(os.P_PID, thread, os.WEXITED | os.WNOHANG | os.WNOWAIT | ALL_THREADS)
                 os.kill(thread, signal.SIGTERM)  # The line above fails unless it is still ours.
         signal.signal(signal.SIGALRM, lambda *_: sys.exit())
         signal.alarm(_LINGER_S)
@@ -96,17 +108,17 @@ class Tracer:
         try:
             if event == _EVENT_SECCOMP and not self._observer.doubt:
                 self._on_call(thread)
-            elif event == _EVENT_EXEC and not self._observer.doubt:
+            elif event == EVENT_EXEC and not self._observer.doubt:
                 self._observer.on_exec(thread)
         except Exception as error:  # The task must go on, whatever happens here.
             # A thread that was killed meanwhile never makes its call.
             if self._read_call(thread):
                 self._observer.doubt = f"one of its system calls couldn't be read: {error}"
         is_paused = event == _EVENT_STOP and number != signal.SIGTRAP
-        _libc.ptrace(_LISTEN if is_paused else _CONTINUE, thread, 0, 0 if event else number)
+        LIBC.ptrace(_LISTEN if is_paused else _CONTINUE, thread, 0, 0 if event else number)
 
     def _read_call(self, thread: int) -> bool:
-        return bool(_libc.ptrace(_GET_CALL, thread, len(self._call), self._call) > 0)
+        return bool(LIBC.ptrace(GET_CALL, thread, len(self._call), self._call) > 0)
 
     def _on_call(self, thread: int) -> None:
         if not self._read_call(thread):
@@ -119,7 +131,7 @@ class Tracer:
             self._observer.doubt = f"it made a system call that Grampus doesn't know ({number})"
 
 
-def _read_memory(thread: int, address: int, size: int) -> bytes:
+def read_memory(thread: int, address: int, size: int) -> bytes:
     descriptor = os.open(f"/proc/{thread}/mem", os.O_RDONLY)
     try:
         return os.pread(descriptor, size, address)
@@ -127,19 +139,27 @@ def _read_memory(thread: int, address: int, size: int) -> bytes:
         os.close(descriptor)
 
 
-def _become(command: list[str], is_traced: bool) -> None:
-    # Python may have added a locale to `os.environ`.
+def first_variables() -> dict[str, str]:
+    """Returns what this process started with. Python may have added a locale to `os.environ`."""
     with open("/proc/self/environ", "rb") as file:
-        env = dict(each.split(b"=", 1) for each in file.read().split(b"\0") if b"=" in each)
+        entries = os.fsdecode(file.read()).split("\0")
+    return dict(each.split("=", 1) for each in entries if "=" in each)
+
+
+def _install_filter() -> None:
+    steps = filter_steps(os.uname().machine)
+    code = ctypes.create_string_buffer(b"".join(steps))
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    LIBC.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    LIBC.prctl(_PR_SET_SECCOMP, _MODE_FILTER, program, 0, 0)
+
+
+def main() -> None:
+    command, env = sys.argv[2:], first_variables()
+    if watch(sys.argv[1]):
+        env[WATCHED] = "1"
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)  # Python ignores them, and `exec` would keep that.
-    if is_traced:  # Without a tracer, the filter would make the calls fail.
-        env[WATCHED.encode()] = b"1"
-        steps = filter_steps(os.uname().machine)
-        code = ctypes.create_string_buffer(b"".join(steps))
-        program = struct.pack("HP", len(steps), ctypes.addressof(code))
-        _libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
-        _libc.prctl(_PR_SET_SECCOMP, _MODE_FILTER, program, 0, 0)
     try:
         os.execvpe(command[0], command, env)
     except OSError as error:
@@ -151,39 +171,45 @@ def _may_call_ptrace() -> bool:
     """Tries it in a child, because a filter such as systemd's kills the caller."""
     if not (child := os.fork()):
         resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-        _libc.ptrace(_CONTINUE, os.getpid(), 0, 0)
+        LIBC.ptrace(_CONTINUE, os.getpid(), 0, 0)
         os._exit(0)
     return os.waitpid(child, 0)[1] == 0
 
 
-def _start(command: list[str]) -> int:
-    """Starts the command, traced if this machine allows it, and returns its process ID."""
-    can_trace = os.uname().machine in MACHINES and _may_call_ptrace()
+def watch(settings: str, earlier: dict[str, Any] | None = None) -> bool:
+    """Forks, and returns only in the child: True if that is traced. The parent ends in the same way
+    as the child. `earlier` has what the fork server of this process has read."""
+    can_trace = earlier is not None or (os.uname().machine in MACHINES and _may_call_ptrace())
     wait, go = os.pipe()
     if not (child := os.fork()):
         os.close(go)
-        _become(command, os.read(wait, 1) == b"1")
+        is_traced = os.read(wait, 1) == b"1"
+        os.close(wait)
+        if is_traced:  # Without a tracer, the filter would make the calls fail.
+            _install_filter()
+        return is_traced
     # Signals for the attempt reach its processes directly.
     for name in ("INT", "HUP", "QUIT", "USR1", "USR2", "ALRM"):
         signal.signal(signal.Signals[f"SIG{name}"], signal.SIG_IGN)
     if secrets := os.environ.get("GRAMPUS_SECRETS"):
         os.close(int(secrets))
-    is_traced = can_trace and _libc.ptrace(_SEIZE, child, 0, _OPTIONS) == 0
+    is_traced = can_trace and LIBC.ptrace(SEIZE, child, 0, _OPTIONS) == 0
     os.write(go, b"1" if is_traced else b"0")
-    return child
+    _follow(child, settings, earlier)
 
 
-def main() -> None:
-    """Ends in the same way as the command."""
-    report, own, cwd, ignored = json.loads(sys.argv[1])
+def _follow(child: int, settings: str, earlier: dict[str, Any] | None) -> NoReturn:
+    report, own, cwd, ignored = json.loads(settings)
     ignored += filter(None, map(os.environ.get, _CHANNELS))
     if output := os.environ.get("GRAMPUS_OUTPUT"):  # `stream_order` looks at the attempt's logs.
         slot, run = output.removesuffix(".output"), os.environ.get("GRAMPUS_RUN")
         ignored += [f"{slot}.out", f"{slot}.err", f"{os.path.dirname(slot)}/{run}"]
-    observer = Observer(own, ignored, _read_memory)
+    observer = Observer(own, ignored, read_memory)
+    if earlier is not None:
+        observer.continue_from(earlier)
     observer.add(cwd, False)
     tracer = Tracer(observer)
-    code = tracer.follow(_start(sys.argv[2:]))
+    code = tracer.follow(child)
     if not tracer.has_seen_calls:
         observer.doubt = "its worker can't watch tasks, which needs ptrace, seccomp and Linux 5.3"
     if code == 0:

@@ -19,6 +19,9 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NoReturn
 
+import msgspec
+
+from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.tracking.file_archive import Source
 
 if TYPE_CHECKING:
@@ -28,7 +31,8 @@ if TYPE_CHECKING:
 _TASKS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 #: MLflow's client writes artifacts below this folder of the attempt's own folder.
 _FOLDER, _ARTIFACTS = ".mlflow", "artifacts"
-#: The secrets that the relay masks, as JSON. The command doesn't inherit it.
+#: The secrets that the relay masks for a plain shell command, as JSON.
+#: The command doesn't inherit it.
 SECRETS_VARIABLE = "GRAMPUS_MLFLOW_MASKS"
 
 
@@ -61,7 +65,7 @@ def main(artifacts: str, command: list[str]) -> NoReturn:
     from grampus.tasks.tracking.relay.requests import TaskRelay
     from grampus.tasks.tracking.relay.servers import Servers
 
-    secrets = json.loads(os.environ.pop(SECRETS_VARIABLE, "{}"))
+    secrets = _read_secrets()
     servers, metrics = Servers(os.environ), os.environ["GRAMPUS_METRICS"]
     try:
         if servers.have_mlflow():
@@ -69,6 +73,14 @@ def main(artifacts: str, command: list[str]) -> NoReturn:
     except MlflowError as error:
         warn(f"what MLflow logs stays within this task, because {error}")
     _run_with_own_server(MlflowServer(metrics, artifacts), command)
+
+
+def _read_secrets() -> dict[str, str]:
+    if not (descriptor := int(os.environ.get("GRAMPUS_SECRETS", "0"))):
+        return dict(json.loads(os.environ.pop(SECRETS_VARIABLE, "{}")))
+    # The runner reads the same descriptor later, from its beginning.
+    data = os.pread(descriptor, os.fstat(descriptor).st_size, 0)
+    return msgspec.msgpack.decode(data, type=SecretValues).values
 
 
 def _run_with_relay(relay: TaskRelay, artifacts: str, command: list[str]) -> NoReturn:

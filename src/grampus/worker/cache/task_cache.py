@@ -132,8 +132,9 @@ class TaskCache:
             blobs = self._transfer.blobs.path("0" * 64).parent.parent
             inputs = [str(folder), str(blobs), *secret_files]
             ignored = sorted({*inputs, *map(os.path.realpath, inputs)})
-            argv = watcher.argv(str(folder / _REPORT), own, process.cwd, ignored, process.argv)
-            process = replace(process, argv=argv, warm=None)
+            settings = str(folder / _REPORT), own, process.cwd, ignored
+            argv = watcher.argv(*settings, process.argv)
+            process = replace(process, argv=argv, watcher=json.dumps(settings))
         (folder / _MISS).write_bytes(msgspec.json.encode(miss))
         return process
 

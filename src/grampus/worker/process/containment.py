@@ -112,14 +112,12 @@ class PidNamespace:
     def fork_nested(self) -> int:
         """Forks a shim below a fork server, in a PID namespace within that of its caller.
 
-        The caller must have one thread, and exits afterwards. Unlike `fork` it uses the C library,
-        whose fork handlers keep the threads of libraries such as BLAS consistent. It sets no
+        The caller must be an ordinary fork of the server, so that libraries such as BLAS have
+        stopped their threads, and it exits afterwards. Their fork handlers don't run again: every
+        shim has the PID 1, which OpenMP would take for a second copy of itself. There is no
         parent-death signal, because the end of the outer namespace ends this one too.
         """
-        flags = _NEWPID | _NEWNS | (_NEWUSER if self._uid else 0)
-        if _libc.unshare(flags) != 0:
-            raise _last_error("unshare")
-        pid = os.fork()
+        pid = self.fork(0)
         if pid == 0:
             self._set_up()
         return pid

@@ -360,8 +360,6 @@ class Shim:
         if secrets is not None:
             os.set_inheritable(secrets, True)
             env["GRAMPUS_SECRETS"] = str(secrets)
-        if launch.limits is not None:
-            env["GRAMPUS_STOP"] = self._files.stop
         if launch.slots:
             return self._execute(program, launch.argv, env)
         with prefer_children():
@@ -425,7 +423,8 @@ class Shim:
         self._secret_folder = ""
 
     def _extra_env(self, launch: Launch) -> dict[str, str]:
-        return self._base_env if launch.spec is None else self._extra_env_with_spec
+        env = self._base_env if launch.spec is None else self._extra_env_with_spec
+        return env if launch.limits is None else {**env, "GRAMPUS_STOP": self._files.stop}
 
     def _refuse(self, launch: Launch, error: str, ours: bool) -> None:
         """Reports that the attempt could not be started. With `ours` the cause is this machine, and

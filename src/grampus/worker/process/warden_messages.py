@@ -38,6 +38,18 @@ class WarmLibraries(Struct, frozen=True, array_like=True):
     bundle: str
     #: True if more attempts will probably need them, so that the first one starts the fork server.
     is_shared: bool
+    #: False if they are only worth a fork server for a module that can't have its own.
+    is_slow: bool = True
+    #: The variables of `Launch.env` that only the fork gets, and not its server.
+    own_variables: tuple[str, ...] = ()
+    #: All variables that differ from the server's by the time that the module imports a library.
+    changed: tuple[str, ...] = ()
+    #: False until a cold attempt has reported what the module does before its imports.
+    is_checked: bool = True
+    #: The interpreter; "" for the first word of `Launch.argv`.
+    python: str = ""
+    #: The settings of the cache's watcher; "" for a task without `cache`.
+    watcher: str = ""
 
 
 class SharedProcess(Struct, frozen=True, array_like=True):
@@ -130,15 +142,17 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     secrets: LaunchSecrets | None = None
     #: Sent only to wardens whose `Ready.definitions` is at least 8.
     reuse: SharedProcess | None = None
-    #: Only for booked attempts, which start cold and get GRAMPUS_STOP. Sent only to wardens whose
+    #: Only for booked attempts, which get GRAMPUS_STOP. Sent only to wardens whose
     #: `Ready.limits` is set.
     limits: Limits | None = None
     #: True if its handler for TERM is known never to lead to a success (`process/interruption`).
     fails_on_term: bool = False
-    #: For an attempt that finds no fork server with its module. Earlier wardens ignore it.
-    libraries: WarmLibraries | None = None
+    #: Release 0.2.0 has `libraries` here. Its warden must not get them, because it checks less.
+    unused: WarmLibraries | None = None
     #: Why a Python task has neither `warm` nor `warm_elsewhere`.
     cold_reason: str = ""
+    #: For an attempt that finds no fork server with its module.
+    libraries: WarmLibraries | None = None
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.

@@ -101,15 +101,11 @@ class AttemptTracking:
             await asyncio.to_thread(_unpack, archive, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files="")
 
-    def prepare(
-        self, stem: str, task: Task, process: Process, folder: str, rank: int = 0
-    ) -> Process:
-        """Returns the process of a task that keeps files, and records what to keep of it.
-        `folder` is the attempt's own. Raises OSError."""
+    def prepare(self, stem: str, task: Task, process: Process, folder: str, rank: int = 0) -> None:
+        """Records which files to keep of a task. `folder` is the attempt's own. Raises OSError."""
         sources = [Source(process.cwd, task.files)]
         if task.mlflow:
             sources.append(mlflow_launch.artifact_source(folder))
-            process = replace(process, argv=mlflow_launch.argv(folder, process.argv), warm=None)
         root = self.folder_of(stem)
         root.mkdir(mode=0o700, parents=True, exist_ok=True)
         if limit := max_kept(task.env):
@@ -118,7 +114,6 @@ class AttemptTracking:
             job = JobFiles(limit, own, checkpoints, task.preemptible is not None)
             (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
-        return process
 
     def keeps_files(self, stem: str) -> bool:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""

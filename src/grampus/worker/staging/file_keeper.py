@@ -35,7 +35,7 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.left_files import find_dangling, judge
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 _MAX_WRITTEN_FILES, _MAX_RETURNED_PATHS = 100_000, 100
 #: Files that nobody has asked for stay only while this share of the disk is free.

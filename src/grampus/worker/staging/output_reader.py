@@ -23,7 +23,7 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.file_keeper import FileKeeper
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 log = logging.getLogger("grampus.worker")
 

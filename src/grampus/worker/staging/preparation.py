@@ -19,46 +19,30 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from itertools import islice
 from pathlib import Path
 
-import msgspec
-from msgspec import Struct
-from msgspec.structs import replace
-
-from grampus.domain.client_variables import CLIENT_VARIABLES
-from grampus.domain.definition.polling import poll_interval
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
-from grampus.domain.spark import bare_submit_warning
-from grampus.domain.training.job_files import max_kept
-from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
-from grampus.domain.workflow import Python
 from grampus.errors import GrampusError, InvalidInput
-from grampus.protocol import Invocation, MakeEnvironment
+from grampus.protocol import MakeEnvironment
 from grampus.system.side_work import log_failure
-from grampus.tasks.launch import LaunchSettings, Process, TaskFailure, TemplateError, plan, prepare
-from grampus.tasks.masking.masks import Masks
-from grampus.tasks.run_warnings import append_warning
-from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
+from grampus.tasks.launch import LaunchSettings, TaskFailure, TemplateError, plan
 from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
 from grampus.worker.core.inputs import CacheHit, PrepareFailed
-from grampus.worker.core.journal_state import FolderRecord, Launched, SparkAccess
+from grampus.worker.core.journal_state import Launched
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
-from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.file_tree import TreeModified, is_top_unmodified
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
 from grampus.worker.staging.bundles import BadBundle, Bundles
-from grampus.worker.staging.environment import api_environment, endpoint_environment
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies, SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
-from grampus.worker.staging.environments.images.image_launch import prepare_in_image
-from grampus.worker.staging.environments.project_python import python_warning
+from grampus.worker.staging.launching.import_reports import ImportReports
+from grampus.worker.staging.launching.steps import LaunchSteps
 from grampus.worker.staging.model_files import BadModel
 from grampus.worker.staging.needed_blobs import (
     BlobLost,
@@ -69,6 +53,7 @@ from grampus.worker.staging.needed_blobs import (
     needed_model_part,
 )
 from grampus.worker.staging.referenced_inputs import fetch_references, has_references
+from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.work_folders import WorkFolders
 from grampus.worker.staging.write_history import WriteHistory
 
@@ -83,74 +68,6 @@ SLOWEST_DISK = 10 * 1024 * 1024
 SPARK_LOOKS, SPARK_LOOK_INTERVAL_S = 50, 0.2
 #: The disk counts as full if this many bytes cannot be written.
 PROBE_BYTES = 1 << 18
-
-
-class StagedAttempt(Struct):
-    """The state that the driver keeps of one attempt, from `Prepare` to `Drop`."""
-
-    n: int
-    #: None if an earlier process has launched it.
-    invocation: Invocation | None
-    #: `<run>/<task>.<attempt>`
-    stem: str
-    #: Its output file is written by a shell command, not by the runner.
-    shell: bool
-    #: Hash of the unpacked bundle that it uses, as soon as it does.
-    bundle: str | None = None
-    #: The folder of that bundle, once the attempt has ended.
-    source: str = ""
-    #: Its working directory: a copy of the bundle, or an empty folder.
-    folder: str | None = None
-    #: Its environment and model, as soon as it uses them.
-    dependencies: Dependencies | None = None
-    #: Its process was started and has ended by itself.
-    ran: bool = False
-    process: Process | None = None
-    #: UUIDs of its GPUs.
-    gpus: tuple[str, ...] = ()
-    #: Port of an endpoint, 0 for other attempts.
-    port: int = 0
-    #: Slot of the warden in which it runs.
-    slot: int | None = None
-    #: The process above all of its processes; 0 if unknown.
-    shim: int = 0
-    #: The background task for it.
-    task: asyncio.Task[None] | None = None
-    #: Whether it has secrets, and their masks. These are None until the warden has sent the values,
-    #: if an earlier process has launched the attempt.
-    has_secrets: bool = False
-    masks: Masks | None = None
-    #: True if it has ended and left no file that has to be masked.
-    is_clean: bool = False
-    #: Files with secrets, by the names of these in templates.
-    secret_files: dict[str, str] = {}
-    #: How many bytes of metrics it has written; None until they are collected at its end.
-    metrics: int | None = None
-    #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.
-    keeps_files: bool = False
-    has_files_folder: bool = False
-    #: Unlike `folder`, it is also known if an earlier process has launched the attempt. None for
-    #: endpoints.
-    folder_record: FolderRecord | None = None
-    #: Whether it has written into its working directory; None until that is checked at its end.
-    has_written: bool | None = None
-    #: Its function is known not to write there, so that it can share its module with others.
-    never_writes: bool = False
-    #: For a task with `cache`: why it has to run.
-    miss: Miss | None = None
-    #: Blobs that must not be evicted before its end, and the one made from its output file.
-    blobs: set[str] = set()
-    output_blob: str | None = None
-
-    @property
-    def repeats(self) -> bool:
-        """True if its task may have thousands of attempts: an endpoint, or a task with `poll` or
-        `wait` that was started many times."""
-        if self.port or self.invocation is None:
-            return self.port != 0
-        if self.invocation.attempt <= MAX_REPEATED_ATTEMPTS:
-            return False
-        return poll_interval(plan(self.invocation.spec).task) is not None
 
 
 class Preparation:
@@ -181,16 +98,28 @@ class Preparation:
         self._settings = settings
         self._bundles = bundles
         self._work_folders = work_folders
-        self._history = history
         self._transfer = transfer
         self._needed = NeededBlobs(transfer, shared.set_waiting)
         self._ports = ports
         self._shared = shared
-        self._secret_folder = secret_folder
         self._spark = SparkServers(folder)
-        self._authority = authority
         self._booked = booked or BookedProcesses()
         self._checkpoints = checkpoints or CheckpointDirectory(folder / "checkpoints", "")
+        self._steps = LaunchSteps(
+            folder=folder,
+            settings=settings,
+            transfer=transfer,
+            secret_folder=secret_folder,
+            authority=authority,
+            checkpoints=self._checkpoints,
+            spark=self._spark,
+            ports=ports,
+            booked=self._booked,
+            tracking=self.tracking,
+            cache=self.cache,
+            history=history,
+            reports=ImportReports(folder / "imports"),
+        )
         #: Why this machine cannot prepare attempts, and which attempts wait for that.
         self._trouble = ""
         self._waiting: set[int] = set()
@@ -458,111 +387,15 @@ class Preparation:
         bundle = self._bundles.folder(staged.bundle) if staged.bundle is not None else None
         if staged.folder is None:
             staged.folder = self._work_folders.take_empty()
-        used = staged.dependencies or NONE
-        assert staged.invocation is not None
         try:
-            if staged.has_secrets and (names := plan(staged.invocation.spec).secret_files):
-                folder = self._secret_folder(staged.n)
-                staged.secret_files = {name: f"{folder}/{name.partition('.')[2]}" for name in names}
-            if bundle is not None:
-                staged.never_writes = self._history.never_writes(bundle, _function(staged))
-            build = partial(
-                prepare, staged.invocation, bundle=bundle, blob_path=self._transfer.path,
-                folder=staged.folder, environment=used.environment,
-                secret_files=staged.secret_files, scratch=self.tracking.scratch_folder(staged.stem),
-            )  # fmt: skip
-            if used.image is None:
-                staged.process = build(self._settings)
-            else:
-                task, shared = plan(staged.invocation.spec).task, self._used_paths(staged)
-                staged.process = prepare_in_image(
-                    build, self._settings, task, used.image, staged.folder, shared
-                )
+            staged.process = self._steps.build(staged, staged.folder, bundle)
+        except CannotStartHere as error:
+            return PrepareFailed(staged.n, AttemptState.CANCELLED, f"returned: {error}")
         except (TaskFailure, TemplateError, InvalidInput) as error:
             return PrepareFailed(staged.n, AttemptState.FAILED, str(error))
-        if folder := staged.invocation.checkpoints:
-            staged.process.env[CHECKPOINTS_VARIABLE] = str(self._checkpoints.path(folder))
-        if staged.invocation.api is not None:
-            for name, text in api_environment(staged.invocation.api, self._authority).items():
-                staged.process.env.setdefault(name, text)  # The task may name its own authority.
-        try:
-            spark = self._spark.environment(staged.invocation, time.monotonic())
-        except TaskFailure as error:
-            return PrepareFailed(staged.n, AttemptState.FAILED, str(error))
-        if spark or used.variables:
-            # A warm process began without these variables. If the user has set an address of Spark,
-            # that takes precedence.
-            env = {**spark, **staged.process.env, **used.variables}
-            staged.process = replace(staged.process, env=env, warm=None)
-        if staged.invocation.endpoint is not None:
-            access = spark_access(staged.invocation)
-            staged.port = self._ports.choose("" if access is None else access.service)
-            added = endpoint_environment(staged.invocation.endpoint, staged.port, self._authority)
-            own = plan(staged.invocation.spec).task.env
-            added = {n: v for n, v in added.items() if n not in own or n not in CLIENT_VARIABLES}
-            # A warm process would occupy a slot.
-            staged.process = replace(staged.process, env={**staged.process.env, **added}, warm=None)
-            if access is not None:
-                self._spark.add(staged.n, access, staged.port)
-        if (made := plan(staged.invocation.spec)).is_booked:
-            try:
-                staged.process = self._booked.complete(staged.process, made.task, staged.invocation)
-            except CannotStartHere as error:
-                return PrepareFailed(staged.n, AttemptState.CANCELLED, f"returned: {error}")
-            except TaskFailure as error:
-                return PrepareFailed(staged.n, AttemptState.FAILED, str(error))
-        self._track(staged, staged.process, staged.folder)
-        if staged.miss is not None:
-            secrets = list(map(os.path.dirname, staged.secret_files.values()))
-            staged.process = self.cache.watch(
-                staged.stem, staged.miss, staged.process, staged.folder, bundle, secrets
-            )
         if staged.process.spec is not None:
             _require_space(self._folder)
         return True
-
-    def _used_paths(self, staged: StagedAttempt) -> set[Path]:
-        """Returns the paths of this worker that an attempt needs in an image."""
-        assert staged.invocation is not None
-        hashes = [
-            *islice(staged.blobs, 1),
-            *(blob.hash for blob in needed_inputs(staged.invocation)),
-        ]
-        inputs = map(self._transfer.path, hashes)
-        paths = {self._folder, *(Path(path).parent.parent for path in inputs)}
-        if staged.invocation.checkpoints:
-            paths.add(self._checkpoints.path(staged.invocation.checkpoints))
-        return paths if self._authority is None else paths | {self._authority}
-
-    def _track(self, staged: StagedAttempt, process: Process, folder: str) -> None:
-        """Gives the process what it needs for its metrics and files."""
-        assert staged.invocation is not None
-        task = plan(staged.invocation.spec).task
-        if task.endpoint is None:
-            path = self.tracking.metrics.live_path(staged.stem, staged.has_secrets)
-            process.env["GRAMPUS_METRICS"] = path
-            staged.folder_record = FolderRecord(
-                folder,
-                result_is_read=staged.invocation.result_is_read,
-                files_are_read=staged.invocation.files_are_read,
-                holds_leftovers=staged.invocation.holds_leftovers,
-            )
-            if text := bare_submit_warning(task):
-                append_warning(path, text)
-            for lost in staged.invocation.lost_attempts:
-                text = f"resumes without the files of attempt {lost}, which was lost"
-                append_warning(path, text)
-            if staged.bundle and (
-                text := python_warning(task, self._bundles.folder(staged.bundle))
-            ):
-                append_warning(path, text)
-        if task.mlflow and staged.has_secrets:
-            process.env[SECRETS_VARIABLE] = msgspec.json.encode(staged.invocation.secrets).decode()
-        if task.files or task.mlflow or max_kept(task.env):
-            staged.keeps_files = staged.has_files_folder = True
-            staged.process = self.tracking.prepare(
-                staged.stem, task, process, folder, staged.invocation.rank
-            )
 
     async def _wait_for_spark(self, staged: StagedAttempt) -> None:
         """Waits for a replica that was assigned just before this attempt, and is being prepared
@@ -624,7 +457,7 @@ class Preparation:
                 if staged.process is not None and staged.process.is_shared:
                     self._work_folders.release_unused(staged.folder, bundle)
                 else:
-                    function = _function(staged) if staged.ran and bundle is not None else ""
+                    function = staged.function if staged.ran and bundle is not None else ""
                     self._work_folders.release(staged.folder, bundle, function, staged.has_written)
             staged.folder = None
         if staged.has_files_folder or self._has_received_files(staged):
@@ -638,22 +471,8 @@ class Preparation:
             staged.bundle = None
 
 
-def spark_access(invocation: Invocation) -> SparkAccess | None:
-    """Returns the name and token of the Spark service of which this endpoint is a replica, or None
-    if it is none."""
-    token = "" if invocation.endpoint is None else invocation.endpoint.spark_token
-    return SparkAccess(invocation.workflow, token) if token else None
-
-
 def _require_space(folder: Path) -> None:
     """Raises OSError if the disk is full. Otherwise the warden, which writes the specification,
     would notice that only after it has reported the start of the attempt."""
     if not os.statvfs(folder).f_bavail:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(folder))
-
-
-def _function(staged: StagedAttempt) -> str:
-    """Returns the function that a Python task calls; "" for other tasks."""
-    assert staged.invocation is not None
-    action = plan(staged.invocation.spec).task.action
-    return action.call if isinstance(action, Python) else ""

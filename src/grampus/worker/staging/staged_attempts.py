@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import KEEP, lease_of
-from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Endpoint, Python, Shell
 from grampus.protocol import Invocation, MakeEnvironment, ReadLog
@@ -40,17 +39,14 @@ from grampus.worker.process.warden_messages import (
     Ended,
     Launch,
     LaunchSecrets,
-    WarmLibraries,
-    WarmModule,
 )
 from grampus.worker.reuse.process_key import shared_process
 from grampus.worker.staging.booked.limits import limits_of, record_of
-from grampus.worker.staging.cold_reasons import explain_cold_launch
+from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
 from grampus.worker.staging.output_reader import OutputReader
-from grampus.worker.staging.preloading import libraries_of
-from grampus.worker.staging.preparation import Preparation, StagedAttempt, spark_access
-from grampus.worker.warm_pool.pool_messages import AIRFLOW
+from grampus.worker.staging.preparation import Preparation
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 
 class AttemptNeeds(NamedTuple):
@@ -203,16 +199,6 @@ class StagedAttempts:
         assert staged.invocation is not None
         made = plan(staged.invocation.spec)
         task = made.task
-        warm = libraries = None
-        if process.warm is not None and task.airflow is not None:
-            libraries = WarmLibraries((AIRFLOW,), "/", True)
-        elif process.warm is not None and isinstance(task.action, Python):
-            if staged.never_writes:
-                warm = WarmModule(*process.warm)
-            if task.cwd is None:  # Libraries read settings from there, such as `matplotlibrc`.
-                libraries = libraries_of(
-                    process.warm[1], task.action.call, task.env.get(IMPORT_PATH, ".")
-                )
         has_own_python = process.argv[0] != sys.executable
         secrets = None
         if staged.has_secrets:
@@ -225,24 +211,24 @@ class StagedAttempts:
             assert staged.folder is not None
             shared = shared_process(staged.invocation, process, staged.folder)
         return Launch(
-            n,
-            process.argv,
-            process.env,
-            process.cwd,
-            task.timeout,
-            task.grace,
-            staged.stem if secrets is None else raw_stem(staged.stem),
-            None if has_own_python else warm,
-            0 if staged.port else task.slots,
-            process.spec,
-            self._lease(task.lease),
-            warm if has_own_python else None,
-            secrets,
-            shared,
-            limits_of(task, staged.invocation) if made.is_booked else None,
+            n=n,
+            argv=process.argv,
+            env=process.env,
+            cwd=process.cwd,
+            timeout=task.timeout,
+            grace=task.grace,
+            stem=staged.stem if secrets is None else raw_stem(staged.stem),
+            warm=None if has_own_python else staged.module,
+            warm_elsewhere=staged.module if has_own_python else None,
+            slots=0 if staged.port else task.slots,
+            spec=process.spec,
+            lease=self._lease(task.lease),
+            secrets=secrets,
+            reuse=shared,
+            limits=limits_of(task, staged.invocation) if made.is_booked else None,
             fails_on_term=not isinstance(task.action, Shell | Python),
-            libraries=libraries,
-            cold_reason="" if warm else explain_cold_launch(made, process, staged.miss is not None),
+            libraries=staged.libraries,
+            cold_reason=staged.cold_reason,
         )
 
     def read(self, n: int, ended: Ended) -> None:

@@ -10,7 +10,7 @@ from grampus.tasks.launch import plan
 from grampus.tasks.rendered_env import read_shown
 from grampus.tasks.tracking import mlflow_launch
 from grampus.worker.process.process_tree import children, descendants
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 
 #: With these, a command would write the attempt's result or read a descriptor that it lacks.
 _ONLY_FOR_ATTEMPT = (

@@ -15,7 +15,7 @@ from grampus.protocol.visits import VisitRequest
 from grampus.system.syscalls import pidfd_open
 from grampus.worker.endpoints.listeners import Listener
 from grampus.worker.endpoints.relay import RelaySupply
-from grampus.worker.staging.preparation import StagedAttempt
+from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts
 from grampus.worker.visits.command import WAIT_S, Command
 from grampus.worker.visits.enter import Entry

@@ -70,8 +70,8 @@ SHIM_TIMEOUT_MS = 15_000
 #: a machine that was suspended do not notice it.
 LEASE_CHECK_INTERVAL_MS = 500
 _HOUSEKEEPING_INTERVAL_MS = 5_000
-#: How often a launch that waits for a fork server checks again.
-_WARM_WAIT_MS = 50
+#: How often a launch that waits for a fork server checks again, unless the pool reports a change.
+_WARM_WAIT_MS = 250
 
 
 class WardenAttempts:
@@ -126,7 +126,7 @@ class WardenAttempts:
         )
         self._warm_pool = WarmPool(
             self._loop, self._watch_shim, len(slots), folder, cap, instance, lock, containment,
-            self._list_shims,
+            self._list_shims, homes, self._on_pool_change,
         )  # fmt: skip
         self._reuse_pool = ReusePool(len(slots), attempts, cap, instance)
 
@@ -259,6 +259,10 @@ class WardenAttempts:
             if queued is None:
                 return
             self._start(queued)
+
+    def _on_pool_change(self) -> None:
+        self._queue.resume_postponed()
+        self._start_queued()
 
     def _start(self, queued: QueuedLaunch) -> None:
         """Starts a launch, or queues it again if the machine cannot start it. One whose lease has

@@ -102,6 +102,12 @@ class LaunchQueue:
         behind = (i for i, other in enumerate(queue) if other.launch.n > queued.launch.n)
         queue.insert(next(behind, len(queue)), queued)
 
+    def resume_postponed(self) -> None:
+        """Lets postponed launches be tried now, except for those whose start has failed."""
+        for queued in self._queue:
+            if queued.failed_at is None:
+                queued.retry_at = 0
+
     def remove(self, n: int) -> bool:
         """Removes launch `n`. Returns False if it is not in the queue."""
         for queue in (self._queue, self._endpoints):

@@ -20,13 +20,21 @@ from grampus.system.syscalls import pidfd_send_signal
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.process_tree import descendants
 from grampus.worker.process.slot import BorrowingSlot, Slot
+from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.demand import ModuleKey
 from grampus.worker.warm_pool.pool_messages import Declined, ForkShim, ModuleReady
 
 #: Time limits for the import, and then for each shim.
 IMPORT_TIMEOUT_MS, FORK_TIMEOUT_MS = 30_000, 10_000
 
+#: A cgroup doesn't count the pages that a fork shares, so they must be a small part of its limit.
+_MIN_LIMIT_FACTOR = 4
+
 _DECODE = msgspec.msgpack.Decoder(ModuleReady | Declined).decode
+
+
+def _workflow_of(launch: Launch) -> str:
+    return launch.env.get("GRAMPUS_WORKFLOW", "")
 
 
 class WarmSlot(BorrowingSlot):
@@ -40,6 +48,8 @@ class WarmSlot(BorrowingSlot):
         self.server = server
         #: Refers to the shim. None before the shim has connected and after it has ended.
         self.pidfd: int | None = None
+        #: The workflow whose secrets the shim has seen. Its forks inherit its memory.
+        self.owner: str | None = None
 
     def kill(self) -> None:
         """Sends KILL to the shim and closes the connection to it."""
@@ -95,6 +105,7 @@ class ForkServer:
         self.slot = slot
         self.control = control
         self.ready = False
+        self.imported = ModuleReady()
         self.has_namespaces = has_namespaces
         #: Whether it was ended, and no process below it is left.
         self.is_gone = False
@@ -113,15 +124,32 @@ class ForkServer:
         #: Whether its mounts are out of date. Then no attempt starts there any more.
         self.has_old_mounts = False
 
-    def acquire_slot(self) -> WarmSlot | None:
-        """Returns an idle slot, which is busy from now on, or None."""
-        while self.idle and self.idle[-1].is_lost:
-            self.idle.pop()
-        if not self.idle:
-            return None
-        slot = self.idle.pop()
-        self.busy.add(slot)
+    def find_slot(self, launch: Launch) -> WarmSlot | None:
+        """Returns an idle slot that has seen no secrets of another workflow, or None."""
+        for owner in (_workflow_of(launch), None):
+            for slot in reversed(self.idle):
+                if slot.owner == owner and not slot.is_lost:
+                    return slot
+        return None
+
+    def acquire_slot(self, launch: Launch) -> WarmSlot | None:
+        """Returns such a slot, which is busy from now on, or None."""
+        if (slot := self.find_slot(launch)) is not None:
+            self.idle.remove(slot)
+            self.busy.add(slot)
+            if launch.secrets is not None:
+                slot.owner = _workflow_of(launch)
         return slot
+
+    def why_unfit(self, launch: Launch) -> str:
+        """Returns why these libraries differ from what the attempt would import, or ""."""
+        assert launch.libraries is not None
+        for name in launch.libraries.changed:
+            if name in self.imported.variables_read:
+                return f"a library reads {name} on import, and the task changes it"
+        if launch.limits and 0 < launch.limits.memory < _MIN_LIMIT_FACTOR * self.imported.memory:
+            return "its memory limit is too close to the size of its libraries"
+        return ""
 
     def read_import_result(self) -> ModuleReady | Declined | None:
         """Returns the result of the import, or None if there is none yet. The process sends nothing
@@ -135,6 +163,7 @@ class ForkServer:
             message = Declined(str(error))
         if isinstance(message, ModuleReady):
             self.ready, self.deadline = True, None
+            self.imported = message
         return message
 
     def request_slot(self, slot: WarmSlot, request: ForkShim, now: int) -> socket.socket | None:

@@ -6,36 +6,103 @@ from __future__ import annotations
 import os
 import sys
 import sysconfig
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from importlib import import_module
+from typing import Any
 
 from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
+from grampus.tasks.startup.libraries import FOLDER, SHARED, package_of
 from grampus.worker.warm_pool.import_watch import FileState, file_state
+from grampus.worker.warm_pool.process_checks import (
+    descriptors,
+    has_native_threads,
+    why_not_forkable,
+)
 
 
-def import_libraries(imports: Iterable[str], bundle: str) -> str:
-    """Runs the `imports` of `WarmLibraries`. Returns why attempts cannot share them, or ""."""
-    if any(f"{path}/".startswith(f"{bundle}/") for path in sys.path):
-        return "PYTHONPATH has a relative path"
-    folders = list(filter(os.path.isdir, import_path(bundle, os.environ)))
-    own = {name.removesuffix(".py") for folder in folders for name in os.listdir(folder)}
-    sys.path[:0] = folders
-    config_folder = os.environ.get("MPLCONFIGDIR")
+class Unshareable(Exception):
+    """The installed version of a library can't be imported, or can't be forked."""
+
+    def __init__(self, package: str) -> None:
+        self.package = package
+
+
+class LibraryImport:
+    """Runs the `imports` of `WarmLibraries`, and records what they depend on."""
+
+    def __init__(self, bundle: str) -> None:
+        self._bundle = bundle
+        self._folders = list(filter(os.path.isdir, import_path(bundle, os.environ)))
+        self.variables_read: set[str] = set()
+        #: The folders of packages, and files with settings, such as `matplotlibrc`.
+        self.files_read = package_folders()
+
+    def run(self, imports: Sequence[str]) -> str:
+        """Returns why attempts cannot share any of them, or "". Raises Unshareable."""
+        if any(f"{path}/".startswith(f"{self._bundle}/") for path in sys.path):
+            return "PYTHONPATH has a relative path"
+        sys.path[:0] = self._folders
+        before = descriptors()
+        try:
+            with _recording_variables(self.variables_read):
+                for target in imports:
+                    _import(target, before)
+        finally:
+            for folder in self._folders:
+                sys.path.remove(folder)
+        if matplotlib := sys.modules.get("matplotlib"):
+            self.variables_read.add(FOLDER)
+            personal = os.path.join(matplotlib.get_configdir(), "matplotlibrc")
+            self.add_files([personal, os.path.abspath(matplotlib.matplotlib_fname())])
+        return ""
+
+    def add_files(self, paths: Iterable[str]) -> None:
+        """Adds to `files_read`, except for code: each attempt would check thousands of files."""
+        code = (sys.prefix + "/lib", sys.base_prefix + "/lib", "/lib", "/usr/lib")
+        for path in paths:
+            if not (path.startswith(code) or path.endswith(".py") or os.path.isdir(path)):
+                self.files_read[path] = file_state(path)
+
+    def find_hidden_module(self) -> str:
+        """Returns a reason if the workflow has its own version of an imported module."""
+        own = {name.removesuffix(".py") for each in self._folders for name in os.listdir(each)}
+        hidden = sorted(own.intersection(sys.modules) - {"__main__"})
+        return f"the workflow has a file named like the module {hidden[0]}" if hidden else ""
+
+
+def _import(target: str, before: set[int]) -> None:
+    module, _, name = target.partition(":")
+    package, count = package_of(target), len(sys.modules)
+    config_folder = os.environb.get(b"MPLCONFIGDIR")
     try:
-        for target in imports:
-            module, _, name = target.partition(":")
-            __import__(module, fromlist=[name] if name else [])
-    except BaseException as error:
-        return one_line(error)
+        __import__(module, fromlist=[name] if name else [])
+    except BaseException:
+        raise Unshareable(package) from None  # The attempt shows the error.
+    if package in SHARED and len(sys.modules) > count:
+        # Without a home, Matplotlib makes a temporary folder, which the first exit would delete.
+        has_temporary_folder = os.environb.get(b"MPLCONFIGDIR") != config_folder
+        if has_temporary_folder or why_not_forkable(before) or has_native_threads():
+            raise Unshareable(package)
+
+
+@contextmanager
+def _recording_variables(names: set[str]) -> Iterator[None]:
+    """Adds each variable that Python code reads or sets."""
+    environ: Any = os.environ
+    encode = environ.encodekey
+
+    def record(name: str) -> Any:
+        key = encode(name)
+        names.add(name)
+        return key
+
+    environ.encodekey = record
+    try:
+        yield
     finally:
-        for folder in folders:
-            sys.path.remove(folder)
-    if os.environ.get("MPLCONFIGDIR") != config_folder:  # The first exit would delete it.
-        return "Matplotlib uses a temporary folder; set MPLCONFIGDIR to a writable one"
-    if hidden := sorted(own.intersection(sys.modules)):
-        return f"the workflow has a file named like the module {hidden[0]}"
-    return ""
+        environ.encodekey = encode
 
 
 def import_airflow() -> str:

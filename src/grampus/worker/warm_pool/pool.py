@@ -1,8 +1,8 @@
 """Manages the warm pool: fork servers, each with an imported module, and the warm slots below them.
 
-An attempt starts warm only if a warm slot is idle. Otherwise it starts cold immediately; only
-Airflow tasks wait for the pool. `warden/attempts` decides when an attempt may start: a warm slot
-occupies a cold one, its `home`, while an attempt runs in it.
+An attempt waits for a fork server that is importing its libraries, instead of repeating
+that import. It never waits for its own module. `warden/attempts` decides when an attempt may start:
+a warm slot occupies a cold one, its `home`, while an attempt runs in it.
 
 Each fork server runs as the attempt of a slot of its own, and its warm slots are below that slot's
 outer shim. Ending the outer shim ends all of them, so if a fork server dies, the attempts in its
@@ -19,10 +19,12 @@ from collections.abc import Callable
 
 import msgspec
 
+from grampus.tasks.cache.hints import WATCHED
 from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import Containment, PidNamespace
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
+from grampus.worker.process.limits.cgroups import Homes
 from grampus.worker.process.process_tree import kill_orphans
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
@@ -43,8 +45,6 @@ MAX_FORK_SERVERS = 4
 #: A fork server is ended to make room only if it was not used for this time. Otherwise too many
 #: modules would replace each other all the time.
 MIN_IDLE_MS = 10_000
-#: How many slots a fork server for libraries prepares, so that parallel branches start warm too.
-SPARE_SLOTS = 4
 #: After this many crashed attempts in a row, the module starts cold for `DECLINE_PERIOD_MS`.
 MAX_CRASHES = 2
 #: Airflow takes seconds to import, so its fork server gets more time for that, and stays longer.
@@ -73,9 +73,13 @@ class WarmPool:
         lock: int,
         containment: Containment,
         list_shims: Callable[[], set[int | None]],
+        homes: Homes | None = None,
+        on_change: Callable[[], None] = lambda: None,
     ) -> None:
         """`watch_shim` must read the messages of a slot's shim and call `on_slot_lost` when it is
-        gone. `folder` is the worker's, and `list_shims` returns all shims of the warden."""
+        gone. `folder` is the worker's, and `list_shims` returns all shims of the warden.
+        `on_change` is called when waiting attempts should try again."""
+        self._homes, self._on_change = homes or Homes(), on_change
         self._loop = loop
         self._watch_shim = watch_shim
         #: Number of slots of the warden, and maximum number of warm slots per fork server. The
@@ -101,33 +105,45 @@ class WarmPool:
         if self.closed:
             return None
         module, libraries = _keys_of(launch)
-        slot = None if module is None else self._acquire(module, home)
-        if slot is None and libraries is not None:
-            assert launch.libraries is not None
-            slot = self._acquire(libraries, home, launch.libraries.is_shared)
+        slot = None if module is None else self._acquire(module, launch, home)
+        if slot is None and libraries is not None and self._wants_libraries(launch, module):
+            slot = self._acquire(libraries, launch, home)
         return slot
 
     def should_wait(self, launch: Launch) -> bool:
-        """Prepares a warm slot for an Airflow task, and returns True until that is ready or has
-        failed. A cold start would repeat the whole import beside it."""
-        if self.closed or launch.libraries is None or launch.libraries.imports != (AIRFLOW,):
+        """Prepares a slot with the attempt's slow libraries, and returns True until that is ready
+        or has failed."""
+        wanted = launch.libraries
+        if self.closed or wanted is None or not (wanted.is_slow and wanted.is_checked):
             return False
-        _, key = _keys_of(launch)
+        module, key = _keys_of(launch)
         assert key is not None
-        if key not in self._servers:
+        if module is not None and module in self._servers and self._servers[module].ready:
+            return False
+        if key not in self._servers and wanted.is_shared:
             self._request_server(key, True)
         server = self._servers.get(key)
-        if server is None or server.has_old_mounts or server.idle:
+        if server is None or server.has_old_mounts or server.why_unfit(launch):
+            return False
+        if server.find_slot(launch) is not None:
             return False
         server.used_at = monotonic_ms()
         if server.ready:
+            self._make_room(server)
             self._request_slot(server)
         return server.deadline is not None
+
+    def _wants_libraries(self, launch: Launch, module: ModuleKey | None) -> bool:
+        assert launch.libraries is not None
+        lacks_module = module is None or bool(self._demand.explain_decline(module))
+        return launch.libraries.is_slow or lacks_module
 
     def explain_cold_start(self, launch: Launch, slot: Slot) -> str:
         """Returns why an attempt that ran in this slot had to import its module."""
         module, libraries = _keys_of(launch)
         declined = self._demand.explain_decline(module) or self._demand.explain_decline(libraries)
+        if libraries is not None and libraries in self._servers:
+            declined = self._servers[libraries].why_unfit(launch) or declined
         reason = declined[:200] or launch.cold_reason or "no warm process was ready"
         if not isinstance(slot, WarmSlot):
             return reason
@@ -135,20 +151,39 @@ class WarmPool:
             return f"only libraries were preloaded: {reason}"
         return "a file that its import reads has changed"
 
-    def _acquire(self, key: ModuleKey, home: Slot, is_shared: bool = False) -> WarmSlot | None:
+    def _acquire(self, key: ModuleKey, launch: Launch, home: Slot) -> WarmSlot | None:
         server = self._servers.get(key)
+        wanted = launch.libraries if _has_libraries(key) else None
         if server is None:
-            self._request_server(key, is_shared)
+            self._request_server(key, wanted is not None and wanted.is_shared and wanted.is_slow)
             return None
         server.used_at = monotonic_ms()
         if not server.ready or server.has_old_mounts:
             return None
-        slot = server.acquire_slot()
+        if wanted is not None and (not wanted.is_checked or server.why_unfit(launch)):
+            return None
+        slot = server.acquire_slot(launch)
         if slot is None:
+            self._make_room(server)
             self._request_slot(server)
             return None
         slot.home = home
         return slot
+
+    def _make_room(self, server: ForkServer) -> None:
+        """Ends an idle slot of another workflow, if the server can't have more slots."""
+        slot = next((each for each in server.idle if each.channel is not None), None)
+        if slot is not None and len(server.busy) + len(server.idle) >= self._count:
+            server.idle.remove(slot)
+            self._end_idle_slot(slot)
+            # The number also names a cgroup, which the shim must have left by then.
+            self._loop.call_later(MIN_IDLE_MS, lambda: self._free_numbers.append(slot.number))
+
+    def _end_idle_slot(self, slot: WarmSlot) -> None:
+        assert slot.channel is not None
+        self._loop.remove_reader(slot.channel.fileno())
+        slot.kill()
+        slot.close_pidfd()
 
     def release(self, slot: WarmSlot, exit: int | None) -> None:
         """Makes a slot idle whose attempt is over. `exit` is the exit code, which counts
@@ -251,6 +286,10 @@ class WarmPool:
             roots = [_ROOT] if python == sys.executable else []
             program = _PROGRAM.format(roots=roots)
             argv = [python, "-c", program, str(theirs.fileno()), bundle, module]
+            if WATCHED in dict(env):
+                from grampus.tasks.cache import import_tracer  # Every shim would map its memory.
+
+                argv = import_tracer.argv(argv)
             launch = Launch(-1, argv, dict(env), bundle, None, 0, "prepared", fails_on_term=True)
             slot.start(launch, msgspec.msgpack.encode(launch), None)
         except OSError as error:
@@ -298,7 +337,7 @@ class WarmPool:
         slot = WarmSlot(self._new_number(), attempts, cap, self._instance, server)
         mark, kind = f"{self._instance}/{slot.number}", self._containment
         cgroup = kind.folder if isinstance(kind, Cgroup) else ""
-        request = ForkShim(attempts, slot.number, cap, mark, kind.name, cgroup)
+        request = ForkShim(attempts, slot.number, cap, mark, kind.name, cgroup, self._homes)
         sock = server.request_slot(slot, request, monotonic_ms())
         if sock is None:
             self._free_numbers.append(slot.number)
@@ -314,8 +353,7 @@ class WarmPool:
             assert slot.channel is not None
             self._loop.remove_reader(fd)
             self._watch_shim(slot, slot.channel)
-            if _has_libraries(server.key) and len(server.idle) < SPARE_SLOTS:
-                self._request_slot(server)
+            self._on_change()
 
     # Ending fork servers
 
@@ -343,9 +381,7 @@ class WarmPool:
         for slot in server.idle:
             if slot.channel is None:
                 continue  # It was killed before. `on_slot_lost` follows.
-            self._loop.remove_reader(slot.channel.fileno())
-            slot.kill()
-            slot.close_pidfd()
+            self._end_idle_slot(slot)
             server.ended_numbers.append(slot.number)
         server.idle.clear()
         assert server.slot.channel is not None
@@ -353,6 +389,7 @@ class WarmPool:
         server.slot.kill()
         self._dying.append(server)
         self._watch_dying(1)
+        self._loop.call_later(0, self._on_change)
 
     def _watch_dying(self, delay: int) -> None:
         """Reaps ended fork servers with growing intervals, `delay` in ms, until none is left."""
@@ -386,7 +423,12 @@ def _keys_of(launch: Launch) -> tuple[ModuleKey | None, ModuleKey | None]:
     own = None if module is None else (module.module, module.bundle, python, env)
     if libraries is None:
         return own, None
-    return own, (LIBRARIES + " ".join(libraries.imports), libraries.bundle, python, env)
+    if libraries.own_variables:
+        env = tuple(item for item in env if item[0] not in libraries.own_variables)
+    if libraries.watcher:
+        env += ((WATCHED, "1"),)
+    name = LIBRARIES + " ".join(libraries.imports)
+    return own, (name, libraries.bundle, libraries.python or python, env)
 
 
 def _has_libraries(key: ModuleKey) -> bool:

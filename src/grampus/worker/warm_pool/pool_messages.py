@@ -17,6 +17,10 @@ AIRFLOW = "apache-airflow"
 class ModuleReady(Struct, frozen=True, array_like=True, tag="prepared"):
     """The module has been imported, so shims can be requested."""
 
+    #: The variables that preloaded libraries have read, and the bytes of memory that they use.
+    variables_read: tuple[str, ...] = ()
+    memory: int = 0
+
 
 class Declined(Struct, frozen=True, array_like=True, tag="declined"):
     """Attempts of this module must start cold, for this reason."""
@@ -35,3 +39,5 @@ class ForkShim(Struct, frozen=True, array_like=True, tag="rise"):
     #: The name of the shim's containment, and the warden's folder if that is `cgroup`.
     containment: str = "pid-namespace"
     cgroup: str = ""
+    #: The fields of the warden's `Homes`, for attempts with limits.
+    homes: tuple[str, ...] = ()

@@ -17,25 +17,27 @@ import signal
 import socket
 import sys
 import traceback
-import warnings
 from collections.abc import Callable, Iterator, Mapping
 from itertools import pairwise
 from types import FrameType
-from typing import Any, NoReturn
+from typing import Any, NamedTuple, NoReturn
 
 from grampus.domain.workflow import Python, Task
 from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import memfd_create
 from grampus.tasks import runner, tracker
 from grampus.tasks.spec import Input, Spec, decode_spec, encode_spec
+from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT, Preloaded
 from grampus.worker.process.containment import Containment
+from grampus.worker.process.limits.spawn import fork_into
 from grampus.worker.process.output.files import SlotFiles
 from grampus.worker.process.shim import Shim
 from grampus.worker.process.warden_messages import Launch
 from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.import_watch import FileState, file_state
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
-from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR
+from grampus.worker.warm_pool.process_checks import fork
+from grampus.worker.warm_pool.reseeding import reseed, reset_start
 
 #: Signal numbers with the handlers that the module's import has installed.
 Handlers = list[tuple[int, Callable[[int, FrameType | None], object] | int]]
@@ -46,6 +48,18 @@ StartValues = tuple[Spec, Mapping[str, Any] | None, list[int]]
 #: lowest free number.
 _OWN = 64
 _ALL = [int(number) for number in signal.valid_signals()]
+
+
+class Inherited(NamedTuple):
+    """What a fork server knows about its import."""
+
+    preloaded: Preloaded
+    #: The files that it has read, with their state at that time.
+    files_read: dict[str, FileState]
+    #: What it wrote to stdout and stderr, by descriptor.
+    printed: Mapping[int, bytes] = {}
+    #: For tasks with `cache`: all that it has looked at (`tasks/cache/import_tracer.py`).
+    observed: dict[str, Any] | None = None
 
 
 class WarmUp:
@@ -86,21 +100,22 @@ class WarmShim(Shim):
         handlers: Handlers,
         shared: set[int],
         warm_up: WarmUp,
-        read: dict[str, FileState],
+        inherited: Inherited,
     ) -> None:
         super().__init__(containment, sock, files, mark)
         self._handlers = handlers
         #: Ranges of descriptors that attempts do not get: first, and the one after the last.
         self._closed = _gaps(shared)
         self._warm_up = warm_up
-        #: Files that the import has read, with their state at that time.
-        self._read = read
+        self._inherited = inherited
+        #: Limits and the cache's watcher need a process that is forked for its attempt.
+        self._can_prefork = True
         self._preforked: PreforkedProcess | None = None
         #: Whether the warden has reported that no launch is waiting.
         self._prefork_wanted = False
 
     def _on_prepare_next(self) -> None:
-        self._prefork_wanted = True
+        self._prefork_wanted = self._can_prefork
 
     def _on_idle(self) -> int | None:
         """Forks a process for the next attempt if there is time for it, and ends an unused one."""
@@ -124,16 +139,25 @@ class WarmShim(Shim):
         self._prefork_wanted = False
         if launch.spec is None:
             raise ValueError("its spec is missing")
-        if any(file_state(path) != before for path, before in self._read.items()):
+        libraries = None if self._inherited.preloaded.has_module else launch.libraries
+        watcher = "" if libraries is None else libraries.watcher
+        self._can_prefork = self._cgroup is None and not watcher
+        read = self._inherited.files_read
+        is_outdated = any(file_state(path) != before for path, before in read.items())
+        if self._preforked is not None and (is_outdated or not self._can_prefork):
+            self._preforked.end()
+            self._preforked = None
+        if is_outdated:
             # The module has the old content in memory. This attempt starts cold, and the pool
             # starts a new fork server after this one was idle for a while.
-            process, self._preforked = self._preforked, None
-            if process is not None:
-                process.end()
             return super()._spawn(launch, secrets)
         # The other variables are those with which the module was imported, or that it has set.
         given = (*launch.env.items(), *self._extra_env(launch).items())
         env = {name: text for name, text in given if name.startswith("GRAMPUS_")}
+        if libraries is not None:
+            env |= {name: launch.env[name] for name in libraries.own_variables}
+        elif IMPORT_REPORT in env:
+            del env[IMPORT_REPORT], env[CHECKED_IMPORTS]
         start = AttemptStart(launch.spec, env, launch.cwd)
         descriptors = list(self._open_pipes())
         if secrets is not None:
@@ -141,9 +165,9 @@ class WarmShim(Shim):
         process, self._preforked = self._preforked, None
         if process is not None and process.send(start, descriptors):
             return process.pid
-        return self._fork_for(start, descriptors)
+        return self._fork_for(start, descriptors, watcher)
 
-    def _fork_for(self, start: AttemptStart, streams: list[int]) -> int:
+    def _fork_for(self, start: AttemptStart, streams: list[int], watcher: str) -> int:
         """Forks the attempt. The spec is decoded before the fork, where that copies no memory
         pages."""
         spec = decode_spec(start.spec)
@@ -152,9 +176,9 @@ class WarmShim(Shim):
         # TERM is blocked until the attempt can handle it.
         _signal.pthread_sigmask(_signal.SIG_BLOCK, _ALL)
         try:
-            pid = fork()
+            pid = fork() if self._cgroup is None else fork_into(self._cgroup, fork)
             if pid == 0:
-                self._run_attempt(lambda: (spec, arguments, streams))
+                self._run_attempt(lambda: (spec, arguments, streams), watcher)
             return pid
         finally:
             for name in start.env:
@@ -171,7 +195,7 @@ class WarmShim(Shim):
 
         self._run_attempt(wait)
 
-    def _run_attempt(self, begin: Callable[[], StartValues]) -> NoReturn:
+    def _run_attempt(self, begin: Callable[[], StartValues], watcher: str = "") -> NoReturn:
         """Runs the attempt in the fork and exits. Signals are blocked until just before the user's
         function."""
         code = 70
@@ -180,8 +204,7 @@ class WarmShim(Shim):
             _signal.set_wakeup_fd(-1)
             for number, handler in self._handlers:
                 _signal.signal(number, handler)
-            _reseed_numpy()
-            TORCH_GENERATOR.reseed()
+            reseed()
             spec, arguments, streams = begin()
             for stream, fd in enumerate(streams[:2], 1):
                 os.dup2(fd, stream)
@@ -192,11 +215,16 @@ class WarmShim(Shim):
                 CORE_DUMPS.allow()
             for low, high in self._closed:
                 os.closerange(low, high)
+            reset_start()
+            if watcher:
+                self._start_watcher(watcher)
+            for stream, text in self._inherited.printed.items():
+                os.write(stream, text)
             # The collector skips the objects of the shim, which are not garbage of this attempt.
             gc.freeze()
             before = _collections()
             _signal.pthread_sigmask(_signal.SIG_SETMASK, ())
-            code = runner.main(spec, arguments)
+            code = runner.main(spec, arguments, None, self._inherited.preloaded)
             _run_exit_steps(before)
             FORK_EXIT.exit(code & 0xFF, spec.bundle)
         except BaseException:
@@ -206,6 +234,13 @@ class WarmShim(Shim):
                 sys.stdout.flush()
                 sys.stderr.flush()
             os._exit(code & 0xFF)
+
+    def _start_watcher(self, settings: str) -> None:
+        """Turns this process into the cache's watcher, and returns in its child."""
+        from grampus.tasks.cache import hints, watcher
+
+        watcher.watch(settings, self._inherited.observed)
+        hints.forget_sent()
 
 
 @contextlib.contextmanager
@@ -235,24 +270,6 @@ def _run_exit_steps(before: int) -> None:
 def _collections() -> int:
     """Returns how many collections Python has made in all generations."""
     return sum(generation["collections"] for generation in gc.get_stats())
-
-
-def _reseed_numpy() -> None:
-    """Seeds numpy's global generator, or all attempts would draw the same numbers. `random` does
-    that itself at a fork."""
-    numpy_random = sys.modules.get("numpy.random")
-    if numpy_random is not None:
-        numpy_random.seed()
-
-
-def fork() -> int:
-    """Forks without the warning that Python 3.12 and later give for a process with threads: BLAS
-    libraries handle forks themselves."""
-    if sys.hexversion < 0x030C0000:
-        return os.fork()
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", DeprecationWarning)
-        return os.fork()
 
 
 def _gaps(kept: set[int]) -> list[tuple[int, int]]:

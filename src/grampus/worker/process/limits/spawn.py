@@ -1,15 +1,33 @@
-"""Starts a program in a cgroup, which `posix_spawn` cannot do."""
+"""Starts a program or a fork in a cgroup, which `posix_spawn` cannot do."""
 
 from __future__ import annotations
 
 import errno
 import os
 import signal
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from grampus.worker.process.limits.cgroups import AttemptCgroup
 
 _NOT_ENTERED = 255
+
+
+def fork_into(cgroup: AttemptCgroup, fork: Callable[[], int]) -> int:
+    """Like `fork`, but the child is in the cgroup when this returns. Raises OSError."""
+    reader, writer = os.pipe()
+    with open(reader, "rb", 0) as answer:
+        with open(writer, "wb", 0) as failure:
+            if (pid := fork()) == 0:
+                try:
+                    cgroup.enter()
+                except OSError:
+                    failure.write(b"!")
+                    os._exit(127)
+                return 0
+        if not answer.read(1):
+            return pid
+    os.waitpid(pid, 0)
+    raise OSError(errno.EAGAIN, "it cannot enter its cgroup")
 
 
 def spawn_in(

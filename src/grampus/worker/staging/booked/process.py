@@ -1,7 +1,6 @@
 """Completes the variables and the command of a booked attempt.
 
-Such an attempt always starts cold: a process that exists already has neither its variables nor its
-limits. Attempts of other tasks never get here, so nothing in this package costs them time.
+Attempts of other tasks never get here, so nothing in this package costs them time.
 """
 
 from __future__ import annotations
@@ -63,4 +62,4 @@ class BookedProcesses:
             interface = interface_variables(invocation)
             defaults |= {name: text for name, text in interface.items() if name not in process.env}
         defaults = {name: text for name, text in defaults.items() if name not in task.env}
-        return replace(process, env={**process.env, **defaults, **fixed}, warm=None)
+        return replace(process, env={**process.env, **defaults, **fixed})

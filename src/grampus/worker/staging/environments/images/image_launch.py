@@ -42,7 +42,7 @@ def prepare_in_image(
     Raises what `prepare` raises."""
     driver, declared = find_driver(), [read_mount(text) for text in task.mounts]
     variables = base_variables(image, settings.env, declared, driver)
-    process = prepare(replace(settings, env=variables, warm=False))
+    process = prepare(replace(settings, env=variables))
     own = {os.path.abspath(path) for path in shared}
     mounts = [*declared, *(Mount(path) for path in sorted(own) if os.path.exists(path))]
     argv = enter(image, mounts, _packages(), driver, task.env)

@@ -1,9 +1,9 @@
 """Finds the libraries that a fork server can import ahead of a Python task.
 
-Importing a library early changes nothing if none of the user's code would have run before it. So
-the source is followed in the order in which Python executes it, up to the first statement that
-could affect an import, such as one that sets `os.environ`. Whatever is missed costs only time,
-because the attempt runs all of the user's code itself.
+The source is followed in the order in which Python executes it. Importing a library early changes
+nothing if only imports and definitions precede it. After any other statement, an attempt has to
+check that (`tasks/startup/import_check.py`). Whatever is missed costs only time, because the
+attempt runs all of the user's code itself.
 """
 
 from __future__ import annotations
@@ -13,17 +13,10 @@ import sys
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from pathlib import Path
+from typing import NamedTuple
 
-from grampus.worker.process.warden_messages import WarmLibraries
+from grampus.tasks.startup.libraries import SHARED, UNSHARED, package_of
 
-#: Slow libraries that work in a fork, and whose import doesn't depend on the attempt. Any other
-#: library might remember the time, a random seed or the working directory.
-_PRELOADED = frozenset(
-    "numpy pandas scipy sklearn statsmodels pyarrow matplotlib seaborn sqlalchemy pydantic requests"
-    " httpx yaml openpyxl boto3 botocore dateutil".split()
-)
-#: Libraries that each attempt imports itself, but that don't affect the import of those above.
-_INDEPENDENT = frozenset("duckdb polars joblib tqdm psycopg psycopg2 pymysql pytz".split())
 #: Modules of the standard library that act when they are imported.
 _ACTIVE = frozenset({"antigravity", "this", "idlelib"})
 #: What can be called without any effect on a later import, with all that is below it.
@@ -36,33 +29,51 @@ _MAX_SOURCE_BYTES = 256 * 1024
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
+class SourceImports(NamedTuple):
+    """Each import is `module`, or `module:name` for `from module import name`."""
+
+    imports: tuple[str, ...]
+    #: Those that none of the user's code precedes.
+    leading: tuple[str, ...]
+    #: Whether other code precedes a library, or may import one.
+    needs_check: bool
+    #: Whether there are several tasks. One task and its workflow would never use a fork server.
+    is_shared: bool
+
+
 @lru_cache(maxsize=1024)
-def libraries_of(bundle: str, call: str, folders: str = ".") -> WarmLibraries | None:
-    """Returns what to import for the function `module:name`; None if that isn't worth a process.
+def find_imports(bundle: str, call: str, folders: str = ".") -> SourceImports | None:
+    """Returns what to import for the function `module:name`, or None if its module opts out.
     `folders` is the task's import path."""
     module, _, name = call.partition(":")
-    reader, is_complete = _read_module(bundle, module, folders)
-    imports = list(reader.imports)
-    if is_complete:
-        leading = reader.leading_imports.get((module, name), ())
-        imports += [each for each in leading if _top(each) in _PRELOADED]
-    if reader.is_cold or not any(_top(each) in _PRELOADED for each in imports):
+    reader = _read_module(bundle, module, folders)
+    if reader is None or reader.is_cold:
         return None
-    # One task and its workflow would never use the fork server.
-    return WarmLibraries(tuple(dict.fromkeys(imports)), bundle, len(reader.leading_imports) > 2)
+    in_function = reader.leading_imports.get((module, name), ())
+    imports = reader.imports + [each for each in in_function if package_of(each) in SHARED]
+    leading = imports[: reader.leading_count]
+    later = imports[len(leading) :]
+    return SourceImports(
+        tuple(dict.fromkeys(imports)),
+        tuple(dict.fromkeys(leading)),
+        reader.has_unseen_imports
+        or any(package_of(each) in SHARED and each not in leading for each in later),
+        len(reader.leading_imports) > 2,
+    )
 
 
 @lru_cache(maxsize=64)
-def _read_module(bundle: str, module: str, folders: str) -> tuple[_Reader, bool]:
+def _read_module(bundle: str, module: str, folders: str) -> _Reader | None:
     reader = _Reader([Path(bundle, name) for name in folders.split(":")])
     try:
-        return reader, reader.follow(module)
+        reader.follow(module)
     except (OSError, SyntaxError, ValueError, RecursionError, MemoryError):
-        return _Reader([]), False  # The attempt reports it.
+        return None  # The attempt reports it.
+    return reader
 
 
 class _Reader:
-    """Follows the import of a module. Its methods return False where they have to stop."""
+    """Follows the import of a module."""
 
     def __init__(self, folders: list[Path]) -> None:
         self._folders = folders
@@ -73,16 +84,27 @@ class _Reader:
         #: The imports with which each function begins, by module and name.
         self.leading_imports: dict[tuple[str, str], list[str]] = {}
         self.is_cold = False
+        #: How many imports precede the first statement that could affect one, if there is any.
+        self.leading_count: int | None = None
+        self.has_unseen_imports = False
 
-    def follow(self, target: str) -> bool:
-        top = _top(target)
+    def follow(self, target: str) -> None:
+        top = package_of(target)
         if self._is_own(top):
             parts = target.replace(":", ".").split(".")
-            return all(self._read(parts[:end]) for end in range(1, len(parts) + 1))
-        if _is_preloadable(top):
+            for end in range(1, len(parts) + 1):
+                self._read(parts[:end])
+        elif top in UNSHARED:
+            self.imports += UNSHARED[top]
+        elif not _is_preloadable(top):
+            self._on_other_code(may_import=True)
+        elif self.leading_count is None or top not in sys.stdlib_module_names:
             self.imports.append(target)
-            return True
-        return top in _INDEPENDENT
+
+    def _on_other_code(self, may_import: bool) -> None:
+        self.has_unseen_imports |= may_import
+        if self.leading_count is None:
+            self.leading_count = len(self.imports)
 
     def _is_own(self, top: str) -> bool:
         return bool(self._homes(top))
@@ -90,59 +112,56 @@ class _Reader:
     def _homes(self, top: str) -> list[Path]:
         return [x for x in self._folders if (x / top).exists() or (x / f"{top}.py").exists()]
 
-    def _read(self, parts: list[str]) -> bool:
+    def _read(self, parts: list[str]) -> None:
         if len(homes := self._homes(parts[0])) != 1:
-            return False
+            self._on_other_code(may_import=True)
+            return
         module, base = ".".join(parts), homes[0].joinpath(*parts)
         path, package = base / "__init__.py", parts
         if not path.exists():
             path, package = base.with_suffix(".py"), parts[:-1]
         if module in self._seen or not path.exists():
-            return True
+            return
         self._seen.add(module)
         self._room -= path.stat().st_size
         if self._room < 0:
-            return False
+            self._on_other_code(may_import=True)
+            return
         source = path.read_bytes()
         self.is_cold |= b"GRAMPUS_WARM" in source
         body = ast.parse(source).body
         for each in body:
             if isinstance(each, _Function):
                 self.leading_imports[module, each.name] = list(self._leading(each, package))
-        return self._execute(body, package)
+        self._execute(body, package)
 
     def _leading(self, function: _Function, package: list[str]) -> Iterator[str]:
         for statement in function.body[1 if ast.get_docstring(function) else 0 :]:
             if not isinstance(statement, ast.Import | ast.ImportFrom):
                 return
             for target in _targets(statement, package):
-                top = _top(target)
-                if self._is_own(top) or not (_is_preloadable(top) or top in _INDEPENDENT):
+                top = package_of(target)
+                if self._is_own(top) or not (_is_preloadable(top) or top in UNSHARED):
                     return
                 yield target
 
-    def _execute(self, body: Sequence[ast.stmt], package: list[str]) -> bool:
+    def _execute(self, body: Sequence[ast.stmt], package: list[str]) -> None:
         origins: dict[str, str] = {}
         for statement in body:
             if isinstance(statement, ast.Import | ast.ImportFrom):
                 for alias, target in zip(
                     statement.names, _targets(statement, package), strict=True
                 ):
-                    if not self.follow(target):
-                        return False
+                    self.follow(target)
                     origins[alias.asname or alias.name] = target.replace(":", ".")
             elif not _is_harmless(statement, origins):
-                return False
-        return True
-
-
-def _top(target: str) -> str:
-    return target.partition(":")[0].partition(".")[0]
+                nodes = ast.walk(statement)
+                self._on_other_code(any(isinstance(x, ast.Import | ast.ImportFrom) for x in nodes))
 
 
 def _is_preloadable(top: str) -> bool:
     is_standard = top in sys.stdlib_module_names and top not in _ACTIVE
-    return is_standard or top == "grampus" or top in _PRELOADED
+    return is_standard or top == "grampus" or top in SHARED
 
 
 def _targets(statement: ast.Import | ast.ImportFrom, package: list[str]) -> list[str]:

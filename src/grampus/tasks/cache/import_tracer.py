@@ -1,0 +1,109 @@
+"""Watches a fork server from its start until it has imported its libraries.
+
+Each of its attempts begins with these observations, so preloading hides no read from the cache.
+Unlike the watcher, this tracer stops at every system call. A seccomp filter would be faster, but
+can't be removed again.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import os
+import signal
+import struct
+import sys
+from collections.abc import Sequence
+from typing import Any, NoReturn
+
+from grampus.tasks.cache import watcher
+from grampus.tasks.cache.hints import hint
+from grampus.tasks.cache.observer import Observer
+from grampus.tasks.cache.system_calls import FIRST_UNKNOWN, MACHINES, call_names
+
+#: Has the tracer's PID and the descriptor on which it sends its observations.
+_TRACER = "GRAMPUS_IMPORT_TRACER"
+_NEXT_CALL, _INTERRUPT, _PR_SET_PTRACER = 24, 0x4207, 0x59616D61
+#: Mark the stops at system calls, follow forks, vforks and threads, and report execs.
+_OPTIONS = 0x1 | 0x2 | 0x4 | 0x8 | 0x10
+_AT_CALL, _ENTERING = signal.SIGTRAP | 0x80, 1
+_DONE = "preloaded"
+
+
+def argv(command: Sequence[str]) -> list[str]:
+    """Returns the command line that runs `command` with a tracer as its child."""
+    return [*watcher.python_command(__name__), *command]
+
+
+def finish() -> dict[str, Any]:
+    """Ends the tracing of this process, and returns the `Observer.result`."""
+    pid, descriptor = map(int, os.environ.pop(_TRACER).split())
+    hint(_DONE, "")
+    with open(descriptor, "rb") as pipe:
+        data = pipe.read()
+    if os.waitpid(pid, 0)[1]:
+        return {"doubt": "this machine doesn't let Grampus watch a fork server"}
+    observed: dict[str, Any] = json.loads(data)
+    observed["paths"] = {path: tuple(seen) for path, seen in observed.get("paths", {}).items()}
+    return observed
+
+
+def main() -> None:
+    server, (report, report_writer) = os.getpid(), os.pipe()
+    allowed, allow = os.pipe()
+    if not (tracer := os.fork()):
+        os.read(allowed, 1)
+        _trace(server, report_writer)
+    os.close(report_writer)
+    watcher.LIBC.prctl(_PR_SET_PTRACER, tracer, 0, 0, 0)  # Yama only lets ancestors trace.
+    os.write(allow, b"1")
+    os.read(report, 1)
+    os.set_inheritable(report, True)
+    os.execve(
+        sys.argv[1], sys.argv[1:], watcher.first_variables() | {_TRACER: f"{tracer} {report}"}
+    )
+
+
+def _trace(server: int, report: int) -> NoReturn:
+    """Its exit releases all traced threads."""
+    code, ptrace = 1, watcher.LIBC.ptrace
+    try:
+        if (
+            ptrace(watcher.SEIZE, server, 0, _OPTIONS) == 0
+            and ptrace(_INTERRUPT, server, 0, 0) == 0
+        ):
+            os.write(report, b" ")
+            observer = Observer(os.getcwd(), [], watcher.read_memory)
+            _follow(observer)
+            observed = json.dumps(observer.result()).encode()
+            if not os.fork():  # The server can only read once its tracer has gone.
+                with open(report, "wb") as pipe:
+                    pipe.write(observed)
+            code = 0
+    finally:
+        os._exit(code)
+
+
+def _follow(observer: Observer) -> None:
+    machine, ptrace = os.uname().machine, watcher.LIBC.ptrace
+    names, architecture = call_names(machine), MACHINES[machine][1]
+    call = ctypes.create_string_buffer(88)
+    unpack = struct.Struct("B3xI16x7Q").unpack_from
+    while not observer.doubt and _DONE not in observer.hints:
+        thread, status = os.waitpid(-1, watcher.ALL_THREADS)
+        if not os.WIFSTOPPED(status):
+            continue
+        event, number = status >> 16, os.WSTOPSIG(status)
+        if number == _AT_CALL:
+            if ptrace(watcher.GET_CALL, thread, len(call), call) <= 0:
+                raise OSError("the system call can't be read")
+            phase, used_architecture, called, *arguments = unpack(call)
+            if phase != _ENTERING:
+                pass
+            elif used_architecture != architecture or called >= FIRST_UNKNOWN:
+                observer.doubt = f"it made a system call that Grampus doesn't know ({called})"
+            elif called in names:
+                observer.on_call(thread, names[called], arguments)
+        elif event == watcher.EVENT_EXEC:
+            observer.on_exec(thread)
+        ptrace(_NEXT_CALL, thread, 0, 0 if event or number == _AT_CALL else number)

@@ -1,0 +1,1 @@
+"""What the process of an attempt does before it calls your function."""

@@ -1,0 +1,49 @@
+"""The process that a worker has started for an attempt, whether it is fresh or a fork."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from functools import partial
+from typing import NamedTuple
+
+from grampus.domain.workflow import Python
+from grampus.tasks.host import Host
+from grampus.tasks.kinds import python
+from grampus.tasks.spec import Spec
+
+#: If the worker wants an `ImportCheck`: the path of the report, and the imports to check.
+IMPORT_REPORT, CHECKED_IMPORTS = "GRAMPUS_IMPORT_REPORT", "GRAMPUS_CHECKED_IMPORTS"
+
+
+class Preloaded(NamedTuple):
+    """What a fork has inherited from its fork server."""
+
+    has_module: bool
+    #: The variables that the libraries read when they were imported.
+    variables_read: Collection[str] = ()
+
+
+class AttemptHost(Host):
+    can_restart = True
+
+    def __init__(self, spec: Spec, hooks: python.Hooks | None, preloaded: Preloaded | None) -> None:
+        super().__init__(spec, hooks)
+        self._preloaded = preloaded
+        self.has_environment = preloaded is not None and preloaded.has_module
+        self._report = "" if self.has_environment else os.environ.pop(IMPORT_REPORT, "")
+        if self._report:
+            self._imports = os.environ.pop(CHECKED_IMPORTS).split()
+            self._given, self._start = dict(os.environ), os.getcwd()
+
+    def import_module(self, action: Python) -> None:
+        if not self._report:
+            super().import_module(action)
+            return
+        from grampus.tasks.startup.import_check import ImportCheck
+        from grampus.tasks.startup.restart import restart
+
+        read = None if self._preloaded is None else self._preloaded.variables_read
+        start_over = partial(restart, self._given, self._start, self.secrets())
+        with ImportCheck(self._report, self._imports, read, start_over):
+            super().import_module(action)

@@ -1,0 +1,1 @@
+"""Builds the process of an attempt step by step, and chooses how to start it."""

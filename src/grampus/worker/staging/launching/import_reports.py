@@ -1,0 +1,84 @@
+"""Combines a module's source with what its attempts report, to decide what is preloaded for it."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.definition.import_path import IMPORT_PATH
+from grampus.domain.workflow import Python
+from grampus.tasks.launch import Plan, Process
+from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
+from grampus.tasks.startup.import_check import ImportReport
+from grampus.tasks.startup.libraries import FOLDER, SLOW, is_read_on_load, package_of
+from grampus.worker.process.warden_messages import WarmLibraries
+from grampus.worker.staging.launching.preloading import find_imports
+
+#: If a module's report is dropped, one more of its attempts starts cold.
+MAX_REPORTS = 1024
+_MAX_REPORT_BYTES = 1 << 16
+
+
+class ImportReports:
+    """Has a file for each module that needs an `ImportCheck`."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder.absolute()
+        self._paths: dict[object, Path] = {}
+        shutil.rmtree(folder, ignore_errors=True)
+
+    def choose_libraries(
+        self, plan: Plan, process: Process, bundle: str
+    ) -> tuple[WarmLibraries | None, str]:
+        """Returns what to preload, and what keeps it from being more. Adds the request for a check
+        to the variables of `process`. Raises OSError."""
+        task = plan.task
+        assert isinstance(task.action, Python)
+        found = find_imports(bundle, task.action.call, task.env.get(IMPORT_PATH, "."))
+        if found is None:
+            return None, ""
+        imports, report, obstacle = found.imports, None, ""
+        if found.needs_check:
+            path = self._path_of((bundle, task.action.call.partition(":")[0], imports))
+            report = _read(path)
+            if report is not None and report.conflict:
+                obstacle = f"its module {report.conflict} before it imports a library"
+                imports, report = found.leading, ImportReport()
+            else:
+                imports += () if report is None else report.indirect
+                process.env.update({IMPORT_REPORT: str(path), CHECKED_IMPORTS: " ".join(imports)})
+        own = tuple(name for name in plan.templated_env if not is_read_on_load(name))
+        libraries = WarmLibraries(
+            imports,
+            bundle,
+            is_shared=found.is_shared,
+            is_slow=any(package_of(each) in SLOW for each in imports),
+            own_variables=tuple(name for name in own if name not in process.unrendered),
+            changed=own if task.cwd is None else (*own, FOLDER),
+            is_checked=report is not None or not found.needs_check,
+            python=process.python,
+            watcher=process.watcher,
+        )
+        if report is not None:
+            libraries = replace(libraries, changed=libraries.changed + report.variables)
+        return libraries, obstacle
+
+    def _path_of(self, key: object) -> Path:
+        if key not in self._paths:
+            self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            if len(self._paths) >= MAX_REPORTS:
+                self._paths.pop(next(iter(self._paths))).unlink(missing_ok=True)
+            # It is random, because attempts of an earlier worker process may still write theirs.
+            self._paths[key] = self._folder / os.urandom(8).hex()
+        return self._paths[key]
+
+
+def _read(path: Path) -> ImportReport | None:
+    with suppress(OSError, msgspec.DecodeError), open(path, "rb") as file:
+        return msgspec.json.decode(file.read(_MAX_REPORT_BYTES), type=ImportReport)
+    return None

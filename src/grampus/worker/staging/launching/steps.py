@@ -1,0 +1,265 @@
+"""Builds the process of an attempt in one ordered list of steps.
+
+A step adds variables, wraps the command, or rules out forking with a reason. Nothing else changes
+the process before it is launched.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.client_variables import CLIENT_VARIABLES
+from grampus.domain.spark import bare_submit_warning
+from grampus.domain.training.job_files import max_kept
+from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
+from grampus.domain.workflow import Python, Task
+from grampus.protocol import Invocation
+from grampus.tasks.launch import (
+    LaunchSettings,
+    Plan,
+    Process,
+    plan,
+    prepare,
+)
+from grampus.tasks.run_warnings import append_warning
+from grampus.tasks.tracking import mlflow_launch
+from grampus.tasks.tracking.mlflow_launch import SECRETS_VARIABLE
+from grampus.worker.cache.task_cache import TaskCache
+from grampus.worker.core.journal_state import FolderRecord, SparkAccess
+from grampus.worker.endpoints.ports import Ports
+from grampus.worker.endpoints.spark_servers import SparkServers
+from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.staging.attempt_tracking import AttemptTracking
+from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
+from grampus.worker.staging.booked.process import BookedProcesses
+from grampus.worker.staging.environment import api_environment, endpoint_environment
+from grampus.worker.staging.environments.dependencies import NONE, Dependencies
+from grampus.worker.staging.environments.images.image_launch import prepare_in_image
+from grampus.worker.staging.environments.project_python import python_warning
+from grampus.worker.staging.launching.import_reports import ImportReports
+from grampus.worker.staging.launching.start_method import FIRST_RUN, choose_start
+from grampus.worker.staging.needed_blobs import (
+    needed_inputs,
+)
+from grampus.worker.staging.staged_attempt import StagedAttempt
+from grampus.worker.staging.write_history import WriteHistory
+from grampus.worker.warm_pool.pool_messages import AIRFLOW
+
+
+class _Attempt(NamedTuple):
+    staged: StagedAttempt
+    invocation: Invocation
+    plan: Plan
+    task: Task
+    #: Its own folder, and the bundle that this is a copy of.
+    folder: str
+    bundle: str | None
+
+
+_Step = Callable[[_Attempt, Process], Process]
+
+
+@dataclass(kw_only=True)
+class LaunchSteps:
+    """Has the parts of the worker that the steps need. `Preparation` describes them."""
+
+    folder: Path
+    settings: LaunchSettings
+    transfer: BlobTransfer
+    secret_folder: Callable[[int], str]
+    authority: Path | None
+    checkpoints: CheckpointDirectory
+    spark: SparkServers
+    ports: Ports
+    booked: BookedProcesses
+    tracking: AttemptTracking
+    cache: TaskCache
+    history: WriteHistory
+    reports: ImportReports
+
+    def build(self, staged: StagedAttempt, folder: str, bundle: str | None) -> Process:
+        """Raises CannotStartHere, OSError, and what `tasks.launch.prepare` raises."""
+        invocation = staged.invocation
+        assert invocation is not None
+        made = plan(invocation.spec)
+        task, used = made.task, staged.dependencies or NONE
+        attempt = _Attempt(staged, invocation, made, task, folder, bundle)
+        # Each step with its condition. A later wrapper runs outside an earlier one.
+        steps: tuple[tuple[object, _Step], ...] = (
+            (invocation.checkpoints, self._add_checkpoints),
+            (invocation.api, self._add_api),
+            (True, self._add_spark),
+            (used.variables, self._add_model),
+            (invocation.endpoint, self._add_endpoint),
+            (made.is_booked, self._add_resources),
+            (task.endpoint is None, self._add_metrics),
+            (task.files or task.mlflow or max_kept(task.env), self._keep_files),
+            (task.mlflow, self._add_mlflow),
+            (staged.miss, self._add_cache_watcher),
+        )
+        process = self._make_command(attempt, used)
+        for applies, step in steps:
+            if applies:
+                process = step(attempt, process)
+        if isinstance(task.action, Python):
+            self._choose_fork_servers(attempt, process)
+        return process
+
+    def _make_command(self, attempt: _Attempt, used: Dependencies) -> Process:
+        """Returns the task's own process, with its packages and in its image."""
+        staged = attempt.staged
+        if staged.has_secrets and (names := attempt.plan.secret_files):
+            folder = self.secret_folder(staged.n)
+            staged.secret_files = {name: f"{folder}/{name.partition('.')[2]}" for name in names}
+        build = partial(
+            prepare,
+            attempt.invocation,
+            bundle=attempt.bundle,
+            blob_path=self.transfer.path,
+            folder=attempt.folder,
+            environment=used.environment,
+            secret_files=staged.secret_files,
+            scratch=self.tracking.scratch_folder(staged.stem),
+        )
+        if used.image is None:
+            return build(self.settings)
+        process = prepare_in_image(
+            build, self.settings, attempt.task, used.image, attempt.folder, self._used_paths(staged)
+        )
+        return replace(process, why_no_fork="it runs in an image")
+
+    def _used_paths(self, staged: StagedAttempt) -> set[Path]:
+        """Returns the paths of this worker that an attempt needs in an image."""
+        assert staged.invocation is not None
+        hashes = [
+            *islice(staged.blobs, 1),
+            *(blob.hash for blob in needed_inputs(staged.invocation)),
+        ]
+        inputs = map(self.transfer.path, hashes)
+        paths = {self.folder, *(Path(path).parent.parent for path in inputs)}
+        if staged.invocation.checkpoints:
+            paths.add(self.checkpoints.path(staged.invocation.checkpoints))
+        return paths if self.authority is None else paths | {self.authority}
+
+    def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
+        path = self.checkpoints.path(attempt.invocation.checkpoints)
+        process.env[CHECKPOINTS_VARIABLE] = str(path)
+        return process
+
+    def _add_api(self, attempt: _Attempt, process: Process) -> Process:
+        assert attempt.invocation.api is not None
+        for name, text in api_environment(attempt.invocation.api, self.authority).items():
+            process.env.setdefault(name, text)  # The task may name its own authority.
+        return process
+
+    def _add_spark(self, attempt: _Attempt, process: Process) -> Process:
+        if not (variables := self.spark.environment(attempt.invocation, time.monotonic())):
+            return process
+        # The user's own address takes precedence.
+        return replace(process, env=variables | process.env, why_no_module="it uses Spark")
+
+    def _add_model(self, attempt: _Attempt, process: Process) -> Process:
+        process.env.update((attempt.staged.dependencies or NONE).variables)
+        return process
+
+    def _add_endpoint(self, attempt: _Attempt, process: Process) -> Process:
+        staged, invocation = attempt.staged, attempt.invocation
+        assert invocation.endpoint is not None
+        access = spark_access(invocation)
+        staged.port = self.ports.choose("" if access is None else access.service)
+        added = endpoint_environment(invocation.endpoint, staged.port, self.authority)
+        for name, text in added.items():
+            if name not in attempt.task.env or name not in CLIENT_VARIABLES:
+                process.env[name] = text
+        if access is not None:
+            self.spark.add(staged.n, access, staged.port)
+        return replace(process, why_no_fork="it is a service")  # A fork would occupy a slot.
+
+    def _add_resources(self, attempt: _Attempt, process: Process) -> Process:
+        process = self.booked.complete(process, attempt.task, attempt.invocation)
+        if attempt.invocation.gpus or attempt.invocation.members:
+            return replace(process, why_no_fork="it uses GPUs or several nodes")
+        # Limits must cover what the module does on import.
+        return replace(process, why_no_module="it sets `resources`, `stall` or a similar option")
+
+    def _add_metrics(self, attempt: _Attempt, process: Process) -> Process:
+        """Adds the file for metrics and warnings, with the warnings that are known already."""
+        staged, invocation = attempt.staged, attempt.invocation
+        path = self.tracking.metrics.live_path(staged.stem, staged.has_secrets)
+        process.env["GRAMPUS_METRICS"] = path
+        staged.folder_record = FolderRecord(
+            attempt.folder,
+            result_is_read=invocation.result_is_read,
+            files_are_read=invocation.files_are_read,
+            holds_leftovers=invocation.holds_leftovers,
+        )
+        if text := bare_submit_warning(attempt.task):
+            append_warning(path, text)
+        for lost in invocation.lost_attempts:
+            append_warning(path, f"resumes without the files of attempt {lost}, which was lost")
+        if attempt.bundle and (text := python_warning(attempt.task, attempt.bundle)):
+            append_warning(path, text)
+        return process
+
+    def _keep_files(self, attempt: _Attempt, process: Process) -> Process:
+        staged = attempt.staged
+        staged.keeps_files = staged.has_files_folder = True
+        rank = attempt.invocation.rank
+        self.tracking.prepare(staged.stem, attempt.task, process, attempt.folder, rank)
+        return process
+
+    def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:
+        if attempt.staged.has_secrets and process.spec is None:
+            process.env[SECRETS_VARIABLE] = msgspec.json.encode(attempt.invocation.secrets).decode()
+        argv = mlflow_launch.argv(attempt.folder, process.argv)
+        return replace(process, argv=argv, why_no_fork="it sets `mlflow`")
+
+    def _add_cache_watcher(self, attempt: _Attempt, process: Process) -> Process:
+        staged = attempt.staged
+        assert staged.miss is not None
+        secrets = list(map(os.path.dirname, staged.secret_files.values()))
+        process = self.cache.watch(
+            staged.stem, staged.miss, process, attempt.folder, attempt.bundle, secrets
+        )
+        if attempt.task.airflow is not None:
+            return replace(process, why_no_fork="it sets `cache`")
+        return replace(process, why_no_module="it sets `cache`")
+
+    def _choose_fork_servers(self, attempt: _Attempt, process: Process) -> None:
+        staged, bundle = attempt.staged, attempt.bundle
+        if not self.settings.warm:
+            process = replace(process, why_no_fork="its worker sets `warm = false`")
+        if bundle is None:
+            process = replace(process, why_no_fork="its workflow has no files")
+        never_writes = bundle is not None and self.history.never_writes(bundle, staged.function)
+        method, staged.cold_reason = choose_start(attempt.task, process, never_writes=never_writes)
+        if bundle is None or method in ("cold", "reuse"):
+            return
+        if method == "airflow":
+            staged.libraries = WarmLibraries((AIRFLOW,), "/", is_shared=True)
+            return
+        if method == "module":
+            staged.module = WarmModule(staged.function.partition(":")[0], bundle)
+        libraries, obstacle = self.reports.choose_libraries(attempt.plan, process, bundle)
+        # Without slow libraries, a function that will soon share its module needs no other server.
+        if libraries is not None and (libraries.is_slow or staged.cold_reason != FIRST_RUN):
+            staged.libraries = libraries
+        staged.cold_reason = obstacle or staged.cold_reason
+
+
+def spark_access(invocation: Invocation) -> SparkAccess | None:
+    """Returns the name and token of the Spark service of which this endpoint is a replica, or None
+    if it is none."""
+    token = "" if invocation.endpoint is None else invocation.endpoint.spark_token
+    return SparkAccess(invocation.workflow, token) if token else None

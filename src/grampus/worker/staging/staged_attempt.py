@@ -1,0 +1,95 @@
+"""The state that the driver keeps of one attempt."""
+
+from __future__ import annotations
+
+import asyncio
+
+from msgspec import Struct
+
+from grampus.domain.definition.polling import poll_interval
+from grampus.domain.workflow import Python
+from grampus.protocol import Invocation
+from grampus.tasks.launch import Process, plan
+from grampus.tasks.masking.masks import Masks
+from grampus.worker.cache.task_cache import Miss
+from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
+from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.staging.environments.dependencies import Dependencies
+
+
+class StagedAttempt(Struct):
+    """The state that the driver keeps of one attempt, from `Prepare` to `Drop`."""
+
+    n: int
+    #: None if an earlier process has launched it.
+    invocation: Invocation | None
+    #: `<run>/<task>.<attempt>`
+    stem: str
+    #: Its output file is written by a shell command, not by the runner.
+    shell: bool
+    #: Hash of the unpacked bundle that it uses, as soon as it does.
+    bundle: str | None = None
+    #: The folder of that bundle, once the attempt has ended.
+    source: str = ""
+    #: Its working directory: a copy of the bundle, or an empty folder.
+    folder: str | None = None
+    #: Its environment and model, as soon as it uses them.
+    dependencies: Dependencies | None = None
+    #: Its process was started and has ended by itself.
+    ran: bool = False
+    process: Process | None = None
+    #: UUIDs of its GPUs.
+    gpus: tuple[str, ...] = ()
+    #: Port of an endpoint, 0 for other attempts.
+    port: int = 0
+    #: Slot of the warden in which it runs.
+    slot: int | None = None
+    #: The process above all of its processes; 0 if unknown.
+    shim: int = 0
+    #: The background task for it.
+    task: asyncio.Task[None] | None = None
+    #: Whether it has secrets, and their masks. These are None until the warden has sent the values,
+    #: if an earlier process has launched the attempt.
+    has_secrets: bool = False
+    masks: Masks | None = None
+    #: True if it has ended and left no file that has to be masked.
+    is_clean: bool = False
+    #: Files with secrets, by the names of these in templates.
+    secret_files: dict[str, str] = {}
+    #: How many bytes of metrics it has written; None until they are collected at its end.
+    metrics: int | None = None
+    #: Whether it keeps files, and whether it has a folder for them or for those of other tasks.
+    keeps_files: bool = False
+    has_files_folder: bool = False
+    #: Unlike `folder`, it is also known if an earlier process has launched the attempt. None for
+    #: endpoints.
+    folder_record: FolderRecord | None = None
+    #: Whether it has written into its working directory; None until that is checked at its end.
+    has_written: bool | None = None
+    #: The fork servers that it may start from, and why it may not share its module.
+    module: WarmModule | None = None
+    libraries: WarmLibraries | None = None
+    cold_reason: str = ""
+    #: For a task with `cache`: why it has to run.
+    miss: Miss | None = None
+    #: Blobs that must not be evicted before its end, and the one made from its output file.
+    blobs: set[str] = set()
+    output_blob: str | None = None
+
+    @property
+    def function(self) -> str:
+        """The function that a Python task calls; "" for other tasks."""
+        assert self.invocation is not None
+        action = plan(self.invocation.spec).task.action
+        return action.call if isinstance(action, Python) else ""
+
+    @property
+    def repeats(self) -> bool:
+        """True if its task may have thousands of attempts: an endpoint, or a task with `poll` or
+        `wait` that was started many times."""
+        if self.port or self.invocation is None:
+            return self.port != 0
+        if self.invocation.attempt <= MAX_REPEATED_ATTEMPTS:
+            return False
+        return poll_interval(plan(self.invocation.spec).task) is not None

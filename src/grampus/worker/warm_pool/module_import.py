@@ -1,0 +1,108 @@
+"""The parts of a fork server that has imported the user's module."""
+
+from __future__ import annotations
+
+import importlib
+import os
+import sys
+import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from grampus.domain.definition.import_path import import_path
+from grampus.system.syscalls import memfd_create
+from grampus.tasks.failure import one_line
+from grampus.tasks.startup.libraries import SHARED, package_of
+from grampus.worker.warm_pool.import_watch import ImportWatch
+
+#: Each attempt repeats what the import has printed, up to this size per stream.
+_MAX_PRINTED = 1 << 16
+
+
+class ModuleImport:
+    def __init__(self, module: str, bundle: str) -> None:
+        self._module, self._bundle = module, bundle
+        self.watch = ImportWatch(module, bundle)
+        #: What the import wrote to each stream.
+        self.printed: dict[int, bytes] = {}
+        #: The packages that were looked for, other than by the import of a shared library.
+        self._wanted: list[str] = []
+
+    @property
+    def setting(self) -> object:
+        return getattr(sys.modules.get(self._module), "GRAMPUS_WARM", None)
+
+    def run(self) -> str:
+        """Returns why attempts cannot share the module, or "". If the import fails, the user sees
+        the error in an attempt."""
+        sys.path[:0] = import_path(self._bundle, os.environ)
+        sys.meta_path.insert(0, self)
+        folder = os.getcwd()
+        try:
+            with self._capturing(1), self._capturing(2), self.watch:
+                importlib.import_module(self._module)
+        except BaseException as error:
+            traceback.print_exc()
+            return one_line(error)
+        sys.meta_path[:] = [each for each in sys.meta_path if each is not self]
+        if self.setting is False:
+            return "it sets GRAMPUS_WARM = False"
+        if any(map(os.path.exists, self.watch.temporary_folders)):
+            return "its import makes a temporary folder, which attempts would share"
+        if self.setting is True:
+            self.printed.clear()
+            return ""
+        reason = self._find_difference(folder)
+        return f"{reason}; see GRAMPUS_WARM" if reason else ""
+
+    def _find_difference(self, folder: str) -> str:
+        """Returns how a fork could differ from a fresh process, or ""."""
+        if call := self.watch.volatile_call:
+            return f"its import depends on time, chance or the process ({call})"
+        for name in self._wanted:
+            if name in sys.modules and not self._is_own(name):
+                return f"it imports {name}, which isn't known to be safe in a fork"
+        if os.getcwd() != folder:
+            return "its import changes the working directory"
+        if any(len(text) > _MAX_PRINTED for text in self.printed.values()):
+            return "its import prints too much"
+        return ""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> None:
+        """As the first finder, it sees every module that is imported."""
+        if not _is_trusted(name) and not _is_library_importing():
+            self._wanted.append(name)
+
+    def _is_own(self, name: str) -> bool:
+        variables = getattr(sys.modules[name], "__dict__", {})
+        file = variables.get("__file__")  # A namespace package has none, and no code either.
+        return not file or file.startswith(f"{self._bundle}/") or name == self._module
+
+    @contextmanager
+    def _capturing(self, stream: int) -> Iterator[None]:
+        original, memory = os.dup(stream), memfd_create("printed")
+        os.dup2(memory, stream)
+        try:
+            yield
+        finally:
+            sys.stdout.flush()
+            sys.stderr.flush()
+            if text := os.pread(memory, _MAX_PRINTED + 1, 0):
+                self.printed[stream] = text
+            os.dup2(original, stream)
+            os.close(original)
+            os.close(memory)
+
+
+def _is_trusted(module: str) -> bool:
+    package = package_of(module)
+    is_standard = package in sys.stdlib_module_names or package.startswith("_sysconfigdata")
+    return is_standard or package in SHARED or package == "grampus"
+
+
+def _is_library_importing() -> bool:
+    """The test of a shared library covers what it imports itself."""
+    return any(
+        frame.f_code.co_name == "<module>" and _is_trusted(frame.f_globals.get("__name__", ""))
+        for frame, _ in traceback.walk_stack(sys._getframe())
+    )

@@ -1,0 +1,160 @@
+"""Forks with preloaded libraries: checks of the import, limits, secrets and the cache's watcher."""
+
+import json
+
+import pytest
+from warm_house import tell
+
+from grampus.tasks.cache import watcher
+from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
+from grampus.worker.process.warden_messages import LaunchSecrets, Limits
+
+FORKED = "def forked(): import sys; return 'grampus.worker.warm_pool.libraries' in sys.modules\n"
+
+
+def install(house, name, source):
+    """Installs a stand-in for a shared library."""
+    (site := house.ground.folder / "site").mkdir(exist_ok=True)
+    (site / f"{name}.py").write_text(source)
+    house.env["PYTHONPATH"] = str(site)
+
+
+def test_what_a_module_does_before_an_import_is_checked(tmp_path):
+    code, report = tmp_path / "code", tmp_path / "report"
+    source = f"import os, sys, socket\nexec(open({str(code)!r}).read())\nimport seaborn\n"
+    source += f"os.environ['OMP_LATER'] = '1'\n{FORKED}def look(): return [forked(), seaborn.MODE]"
+    (tmp_path / "seaborn.py").write_text("MODE = 'vendored'")
+    hook = "sys.meta_path.insert(0, type('Hook', (), {'find_spec': lambda *_: None}))"
+    conflicts = [
+        ("os.environ['MODE'] = 'set'", "set", "changes MODE"),
+        ("os.environ['OMP_NUM_THREADS'] = '1'", None, "changes OMP_NUM_THREADS"),
+        (f"sys.path.insert(0, {str(tmp_path)!r})", "vendored", "adds another seaborn to sys.path"),
+        ("class Green(socket.socket): ...\nsocket.socket = Green", None, "patches socket.socket"),
+        ("sys.modules['sqlite3'] = os", None, "replaces the module sqlite3"),
+        (hook, None, "installs an import hook"),
+    ]
+
+    async def story(house):
+        install(house, "seaborn", "import os; MODE = os.getenv('MODE'); os.environ['KMP_A'] = '1'")
+        install(house, "xarray", "import os; os.environ['KMP_B'] = '1'")
+        house.env |= {IMPORT_REPORT: str(report), CHECKED_IMPORTS: "seaborn"}
+        code.write_text("os.environ['OTHER'] = 'value'; import xarray")
+        house.preload(["seaborn"], is_checked=False)
+        assert (await house.run("look"))[1] == [False, None]
+        assert json.loads(report.read_text()) == {
+            "variables": ["OTHER"], "conflict": "", "indirect": ["xarray"],
+        }  # fmt: skip
+        code.write_text("os.environ['OTHER'] = 'value'; sys.path.insert(0, '/usr')")
+        for fields, forks in [
+            ({"changed": ("OTHER",)}, True),
+            ({"changed": ("MODE",)}, False),
+            ({"is_checked": False}, False),
+        ]:
+            house.preload(["seaborn"], **fields)
+            assert (await house.run("look"))[1] == [forks, None]
+        house.preload(["seaborn"])
+        for text, mode, conflict in conflicts:
+            code.write_text(text)
+            assert (await house.run("look"))[1] == [False, mode]
+            assert json.loads(report.read_text())["conflict"] == conflict
+
+    tell(tmp_path, source, story)
+
+
+def test_a_version_that_cannot_be_forked_is_left_out(tmp_path):
+    async def story(house):
+        install(house, "duckdb", "import threading as t; t.Timer(600, print).start()")
+        install(house, "xarray", "raise ImportError")
+        house.preload(["duckdb", "yaml", "xarray"])
+        assert (await house.run("forked"))[1]
+        assert house.preloaded() == ["yaml"]
+
+    tell(tmp_path, FORKED, story)
+
+
+def test_each_fork_gets_its_own_variables(tmp_path):
+    async def story(house):
+        house.preload(["yaml"], own_variables=("DAY",))
+        for day in "123456":
+            house.env["DAY"] = day
+            assert (await house.run("day"))[1] == [True, day]
+        del house.env["DAY"]
+        house.preload(["yaml"])
+        assert (await house.run("day"))[1] == [True, None]
+
+    tell(tmp_path, FORKED + "def day(): import os; return [forked(), os.getenv('DAY')]", story)
+
+
+def test_a_memory_limit_holds_in_a_fork(tmp_path):
+    source = """
+import os, time
+def grow(): held = b"x" * (300 << 20); time.sleep(600)
+def look(): return ["GRAMPUS_STOP" in os.environ, open("/proc/self/cgroup").read().count("grampus")]
+"""
+
+    async def story(house):
+        house.preload(["yaml"])
+        await house.run("nothing")  # It leaves a preforked process, which has no limits.
+        house.fields["limits"] = Limits(200 << 20)
+        in_fork = (await house.run("look"))[1]
+        ended, _ = await house.run("grow")
+        assert (ended.cause, await house.is_warm(ended.n)) == ("memory", True)
+        house.fields["limits"] = Limits(30 << 20)
+        ended, in_fresh_process = await house.run("look")
+        assert not await house.is_warm(ended.n)
+        assert in_fork == in_fresh_process
+
+    tell(tmp_path, source, story)
+
+
+@pytest.mark.parametrize("kind", ["pid-namespace", "subreaper"])
+def test_a_slot_that_has_seen_secrets_serves_no_other_workflow(tmp_path, kind):
+    async def story(house):
+        house.preload(["yaml"])
+        shims = []
+        for workflow in "aabc":
+            house.workflow = workflow
+            house.fields["secrets"] = None if workflow == "c" else LaunchSecrets({"secrets.s": "x"})
+            ended, _ = await house.run("nothing")
+            assert (ended.exit, await house.is_warm(ended.n)) == (0, True)
+            shims.append(await house.ground.slot_of(ended.n))
+        assert shims[0] == shims[1]
+        assert len(set(shims)) == 3
+
+    tell(tmp_path, "", story, kind=kind)
+
+
+def test_the_watcher_sees_all_that_preloaded_libraries_have_read(tmp_path):
+    settings, report = tmp_path / "settings", tmp_path / "observed.json"
+    settings.write_text("1")
+    library = f"""
+import ctypes, os
+ctypes.CDLL(None).access({bytes(tmp_path / "native")!r}, 0)
+os.system("test -e {tmp_path}/child")
+os.path.exists("seabornrc")
+VALUE = open({str(settings)!r}).read()
+"""
+
+    async def story(house):
+        install(house, "seaborn", library)
+        arguments = (
+            str(report),
+            str(house.bundle),
+            str(house.bundle),
+            [str(house.ground.folder / "attempts")],
+        )
+        command = house.process(0, "look", {}).argv
+        house.fields["argv"] = watcher.argv(*arguments, command)
+        seen = []
+        for is_fork in (False, True):
+            house.preload(["seaborn"] if is_fork else None, watcher=json.dumps(arguments))
+            assert (await house.run("look"))[1] == [is_fork, "1"]
+            observed = json.loads(report.read_text())
+            paths = {path for path in observed["paths"] if path.startswith(f"{tmp_path}/")}
+            seen.append(paths | set(observed["own_paths"]))
+        assert {f"{tmp_path}/native", f"{tmp_path}/child", str(settings), "/seabornrc"} < seen[0]
+        assert seen[0] <= seen[1]
+        settings.write_text("22")
+        assert (await house.run("look"))[1][1] == "22"
+
+    tell(tmp_path, f"import seaborn\n{FORKED}def look(): return [forked(), seaborn.VALUE]", story)

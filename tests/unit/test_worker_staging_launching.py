@@ -1,0 +1,116 @@
+"""Which fork servers an attempt may start from, and why not from others."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import msgspec
+import pytest
+
+from grampus.domain.run import Value
+from grampus.domain.workflow import Python, Shell, Task
+from grampus.protocol import Invocation
+from grampus.tasks.launch import LaunchSettings
+from grampus.tasks.startup.attempt_host import IMPORT_REPORT
+from grampus.tasks.startup.import_check import ImportReport
+from grampus.tasks.startup.libraries import FOLDER
+from grampus.worker.staging.environments.dependencies import Dependencies
+from grampus.worker.staging.launching import import_reports, steps
+from grampus.worker.staging.staged_attempt import StagedAttempt
+
+
+@pytest.fixture
+def build(tmp_path, monkeypatch):
+    monkeypatch.setattr(steps, "prepare_in_image", lambda build, settings, *_: build(settings))
+    reports = import_reports.ImportReports(tmp_path / "reports")
+
+    def build(source="import numpy", sent=None, warm=True, never_writes=True, **options):
+        (tmp_path / "m.py").write_text(source)
+        task = Task("t", options.pop("action", Python("m:f")), **options)
+        fields = {"inputs": {}, "params": b'{"a": "1"}', **(sent or {})}
+        invocation = Invocation(
+            run="r", workflow="w", version=1, task="t", attempt=1, fencing_token=1, tick=0,
+            spec=msgspec.json.encode(task), tz="UTC", bundle="b", secrets={"secrets.s": "hidden"},
+            **fields,
+        )  # fmt: skip
+        staged = StagedAttempt(1, invocation, "r/t.1", False, has_secrets=True)
+        staged.miss = Mock() if task.cache else None
+        staged.dependencies = Dependencies(image=Mock() if task.image else None)
+        staged.process = steps.LaunchSteps(
+            folder=tmp_path, settings=LaunchSettings({}, warm), transfer=Mock(path=str),
+            secret_folder=str, authority=None, checkpoints=Mock(), ports=Mock(), reports=reports,
+            spark=Mock(environment=lambda *_: {"SPARK_REMOTE": "sc://"} if task.spark else {}),
+            booked=Mock(complete=lambda process, *_: process), tracking=Mock(scratch_folder=str),
+            cache=Mock(watch=lambda stem, miss, process, *_: process),
+            history=Mock(never_writes=lambda *_: never_writes),
+        ).build(staged, "/work", str(tmp_path))  # fmt: skip
+        return staged
+
+    return build
+
+
+@pytest.mark.parametrize(
+    ("options", "method", "reason"),
+    [
+        ({"env": {"A": "{{ params.a }}"}}, "module", ""),
+        ({"action": Shell("true")}, "cold", ""),
+        ({"reuse": True}, "cold", ""),
+        ({"warm": False}, "cold", "warm = false"),
+        ({"image": "python:3"}, "cold", "an image"),
+        ({"python": "/bin/sh"}, "cold", "`python`"),
+        ({"mlflow": True}, "cold", "`mlflow`"),
+        ({"dynamic": "driver"}, "cold", "dynamic workflow"),
+        ({"nodes": 2, "sent": {"members": ("a:1", "b:1")}}, "cold", "several nodes"),
+        ({"stall": 1, "sent": {"gpus": ("GPU-1",)}}, "cold", "GPUs"),
+        ({"sent": {"endpoint": Mock(servers=[], spark_token="")}}, "cold", "service"),
+        ({"env": {"OMP_NUM_THREADS": "{{ 1 + 1 }}"}}, "cold", "OMP_NUM_THREADS"),
+        ({"env": {"A": "{{ secrets.s }}"}}, "libraries", "value of A"),
+        ({"env": {"GRAMPUS_A": "1"}}, "libraries", "GRAMPUS_*"),
+        ({"cache": True}, "libraries", "`cache`"),
+        ({"stall": 60_000}, "libraries", "`stall`"),
+        ({"cwd": "/usr"}, "libraries", "`cwd`"),
+        ({"spark": "s"}, "libraries", "Spark"),
+        ({"never_writes": False}, "libraries", "first run"),
+        ({"never_writes": False, "source": "import json"}, "cold", "first run"),
+    ],
+)
+def test_the_method_and_its_reason(build, options, method, reason):
+    staged = build(**options)
+    assert ("module" if staged.module else "libraries" if staged.libraries else "cold") == method
+    assert reason in staged.cold_reason
+    assert bool(reason) == bool(staged.cold_reason)
+    assert "hidden" not in str(staged.process.env)
+
+
+def test_forks_with_different_values_share_their_libraries(build):
+    env = {"DAY": "{{ params.a }}", "OMP_NUM_THREADS": "{{ params.a }}", "T": "{{ secrets.s }}"}
+    libraries = build(env=env, cwd="/usr").libraries
+    assert libraries.own_variables == ("DAY",)
+    assert libraries.changed == ("DAY", "T", FOLDER)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [Value("pickle", b".", None, 1), Value("json", b'"\\u0000"', None, 8),
+     Value("json", b'"%s"' % (b"x" * 20_000), None, 20_002)],
+    ids=["pickled", "null byte", "long"],
+)  # fmt: skip
+def test_the_runner_sets_what_a_process_cannot_start_with(build, value):
+    process = build(env={"A": "{{ tasks.a.output }}"}, sent={"inputs": {"a": value}}).process
+    assert process.unrendered == ("A",)
+    assert "A" not in process.env
+
+
+def test_code_before_a_library_is_checked_by_a_cold_attempt(build):
+    source = "import yaml\nconfigure()\nimport numpy"
+    first = build(source)
+    assert (first.libraries.imports, first.libraries.is_checked) == (("yaml", "numpy"), False)
+    report = Path(first.process.env[IMPORT_REPORT])
+    report.write_bytes(msgspec.json.encode(ImportReport(("A",), "", ("scipy",))))
+    second = build(source)
+    assert second.libraries.imports == ("yaml", "numpy", "scipy")
+    assert (second.libraries.is_checked, second.libraries.changed) == (True, ("A",))
+    assert IMPORT_REPORT in second.process.env
+    report.write_bytes(msgspec.json.encode(ImportReport((), "changes TZ")))
+    third = build(source)
+    assert (third.libraries.imports, third.libraries.is_checked) == (("yaml",), True)
+    assert third.cold_reason == "its module changes TZ before it imports a library"
