@@ -40,8 +40,22 @@ STEPS = {
     "weekly": "df.resample('W').sum()",
     "report": "round(float(df.sum().sum()), 3)",
 }
+SECRET = "env={'TOKEN': '{{ secrets.token }}'}"
+LIMIT = "resources={'memory': '1G'}"
+DOTENV = """
+from dotenv import load_dotenv
+from loguru import logger
+load_dotenv('settings.env')
+import pandas as pd
+"""
 CASES: dict[str, dict[str, str]] = {
     "first run": {},
+    "a secret in env": {"options": f"({SECRET})"},
+    "a memory limit": {"options": f"({LIMIT})"},
+    "a secret and a memory limit": {"options": f"({SECRET}, {LIMIT})"},
+    "load_dotenv() and loguru": {"imports": DOTENV},
+    "DuckDB and Polars": {"imports": "import duckdb\nimport polars\nimport pandas as pd"},
+    "cache=True, on a miss": {"options": "(cache=True)"},
     "reads the clock on import": {"top": "import time\nSTARTED = time.time()"},
     "writes into its folder": {"before": "pd.Series([1]).to_csv('scratch.csv')"},
     "imports inside each task": {"imports": "", "before": "import pandas as pd"},
@@ -80,12 +94,14 @@ def build_environment(client: Client, options: str) -> None:
 
 def measure(client: Client, case: dict[str, str]) -> tuple[float, float]:
     """Returns the seconds of the run and of the script."""
-    if "options" in case:
+    client.secrets.put("token", "a-secret-for-the-benchmark")
+    if "requires" in case.get("options", ""):
         build_environment(client, case["options"])
     with tempfile.TemporaryDirectory() as folder:
         flow, script = Path(folder, "nightly.py"), Path(folder, "script.py")
         flow.write_text(source(True, **case))
         script.write_text(source(False, **case))
+        Path(folder, "settings.env").write_text("WAREHOUSE=prod\n")
         client.apply(flow)
         began = time.perf_counter()
         printed = subprocess.check_output([sys.executable, script], cwd=folder)
