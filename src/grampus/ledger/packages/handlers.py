@@ -66,7 +66,7 @@ def refresh_packages(tx: RunTransaction, command: RefreshPackages) -> bool | Ref
 
 
 def delete_with_runs(handler: Handler, tx: RunTransaction, command: DeleteRun | Retain) -> object:
-    if tx.db.one("SELECT 1 FROM package_resolution LIMIT 1") is None:
+    if tx.db.value("SELECT min(digest) FROM package_set") is None:
         return handler(tx, command)
     runs = [command.run] if isinstance(command, DeleteRun) else old_runs(tx, command)
     workflows = {row.workflow for run in runs if (row := read_run(tx, run))}
