@@ -7,6 +7,8 @@ from the entries of `required_version.NEW_FEATURES`, so this module contains no 
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 
 from grampus.domain import workflow
@@ -40,8 +42,8 @@ def _trace_of(feature: Feature) -> str | None:
 
 #: Texts of which every task with a reported feature contains one. Most tasks contain none, and this
 #: search is much faster than checking each feature.
-_TRACES = tuple(
-    dict.fromkeys(found.encode() for new in _STATED_FEATURES if (found := _trace_of(new)))
+_TRACES = re.compile(
+    "|".join(re.escape(found) for new in _STATED_FEATURES if (found := _trace_of(new))).encode()
 )
 
 
@@ -69,6 +71,6 @@ def needed_definitions(task: Task, may_miss: bool = False) -> int:
         if len(used.needed) < len(used.tasks) or not otherwise_named(task).isdisjoint(used.tasks):
             least = _MISSING_OUTPUTS_VERSION
     written = msgspec.json.encode(given)
-    if not any(trace in written for trace in _TRACES):
+    if not _TRACES.search(written):
         return least
     return max(least, newest_used(_STATED_FEATURES, Workflow("", (given,))))

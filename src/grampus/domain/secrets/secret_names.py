@@ -9,12 +9,14 @@ from grampus.domain.graph import Templated, templated_fields
 from grampus.domain.secrets.secret import SecretNames
 from grampus.domain.templates.references import SECRET_ROOTS, ReferenceSets, TemplateError
 from grampus.domain.templates.template import may_contain, references_in
-from grampus.domain.workflow import Http, Notebook, Python, Task
+from grampus.domain.workflow import Http, Notebook, Python, Sql, Task
 
 
 def secret_names(task: Task) -> SecretNames:
     """Returns the secrets and fields of connections that `task` uses. Invalid templates are
     ignored."""
+    if not (task.env or task.secrets or task.connections or isinstance(task.action, Http | Sql)):
+        return SecretNames()  # It has no field for which `may_have_secrets` holds.
     found = ReferenceSets()
     for part in templated_fields(task):
         if may_have_secrets(part) and any(may_contain(part.value, root) for root in SECRET_ROOTS):

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from weakref import WeakValueDictionary
 
 from grampus.domain.graph import references_of
 from grampus.domain.secrets.secret_names import secret_names
 from grampus.domain.worker_task import needed_definitions
 from grampus.domain.workflow import Workflow, read_workflow
+from grampus.ids import content_hash
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
 _GRAPHS = 256
+#: The graphs that any cache of this process holds, by the hash of their content and their version.
+#: So the ledger, the scheduler and the API decode a version and analyze its tasks only once.
+_shared: WeakValueDictionary[tuple[str, int], Graph] = WeakValueDictionary()
 
 
 class GraphCache:
@@ -31,13 +36,7 @@ class GraphCache:
             )
             if content is None:
                 return None
-            graph = self._known[key] = Graph(
-                read_workflow(content),
-                secret_names,
-                needed_definitions,
-                version,
-                lambda task: references_of(task).outputs,
-            )
+            graph = self._known[key] = _decode(content, version)
             if len(self._known) > _GRAPHS:
                 self._known.popitem(last=False)
         return graph
@@ -53,6 +52,20 @@ class GraphCache:
 
     def clear(self) -> None:
         self._known.clear()
+
+
+def _decode(content: bytes, version: int) -> Graph:
+    key = content_hash(content), version
+    graph = _shared.get(key)
+    if graph is None:
+        graph = _shared[key] = Graph(
+            read_workflow(content),
+            secret_names,
+            needed_definitions,
+            version,
+            lambda task: references_of(task).outputs,
+        )
+    return graph
 
 
 def make_graph(workflow: Workflow) -> Graph:
