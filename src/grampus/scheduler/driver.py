@@ -51,9 +51,9 @@ from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse
 from grampus.scheduler.state_loader import StateLoader
 from grampus.scheduler.trusted_clock import TrustedClock
-from grampus.scheduler.wake_signal import WakeSignal
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.connections import WorkerConnections
+from grampus.system.deadline_timer import DeadlineTimer
 
 log = logging.getLogger("grampus.master")
 
@@ -81,7 +81,8 @@ class SchedulerDriver:
         self._workers = workers
         self._clock = clock
         self._inbox: list[SchedulerInput] = []
-        self._wake = WakeSignal()
+        self._wake = asyncio.Event()
+        self._timer = DeadlineTimer(self._wake.set)
         #: None before `begin`. Other components may read it for explanations, but not change it.
         self.scheduler: Scheduler | None = None
 
@@ -138,7 +139,8 @@ class SchedulerDriver:
                 raise LeadershipLost("another leadership has begun")
             await self._propose(decisions)
             if not self._inbox:
-                await self._sleep(decisions.wake_at)
+                self._set_timer(decisions.wake_at)
+                await self._wake.wait()
 
     async def _load_state(self) -> StateLoaded:
         """Reads the state on a thread. Waits for the thread even if it is cancelled, so that the
@@ -240,10 +242,7 @@ class SchedulerDriver:
         for start in range(0, len(deleted), MAX_COMMANDS_PER_PROPOSAL):
             self._workers.send_all(Forget(deleted[start : start + MAX_COMMANDS_PER_PROPOSAL]))
 
-    async def _sleep(self, wake_at: int | None) -> None:
-        if wake_at is None:
-            await self._wake.wait()
-            return
-        delay = max(0, wake_at - self._clock.now()) / 1000
+    def _set_timer(self, wake_at: int | None) -> None:
         # The wall clock may jump, so the time is checked at least once a second.
-        await self._wake.wait_at_most(min(delay, 1.0))
+        delay = None if wake_at is None else min(max(0, wake_at - self._clock.now()) / 1000, 1.0)
+        self._timer.set(delay)

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from grampus.clock import Clock
 from grampus.protocol import Health, Message, Reports, Synced
+from grampus.system.deadline_timer import DeadlineTimer
 from grampus.worker.core.instructions import (
     CheckEndpoint,
     Drop,
@@ -66,8 +67,7 @@ class InstructionExecutor:
         self._clock = clock
         self._send = send
         self._reregister = reregister
-        self._on_timer = on_timer
-        self._timer: asyncio.TimerHandle | None = None
+        self._timer = DeadlineTimer(on_timer)
 
     def execute(self, instruction: Instruction, core: WorkerCore) -> None:
         """Executes an instruction of `core`. Raises StorageFailed if the journal cannot be
@@ -77,6 +77,8 @@ class InstructionExecutor:
                 self._journal.write(entries)
                 if self._journal.needs_rewrite:
                     self._journal.rewrite(core.journal_state())
+            case SetTimer(after):
+                self._timer.set(None if after is None else after / 1000)
             case Prepare(n, invocation):
                 self._staged.prepare(core.attempts.live[n].record, invocation)
             case LaunchAttempt(n):
@@ -87,12 +89,14 @@ class InstructionExecutor:
                 if isinstance(message, Health) and self._relay.is_missing:
                     return  # All changes are sent again when it has an address.
                 self._send(self._complete(message))
-            case ReadResult(n, ended):
-                self._staged.read(n, ended)
             case Drop(n):
                 self._staged.drop(n)
                 self._health_checks.cancel(n)
                 self._relay.remove(n)
+            case ReleaseEnds(numbers):
+                self._supervisor.send(EndsRecorded(list(numbers)))
+            case ReadResult(n, ended):
+                self._staged.read(n, ended)
             case EndAttempt(n, after, notice):
                 if attempt := core.attempts.live.get(n):
                     log.info("ending %s: %s", attempt.name, attempt.end_reason)
@@ -102,13 +106,9 @@ class InstructionExecutor:
                 self._relay.add(n, endpoint)
             case RecallAttempt(n):
                 self._supervisor.send(Recall(n))
-            case ReleaseEnds(numbers):
-                self._supervisor.send(EndsRecorded(list(numbers)))
             case ReplaceWarden():
                 self._supervisor.shut_down_warden()
                 self._reregister("the warden is replaced")
-            case SetTimer(after):
-                self._set_timer(after)
             case LogLine(level, text):
                 log.log(logging.WARNING if level == "warning" else logging.INFO, "%s", text)
 
@@ -124,12 +124,6 @@ class InstructionExecutor:
         else:
             warden.send(request)
 
-    def _set_timer(self, after: int | None) -> None:
-        self.close()
-        if after is not None:
-            loop = asyncio.get_running_loop()
-            self._timer = loop.call_later(after / 1000, self._on_timer)
-
     def _complete(self, message: Reports | Synced | Health) -> Reports | Synced | Health:
         """Returns the message with the fields that the core does not know: the time, or the address
         of the relay."""
@@ -141,6 +135,4 @@ class InstructionExecutor:
 
     def close(self) -> None:
         """Cancels the timer."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        self._timer.close()
