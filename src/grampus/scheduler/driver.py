@@ -16,6 +16,7 @@ from collections.abc import Iterable, Sequence
 
 from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
 from grampus.errors import GrampusError, NoQuorum
+from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
 from grampus.ledger.runs.events import (
@@ -95,9 +96,17 @@ class SchedulerDriver:
         found = [fact for fact in events if isinstance(fact, Event)]
         if found:
             self.add_inputs(found)  # type: ignore[arg-type]
-            if any(isinstance(fact, VaultChanged) for fact in found):
-                self._assignments.forget_secrets()
-                self._check_secrets()
+
+    def forget_outdated(self, events: Sequence[object]) -> None:
+        """Drops what these events make outdated. Routine events never do that."""
+        for event in events:
+            if isinstance(event, AccessChanged):
+                self._assignments.forget_users()
+            elif isinstance(event, Event):
+                self._state_loader.forget_run(event.run)
+        if any(isinstance(event, VaultChanged) for event in events):
+            self._assignments.forget_secrets()
+            self._check_secrets()
 
     def _check_secrets(self) -> None:
         """Lets tasks with secrets wait while this server cannot decrypt them."""
@@ -109,6 +118,7 @@ class SchedulerDriver:
 
     async def begin(self, epoch: int) -> None:
         """Reads the state from the ledger, which has applied BeginLeadership by now."""
+        self._state_loader.forget_runs()
         # The queue may contain events that are included in this state. The scheduler skips them.
         loaded = await self._load_state()
         self._inbox.insert(0, loaded)
@@ -137,7 +147,8 @@ class SchedulerDriver:
             self._on_events(inputs)
             if decisions.leadership_lost:
                 raise LeadershipLost("another leadership has begun")
-            await self._propose(decisions)
+            if decisions.commands or decisions.runs_to_reload:
+                await self._propose(decisions)
             if not self._inbox:
                 self._set_timer(decisions.wake_at)
                 await self._wake.wait()
@@ -179,11 +190,9 @@ class SchedulerDriver:
                 CommandRefused(start, Refusal("no-quorum", str(error))) for start in starts
             )
             raise
-        self.add_inputs(
-            CommandRefused(start, answer)
-            for start, answer in zip(starts, answers[len(reports) :], strict=True)
-            if isinstance(answer, Refusal)
-        )
+        for start, answer in zip(starts, answers[len(reports) :], strict=True):
+            if isinstance(answer, Refusal):
+                self.add_inputs([CommandRefused(start, answer)])
         for answer in answers[: len(reports)]:
             if isinstance(answer, Refusal) and answer.code in RETRYABLE_CODES:
                 raise NoQuorum(answer.reason)

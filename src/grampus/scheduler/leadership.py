@@ -28,6 +28,7 @@ from grampus.scheduler.core.inputs import SchedulerInput
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.driver import SchedulerDriver
 from grampus.scheduler.proposing import LeadershipLost
+from grampus.scheduler.routine_events import without_routine
 from grampus.scheduler.shared_barrier import SharedBarrier
 
 log = logging.getLogger("grampus.master")
@@ -44,7 +45,8 @@ class LeaderService(Protocol):
     """Service that runs beside the scheduler. Each leadership creates its own services."""
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        """Handles the events of a committed log entry. It may be called before `run`."""
+        """Handles the events of a committed log entry, as far as `without_routine` leaves any.
+        It may be called before `run`."""
 
     async def run(self, epoch: int) -> None:
         """Runs until it is cancelled or stopped. May raise LeadershipLost."""
@@ -242,5 +244,7 @@ class Leadership:
         """Passes the events of committed entries to the scheduler and its services."""
         if self._driver is not None:
             self._driver.on_commit(index, events)
-            for service in self._services:
-                service.on_commit(index, events)
+            if notable := without_routine(events):
+                self._driver.forget_outdated(notable)
+                for service in self._services:
+                    service.on_commit(index, notable)

@@ -4,6 +4,7 @@ tasks of one run after a refusal."""
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -48,10 +49,23 @@ _CANCELLED = f"""
 #: If more tasks than this follow a task, they are not started early (`core.early_starts`): the time
 #: of one more commit hardly matters for so many.
 MAX_NEXT_TASKS = 16
+#: How many tasks of a chain are read at once.
+_READ_AHEAD = 16
 #: The first apply version in which workers have endpoints.
 ENDPOINT_VERSION = 3
 #: The first apply version in which tasks clean up, and in which there are pools.
 FLOW_VERSION = 5
+
+
+class _ReadAhead(NamedTuple):
+    """What `load_next` knows of a running run. A commit empties the page cache of every reader, so
+    one query for many tasks costs much less than one for each. If this is outdated, the ledger
+    refuses the start."""
+
+    graph: Graph
+    priority: int
+    #: The next attempts of some tasks that wait for one last upstream task, by index.
+    attempts: dict[int, int]
 
 
 class StateLoader:
@@ -62,6 +76,7 @@ class StateLoader:
         self._db = db
         self._graphs = graphs
         self.owners = OwnerLoader(db)
+        self._ahead: dict[str, _ReadAhead] = {}
 
     def load_state(self) -> StateLoaded:
         """Reads everything in one transaction."""
@@ -125,19 +140,18 @@ class StateLoader:
         return tuple(self._db.query("SELECT name, places FROM pool ORDER BY name"))
 
     def load_run(self, run: str) -> RunLoaded:
+        self.forget_run(run)
         return RunLoaded(run, self._ready(" AND r.id = ? ORDER BY t.idx", run))
 
     def load_next(self, run: str, index: int, now: int) -> tuple[ReadyTask, ...]:
         """Returns the tasks of a running run that wait only for the task `index`, as due `now`.
         Returns none if more than `MAX_NEXT_TASKS` tasks follow it."""
-        row = self._db.one(
-            "SELECT workflow, version, priority FROM run WHERE id = ? AND state = 'RUNNING'", (run,)
-        )
-        graph = None if row is None else self._graphs.get(self._db, row[0], row[1])
-        if graph is None:
+        ahead = self._ahead.get(run) or self._read_run(run)
+        if ahead is None:
             return ()
+        graph, priority, attempts = ahead
         if index >= FIRST_ELEMENT:
-            return self._next_element(graph, run, index, now, row[2])
+            return self._next_element(graph, run, index, now, priority)
         if len(graph.downstream[index]) > MAX_NEXT_TASKS:
             return ()
         found = []
@@ -145,16 +159,36 @@ class StateLoader:
             step = graph.tasks[down].airflow
             if down in graph.decided or graph.tasks[down].failed or (step and step.empty):
                 continue
-            attempt = self._db.one(
-                "SELECT attempt + 1 FROM task_run WHERE run = ? AND idx = ? AND waits = 1"
-                " AND state = 'WAITING'",
-                (run, down),
-            )
-            if attempt is not None:
-                found.append(
-                    _ready_task(self._db, graph, run, down, attempt[0], now, False, row[2])
+            if down not in attempts:
+                is_chained = len(graph.upstream[down]) == 1 and not graph.is_ruled
+                attempts.update(
+                    self._db.query(
+                        "SELECT idx, attempt + 1 FROM task_run WHERE run = ? AND idx >= ?"
+                        " AND idx < ? AND waits = 1 AND state = 'WAITING'",
+                        (run, down, down + (_READ_AHEAD if is_chained else 1)),
+                    )
                 )
+            if attempt := attempts.pop(down, None):
+                found.append(_ready_task(self._db, graph, run, down, attempt, now, False, priority))
         return tuple(found)
+
+    def _read_run(self, run: str) -> _ReadAhead | None:
+        row = self._db.one(
+            "SELECT workflow, version, priority FROM run WHERE id = ? AND state = 'RUNNING'", (run,)
+        )
+        graph = None if row is None else self._graphs.get(self._db, row[0], row[1])
+        if graph is None:
+            return None
+        ahead = self._ahead[run] = _ReadAhead(graph, row[2], {})
+        return ahead
+
+    def forget_run(self, run: str) -> None:
+        """Call it after each event of a run that isn't routine, which includes its end."""
+        self._ahead.pop(run, None)
+
+    def forget_runs(self) -> None:
+        """Call it when a leadership begins, because the events before it were missed."""
+        self._ahead.clear()
 
     def load_decided(self, decisions: Iterable[Decision], now: int) -> tuple[ReadyTask, ...]:
         """Returns the tasks that these decisions make ready."""

@@ -137,6 +137,8 @@ class AssignmentBuilder:
         self._new_blobs: dict[str, bytes] = {}
         self._contexts = contexts
         self._vault = vault
+        #: None if it has to be read again.
+        self._has_users: bool | None = None
         self._runs: OrderedDict[str, RunContext] = OrderedDict()
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
@@ -206,7 +208,9 @@ class AssignmentBuilder:
             files, refusal = {}, f"it would get the files of more than {MAX_ARCHIVES:,} elements"
         api = None
         if isinstance(task.action, Shell | Python | Notebook):
-            api = self._contexts.make_access(order.run, order.token, has_users(self._queries))
+            if self._has_users is None:
+                self._has_users = has_users(self._queries)
+            api = self._contexts.make_access(order.run, order.token, self._has_users)
         read_results, read_files = self._readers(run)
         assign = Assign(
             order.session,
@@ -277,6 +281,10 @@ class AssignmentBuilder:
     def has_locked_secrets(self) -> bool:
         """Returns True if there are secrets that this server cannot decrypt."""
         return self._vault is not None and self._vault.is_locked()
+
+    def forget_users(self) -> None:
+        """Call it after each change of users or roles."""
+        self._has_users = None
 
     def forget_secrets(self) -> None:
         """Call it after each change of the vault, before the next assignment is built."""
