@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import base64
 import hmac
+from functools import lru_cache
 
 #: Prefixes of the credential of an attempt. The second tells a client in the attempt that there are
 #: users, so it should use this credential for everything. Servers make no difference.
@@ -35,7 +36,15 @@ def attempt_secret(key: bytes, run: str, fencing_token: int) -> str:
     # A fencing token is the revision at which its attempt began.
     while 0 <= fencing_token < int.from_bytes(key[_KEY_BYTES : _KEY_BYTES + _REVISION_BYTES]):
         key = key[_KEY_BYTES + _REVISION_BYTES :]
-    return _text(hmac.digest(key[:_KEY_BYTES], f"attempt {run} {fencing_token}".encode(), "sha256"))
+    signature = _keyed_hmac(key[:_KEY_BYTES]).copy()
+    signature.update(f"attempt {run} {fencing_token}".encode())
+    return _text(signature.digest())
+
+
+@lru_cache(maxsize=4)
+def _keyed_hmac(key: bytes) -> hmac.HMAC:
+    """Copying this is cheaper than `hmac.digest`, for which OpenSSL looks up its algorithms."""
+    return hmac.new(key, digestmod="sha256")
 
 
 def service_token(key: bytes, service: str, number: int) -> str:

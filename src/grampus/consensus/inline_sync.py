@@ -30,7 +30,8 @@ class InlineSync:
         self._limit = limit
         # Begins above the limit, so that the first syncs use the thread.
         self._average = 2 * MAX_AVERAGE * limit
-        self._latest: deque[float] = deque(maxlen=LATEST)
+        #: Whether each of them was fast.
+        self._latest: deque[bool] = deque(maxlen=LATEST)
         self._fast = False
 
     @property
@@ -41,8 +42,7 @@ class InlineSync:
     def on_sync(self, seconds: float) -> None:
         """Counts the duration of a sync, without the time to reach a thread."""
         self._average += (seconds - self._average) / AVERAGE_OVER
-        self._latest.append(seconds)
+        self._latest.append(seconds < self._limit)
         self._fast = (
-            self._average < MAX_AVERAGE * self._limit
-            and sum(duration < self._limit for duration in self._latest) >= MIN_FAST
+            self._average < MAX_AVERAGE * self._limit and self._latest.count(True) >= MIN_FAST
         )

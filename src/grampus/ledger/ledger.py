@@ -175,11 +175,10 @@ class Ledger:
                                    f" apply version {version}"))  # fmt: skip
             tx.store_events()
             space.store()
-            self._db.execute(
-                "UPDATE meta SET value = CASE key WHEN 'applied_index' THEN ?"
-                " WHEN 'applied_term' THEN ? ELSE ? END"
-                " WHERE key IN ('applied_index', 'applied_term', 'revision')",
-                (index, term, batch.revision),
+            # With `key IN (...)`, SQLite would build a temporary table for each entry.
+            self._db.executemany(
+                "UPDATE meta SET value = ? WHERE key = ?",
+                ((index, "applied_index"), (term, "applied_term"), (batch.revision, "revision")),
             )
         self._applied = index
         self._revision = batch.revision

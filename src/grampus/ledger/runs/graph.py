@@ -170,7 +170,7 @@ class Graph:
     def task(self, index: int) -> Task:
         """Returns the task with this index. The index of an element of a `map` gives the task of
         the `map`."""
-        return self.tasks[task_index(index)]
+        return self.tasks[index if index < FIRST_ELEMENT else task_index(index)]
 
     def needs_of(self, index: int) -> Needs | None:
         """Returns what a booked task, or an element or member of it, needs; None for others."""
@@ -178,7 +178,7 @@ class Graph:
 
     def is_looking(self, index: int) -> bool:
         """Returns True if a task, or an element of a `map`, checks a condition repeatedly."""
-        return task_index(index) in self.looking
+        return task_index(index) in self.looking if self.looking else False
 
     def is_member(self, index: int) -> bool:
         """Returns True for the members of a gang, except member 0, which has the task's index."""
@@ -198,6 +198,8 @@ class Graph:
 
     def label(self, index: int) -> str:
         """Returns the name of a task, or of an element such as `load.17`."""
+        if index < FIRST_ELEMENT:
+            return self.tasks[index].name
         return element_name(self.task(index).name, index)
 
     def find(self, name: str) -> int | None:

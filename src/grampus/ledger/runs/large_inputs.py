@@ -17,10 +17,10 @@ _ELEMENT_SIZE = (
 def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     """Like `Graph.definitions_of`, but also considers the task's inputs in this run."""
     needed = graph.definitions_of(index)
-    if needed < LARGE_VALUE_VERSION and any(
-        _is_large(db, run, up) for up in graph.inputs_of(index)
-    ):
-        return LARGE_VALUE_VERSION
+    if needed < LARGE_VALUE_VERSION:
+        for up in graph.inputs_of(index):
+            if _is_large(db, run, up):
+                return LARGE_VALUE_VERSION
     return needed
 
 

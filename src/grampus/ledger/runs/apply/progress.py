@@ -143,10 +143,11 @@ def release_downstream(tx: RunTransaction, at: int, row: RunRow, graph: Graph, i
     """Updates the tasks downstream of `index`, which has succeeded. A task that waits for no other
     upstream task becomes READY."""
     for down in graph.downstream[index]:
+        # RETURNING takes longer than a second statement, because it needs a temporary table.
+        key = row.id, down
+        tx.db.execute("UPDATE task_run SET waits = waits - 1 WHERE run = ? AND idx = ?", key)
         waits, state, attempt = tx.db.one(
-            "UPDATE task_run SET waits = waits - 1 WHERE run = ? AND idx = ?"
-            " RETURNING waits, state, attempt",
-            (row.id, down),
+            "SELECT waits, state, attempt FROM task_run WHERE run = ? AND idx = ?", key
         )
         if waits == 0 and state == TaskState.WAITING and row.state in _ACTIVE:
             make_ready(tx, at, row, graph, down, TaskState.WAITING, attempt=attempt + 1, due=at)
