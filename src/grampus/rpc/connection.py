@@ -157,14 +157,17 @@ class Connection(asyncio.Protocol, Generic[M]):
         """Received bytes that do not form a whole frame yet."""
         return self._reader.pending
 
-    def send(self, message: M) -> None:
+    def send(self, message: M, *, at_once: bool = False) -> None:
         """Sends a one-way message, without any guarantee. Does nothing on a closed connection: the
-        handler learns of the end by `on_closed`.
+        handler learns of the end by `on_closed`. `at_once` saves a turn of the event loop if no
+        other message will follow in this one.
 
         Closes the connection when the other side reads too slowly (`Limits.max_unsent_bytes`).
         Raises ProtocolError when the message is longer than a frame may be.
         """
-        self._put(self._payload(OneWay(0, message)))
+        payload = self._payload(OneWay(0, message))
+        if self._reason is None:
+            self._send_buffer.put(payload, at_once)
 
     def flush(self) -> None:
         """Writes queued messages immediately instead of at the end of the event loop's iteration.

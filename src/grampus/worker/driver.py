@@ -24,7 +24,7 @@ from grampus.clock import SystemClock
 from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VARIABLE
 from grampus.errors import GrampusError, Refused
 from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
-from grampus.protocol import Message, ReadLog
+from grampus.protocol import Message, ReadLog, Reports
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.system.side_work import keep_running
@@ -568,7 +568,9 @@ class Worker:
     def _send(self, message: Message) -> None:
         """Sends a message, which is lost if no server is connected."""
         if self._link is not None:
-            self._link.send(message)
+            # Without live attempts, no further report can follow.
+            at_once = isinstance(message, Reports) and not self._core.attempts.live
+            self._link.send(message, at_once=at_once)
 
     def _on_log_without_launch(self, n: int, stem: str, stderr: int) -> None:
         ended = warden_messages.Ended(n, self._clock.now(), "spawn", None, "", 0, stderr, False)

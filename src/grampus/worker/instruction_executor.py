@@ -84,7 +84,7 @@ class InstructionExecutor:
             case LaunchAttempt(n):
                 request = self._staged.launch(n)
                 if request is not None:
-                    self._supervisor.send(request)
+                    self._supervisor.send(request, at_once=len(core.attempts.live) == 1)
             case Send(message):
                 if isinstance(message, Health) and self._relay.is_missing:
                     return  # All changes are sent again when it has an address.

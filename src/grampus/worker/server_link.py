@@ -313,7 +313,7 @@ class ServerLink:
         """Keeps a bulk connection open to the server of the registration, until cancelled."""
         await self._bulk.run()
 
-    def send(self, message: Message) -> None:
+    def send(self, message: Message, *, at_once: bool = False) -> None:
         """Sends over the control connection. The message is lost if there is none."""
         if self._control is None:
             return
@@ -321,7 +321,7 @@ class ServerLink:
             if self._can_wait(message):
                 return
             self._sent_load = message, self._ticks()
-        self._control.send(message)
+        self._control.send(message, at_once=at_once)
 
     def _can_wait(self, load: Load) -> bool:
         """Returns True if a large cluster got this load lately, apart from CPU and memory. Without

@@ -24,10 +24,12 @@ import msgspec
 from grampus.errors import GrampusError, ProtocolError
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.core_dumps import CORE_DUMPS
+from grampus.system.deadline_timer import DeadlineTimer
 from grampus.system.syscalls import pidfd_open, pidfd_send_signal
 from grampus.worker.process.channel import FRAME_LIMIT
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import (
+    EndsRecorded,
     KnownAttempt,
     Ready,
     Shutdown,
@@ -41,6 +43,8 @@ MAX_LOG_BYTES = 1 << 20
 LOG = "warden.log"
 #: How long the warden may take to exit beyond the grace period of its attempts.
 _STOP_MARGIN_S = 5.0
+#: How long `EndsRecorded` waits for another request.
+_RECORDED_DELAY_S = 0.05
 #: How long a running warden may take to respond. After that it is ended.
 _ATTACH_TIMEOUT_S = 5.0
 
@@ -67,6 +71,8 @@ class WardenClient(asyncio.Protocol):
         self._decode = msgspec.msgpack.Decoder(WardenNotice).decode
         self._encode = msgspec.msgpack.Encoder().encode
         self._outgoing: list[bytes] = []
+        self._is_flush_due = False
+        self._late_flush = DeadlineTimer(self._flush)
         #: Notices that arrived before `start` or `attach` returned; None after that.
         self._early: list[WardenNotice] | None = []
         self._first: asyncio.Future[Ready] = self._loop.create_future()
@@ -197,14 +203,21 @@ class WardenClient(asyncio.Protocol):
         """Makes the warden kill its attempts and exit. After that, `on_gone` is called."""
         self.send(Shutdown(0))
 
-    def send(self, request: WardenRequest) -> None:
-        """Sends at the end of this iteration of the event loop. Does nothing if the warden is
-        gone."""
+    def send(self, request: WardenRequest, *, at_once: bool = False) -> None:
+        """Sends at the end of this iteration of the event loop, unless `at_once` is set. Does
+        nothing if the warden is gone."""
         if self.closed.is_set():
             return
-        if not self._outgoing:
-            self._loop.call_soon(self._flush)
         self._outgoing.append(frame(self._encode(request)))
+        if at_once:
+            self._flush()
+        elif isinstance(request, EndsRecorded):
+            # It only frees memory, so it goes with the next request instead of waking the warden.
+            if len(self._outgoing) == 1:
+                self._late_flush.set(_RECORDED_DELAY_S)
+        elif not self._is_flush_due:
+            self._is_flush_due = True
+            self._loop.call_soon(self._flush)
 
     async def stop(self, grace: int) -> None:
         """Ends all attempts, each within `grace` ms, and then the warden. Notices arrive until it
@@ -285,6 +298,7 @@ class WardenClient(asyncio.Protocol):
         return self._process.is_gone()
 
     def _flush(self) -> None:
+        self._is_flush_due = False
         if self._transport is not None and self._outgoing:
             self._transport.write(b"".join(self._outgoing))
         self._outgoing.clear()

@@ -149,10 +149,10 @@ class WardenSupervisor:
                 await asyncio.sleep(START_RETRY_DELAYS_S[min(tries, len(START_RETRY_DELAYS_S) - 1)])
                 tries += 1
 
-    def send(self, request: WardenRequest) -> None:
+    def send(self, request: WardenRequest, *, at_once: bool = False) -> None:
         """Sends a request to the warden. Does nothing if none is running."""
         if self.warden is not None:
-            self.warden.send(request)
+            self.warden.send(request, at_once=at_once)
 
     def shut_down_warden(self) -> None:
         """Ends the warden, because it has used the numbers of the next session. `run` then starts

@@ -45,15 +45,15 @@ class SendBuffer:
         self._transport = transport
         transport.set_write_buffer_limits(high=self._drain_bytes)
 
-    def put(self, payload: bytes) -> None:
+    def put(self, payload: bytes, at_once: bool = False) -> None:
         """Queues a payload as a frame. Does nothing without a transport."""
         if self._transport is None:
             return
-        if not self._frames:
+        if not (self._frames or at_once):
             self._loop.call_soon(self.flush)
         self._frames.append(frame(payload))
         self._queued_bytes += len(payload)
-        if self._queued_bytes >= _FLUSH_BYTES:
+        if at_once or self._queued_bytes >= _FLUSH_BYTES:
             self.flush()
 
     def flush(self) -> None:

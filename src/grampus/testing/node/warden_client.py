@@ -90,7 +90,7 @@ class SimWardenClient:
 
     # -- to the warden ----------------------------------------------------------------------------
 
-    def send(self, request: warden_messages.WardenRequest) -> None:
+    def send(self, request: warden_messages.WardenRequest, *, at_once: bool = False) -> None:
         if self.loop.alive and not self.closed.is_set():
             self._call_warden(lambda: self.warden.on_request(self, request))
 

@@ -133,12 +133,12 @@ class NoisyLink(ServerLink):
 
     simulated_world: ClassVar[World]
 
-    def send(self, message: Message) -> None:
+    def send(self, message: Message, *, at_once: bool = False) -> None:
         connection = self._control
         loop = current()
 
         def send() -> None:
             if connection is not None:
-                connection.send(message)
+                connection.send(message, at_once=at_once)
 
         send_with_faults(self.simulated_world, loop.call_later, send)
