@@ -80,7 +80,9 @@ class RunCounts:
 
     def _on_attempt(self, event: AttemptFinished) -> None:
         if event.session in self._sessions or len(self._sessions) < MAX_SESSIONS:
-            self._sessions.setdefault(event.session, Counter())[event.state] += 1
+            if event.session not in self._sessions:
+                self._sessions[event.session] = Counter()
+            self._sessions[event.session][event.state] += 1
         else:
             self.attempts[OTHER, event.state] += 1
 

@@ -185,7 +185,7 @@ def otherwise_named(task: Task) -> frozenset[str]:
     """Returns the upstream tasks that `task` names in another field than `after`. A template that
     mentions their outputs adds no plain edge."""
     groups = (*task.either, *task.failed, *task.ended, (task.cleanup,) if task.cleanup else ())
-    return frozenset(name for group in groups for name in group)
+    return frozenset().union(*groups)
 
 
 def upstream_of(task: Task, place: Mapping[str, int]) -> tuple[str, ...]:

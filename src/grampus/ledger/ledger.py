@@ -338,8 +338,10 @@ class Ledger:
         and reports of attempts, small changes of keys, and submits of workflows that are known to
         be small. Can be called on any thread."""
         budget = MAX_LIGHT_COMMANDS * SMALL_CHANGES_PER_COMMAND
-        for data in map(without_actor, commands):
-            if is_submit_command(data):
+        for given in commands:
+            if is_attempt_command(given):
+                budget -= SMALL_CHANGES_PER_COMMAND
+            elif is_submit_command(data := without_actor(given)):
                 command = self._decoder.decode(data)
                 assert isinstance(command, SubmitRun)
                 graph = self._graphs.peek(command.workflow, command.version)

@@ -88,6 +88,8 @@ class Proposer:
         Raises OutcomeUnknown when the commands may have been applied."""
         encoded = [_ENCODER.encode(command) for command in commands]
         for command, data in zip(commands, encoded, strict=True):
+            if len(data) <= COMMAND_LIMIT:
+                continue
             may_be_event = isinstance(command, DeliverEvent | AfterAlert)
             limit = EVENT_COMMAND_LIMIT if may_be_event else COMMAND_LIMIT
             if len(data) > limit:

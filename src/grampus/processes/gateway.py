@@ -82,7 +82,7 @@ class ServerGateway:
         """Wakes the gateway if events change endpoints. This runs for every commit, so it mostly
         checks only the types of events."""
         for fact in facts:
-            if isinstance(fact, EndpointChanged | ServiceChanged) or (
+            if isinstance(fact, (EndpointChanged, ServiceChanged)) or (
                 isinstance(fact, AttemptFinished) and (fact.session, fact.n) in self._known
             ):
                 self._changed.set()

@@ -9,8 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable
 
 log = logging.getLogger("grampus.parts")
 
@@ -37,15 +36,20 @@ def log_failure(what: str, error: Exception) -> str:
     return cause
 
 
-@contextmanager
-def contained(what: str, fatal: Fatal = ()) -> Iterator[None]:
-    """Logs and suppresses the exceptions of the block, except for those in `fatal`."""
-    try:
-        yield
-    except Exception as error:
-        if _is_fatal(error, fatal):
-            raise
-        log_failure(what, error)
+class contained:
+    """Logs and suppresses the exceptions of a block, except for those in `fatal`."""
+
+    def __init__(self, what: str, fatal: Fatal = ()) -> None:
+        self._what, self._fatal = what, fatal
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        if not isinstance(error, Exception) or _is_fatal(error, self._fatal):
+            return False
+        log_failure(self._what, error)
+        return True
 
 
 async def keep_running(what: str, start: Callable[[], Awaitable[None]], fatal: Fatal = ()) -> None:

@@ -124,10 +124,8 @@ def _payloads(data: bytes) -> Iterator[bytes]:
 
 
 def _write(fd: int, data: bytes, at: int) -> None:
-    view = memoryview(data)
-    while view:
-        written = os.pwrite(fd, view, at)
-        view, at = view[written:], at + written
+    while (written := os.pwrite(fd, data, at)) < len(data):
+        data, at = data[written:], at + written
 
 
 def _failed(path: Path, error: OSError) -> StorageFailed:

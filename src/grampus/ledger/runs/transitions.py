@@ -66,6 +66,6 @@ def run_step(before: R | None, after: R) -> R:
 
 def task_step(before: T, after: T) -> T:
     """Returns `after`. Raises BadTransition if a task cannot change from `before` to `after`."""
-    if after not in TASK.get(before, frozenset()):
+    if after not in TASK.get(before, ()):
         raise BadTransition(f"a task cannot go from {before} to {after}")
     return after

@@ -50,7 +50,7 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
     #: The run of the previous event, and its tick.
     run, of_run = "", None
     for event in events:
-        if isinstance(event, RunFinished | TaskFinished | RunRetried):
+        if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
                 run, of_run = event.run, _read_tick(tx, event.run)
             if of_run is not None:

@@ -49,6 +49,11 @@ class FrameReader:
         buffer = self._buffer
         if buffer:
             buffer += data
+        elif (
+            max_payloads is None
+            and int.from_bytes(data[:HEADER]) == len(data) - HEADER <= self.limit
+        ):
+            return [bytes(data[HEADER:])]  # Exactly one frame, as in most reads.
         payloads: list[bytes] = []
         start = 0
         # Whole frames are sliced from `data` itself; only the remainder is copied to the buffer.

@@ -208,7 +208,7 @@ class Leases:
 
     def next_due(self) -> int | None:
         """Returns a time at or before which the next command is due, or None."""
-        if self._quiet_until is not None:
+        if self._quiet_until is not None or not self._away:
             return self._quiet_until
         dues = []
         for entry in self._away.values():

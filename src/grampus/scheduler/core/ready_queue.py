@@ -190,6 +190,8 @@ class ReadyQueue:
     def slot_lines(self) -> list[str | PartialLine]:
         """Returns the groups and lines that may have a task to start, without booked ones. Lines
         share the slots of workers with their group, so the one with the first task comes first."""
+        if not self._slot_lines:
+            return []
         # Each run that applies a model has a line of its own, so empty ones are deleted.
         for line in [line for line in self._slot_lines if not self._lines[line]]:
             del self._slot_lines[line], self._lines[line]

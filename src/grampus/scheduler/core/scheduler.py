@@ -176,14 +176,11 @@ class Scheduler:
         if not self._leadership_lost:
             commands = () if clock_doubted else self._expire_runs(now)
             if not self.stopping:
-                commands += (
-                    *self.leases.due_commands(self._uptime, awake_since, now),
-                    *(
-                        GrantLeases(now, self.epoch, tuple(grants[i : i + MAX_GRANTS_PER_COMMAND]))
-                        for i in range(0, len(grants), MAX_GRANTS_PER_COMMAND)
-                    ),
-                    *self._place_tasks(now),
-                )
+                commands += self.leases.due_commands(self._uptime, awake_since, now)
+                for i in range(0, len(grants), MAX_GRANTS_PER_COMMAND):
+                    some = tuple(grants[i : i + MAX_GRANTS_PER_COMMAND])
+                    commands += (GrantLeases(now, self.epoch, some),)
+                commands += self._place_tasks(now)
         decisions = Decisions(
             tuple(self._messages),
             commands,
@@ -586,7 +583,7 @@ class Scheduler:
         """Proposes the end of runs whose timeout has passed, once for each. If the ledger refuses
         it, the run has already ended."""
         runs = self.run_timeouts.pop_due(now, MAX_STARTS_PER_STEP)
-        return tuple(ExpireRun(now, self.epoch, run) for run in runs)
+        return tuple(ExpireRun(now, self.epoch, run) for run in runs) if runs else ()
 
     def lease_end(self, session: int, n: int) -> int | None:
         """Returns the wall time in ms at which the lease of an attempt ends if its worker stays
@@ -621,6 +618,6 @@ class Scheduler:
         since_boot: tuple[int | None, ...] = self.leases.next_due(), self._next_sync.next_due()
         if not self.stopping:
             since_boot += (self.booked.next_due(),)
-        later = (due + self._wall_offset for due in since_boot if due is not None)
-        dues = (self.queue.next_due(), expiry, *later)
-        return min((due for due in dues if due is not None), default=None)
+        dues = [due + self._wall_offset for due in since_boot if due is not None]
+        dues += [due for due in (self.queue.next_due(), expiry) if due is not None]
+        return min(dues, default=None)

@@ -207,7 +207,7 @@ class AssignmentBuilder:
         if sum(map(bool, files.values())) > MAX_ARCHIVES:
             files, refusal = {}, f"it would get the files of more than {MAX_ARCHIVES:,} elements"
         api = None
-        if isinstance(task.action, Shell | Python | Notebook):
+        if isinstance(task.action, (Shell, Python, Notebook)):
             if self._has_users is None:
                 self._has_users = has_users(self._queries)
             api = self._contexts.make_access(order.run, order.token, self._has_users)

@@ -220,13 +220,12 @@ class DurableLog:
         if self._failure is not None:
             raise self._failure
         records: list[tuple[Kind, int, int, bytes]] = []
-        first = entries[0].index if entries else self.last_index + 1
-        if not self.first_index <= first <= self.last_index + 1:
-            raise ValueError(
-                f"entry {first} does not fit a log of {self.first_index} to {self.last_index}"
-            )
-        term_before = self._last_term if first > self.last_index else self.term(first - 1)
-        if first <= self.last_index:
+        last = self.last_index
+        first = entries[0].index if entries else last + 1
+        if not self.first_index <= first <= last + 1:
+            raise ValueError(f"entry {first} does not fit a log of {self.first_index} to {last}")
+        term_before = self._last_term if first > last else self.term(first - 1)
+        if first <= last:
             records.append((Kind.TRUNCATE, first, term_before, b""))
         for index, entry in enumerate(entries, first):
             if entry.index != index:

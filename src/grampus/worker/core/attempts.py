@@ -268,7 +268,7 @@ class Attempts:
             n,
             state,
             at,
-            error=shorten_error(hide_passwords(error)),
+            error=error and shorten_error(hide_passwords(error)),
             exception=exception,
             output=output,
             partial=partial,

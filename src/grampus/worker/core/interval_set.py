@@ -19,7 +19,12 @@ class IntervalSet:
         return i >= 0 and n < self._stops[i]
 
     def add(self, n: int) -> None:
-        self.add_range(n, n + 1)
+        if (
+            self._stops and self._starts[-1] <= n <= self._stops[-1]
+        ):  # Numbers mostly come in order.
+            self._stops[-1] = max(self._stops[-1], n + 1)
+        else:
+            self.add_range(n, n + 1)
 
     def add_range(self, start: int, stop: int) -> None:
         """Adds start, start + 1, ..., stop - 1."""

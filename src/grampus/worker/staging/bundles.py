@@ -44,7 +44,7 @@ class Bundles:
     """The unpacked bundles of a worker. Use it from one event loop."""
 
     def __init__(self, folder: Path, max_bundles: int = MAX_BUNDLES) -> None:
-        self._folder = folder
+        self._folder, self._prefix = folder, f"{folder}/"
         self._max_bundles = max_bundles
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         #: Number of users by name of the folder, the longest unused first.
@@ -79,7 +79,7 @@ class Bundles:
         return _name(hash) in self._verified
 
     def folder(self, hash: str) -> str:
-        return f"{self._folder}/{_name(hash)}"
+        return f"{self._prefix}{hash}{_SUFFIX}"
 
     async def unpack(self, hash: str, archive: Path) -> str:
         """Returns the folder of the bundle and adds a user. `archive` is the zip file. Raises

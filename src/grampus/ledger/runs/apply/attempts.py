@@ -13,6 +13,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
 from grampus.domain.run import ATTEMPT_RANK, FINAL_ATTEMPT, AttemptState, RunState, TaskState
 from grampus.domain.training.booking import Booking
 from grampus.domain.training.gangs import declared_lease
+from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import CLEAR_REASON_VERSION, LEASE_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.apply import endpoints
@@ -89,7 +90,7 @@ def _read_task(tx: RunTransaction, run: str, index: int) -> TaskRow | None:
         " WHERE run = ? AND idx = ?",
         (run, index),
     )
-    return None if row is None else TaskRow(TaskState(row[0]), *row[1:])
+    return None if row is None else TaskRow(TaskState[row[0]], *row[1:])
 
 
 def start_attempts(tx: RunTransaction, command: StartAttempts) -> list[int] | Refusal:
@@ -143,15 +144,15 @@ def check_worker(tx: RunTransaction, command: StartAttempts, graph: Graph) -> Ro
     needed = endpoint_count = 0
     for index, attempt in command.tasks:
         task = _read_task(tx, command.run, index)
-        longest = longest_wait(graph.task(index))
-        if task is None or not _is_due(task, attempt, command.at, longest):
+        declared = graph.task(index)
+        if task is None or not _is_due(task, attempt, command.at, declared):
             return Refusal("not-due", f"{command.run} task {index} attempt {attempt}: not due")
-        if graph.task(index).group != group:
-            return Refusal("no-slot", f"{worker} is not in group {graph.task(index).group}")
-        if graph.task(index).slots > slots:
+        if declared.group != group:
+            return Refusal("no-slot", f"{worker} is not in group {declared.group}")
+        if declared.slots > slots:
             return Refusal("no-slot", f"{worker} has only {slots} slots")
-        needed += graph.task(index).slots
-        endpoint_count += graph.task(index).endpoint is not None
+        needed += declared.slots
+        endpoint_count += declared.endpoint is not None
     if endpoint_count and (
         refusal := endpoints.check_room(tx, command.session, worker, endpoint_count)
     ):
@@ -175,16 +176,16 @@ def _may_start_all(tx: RunTransaction, row: RunRow, command: StartAttempts) -> b
     return all(may_start(row, graph, task_index(index)) for index, _ in command.tasks)
 
 
-def _is_due(task: TaskRow, attempt: int, at: int, longest: int) -> bool:
+def _is_due(task: TaskRow, attempt: int, at: int, declared: Task) -> bool:
     """Returns True if the task can start its next `attempt` now.
 
     Only a retry waits for its `due` time. A READY task can always start, even if the clock was set
-    back. A `due` that is further ahead than the `longest` delay was set by a wrong clock, and is
+    back. A `due` that is further ahead than the longest delay was set by a wrong clock, and is
     ignored."""
     if task.waits or attempt != task.attempt + 1:
         return False
     if task.state == TaskState.RETRYING:
-        return task.due is not None and not at < task.due <= at + longest
+        return task.due is not None and not at < task.due <= at + longest_wait(declared)
     return task.state == TaskState.READY
 
 
@@ -253,12 +254,13 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
     if live is None:
         return "stale"
     run, index, attempt, state, slots, started, worker = live
+    state = AttemptState[state]
     is_late = (
         command.state == AttemptState.SUCCEEDED
         and state in (AttemptState.LOST, AttemptState.CANCELLED)
         and tx.version >= LEASE_VERSION
     )
-    if not is_late and ATTEMPT_RANK[command.state] <= ATTEMPT_RANK[AttemptState(state)]:
+    if not is_late and ATTEMPT_RANK[command.state] <= ATTEMPT_RANK[state]:
         return "done" if state == command.state or command.state not in FINAL_ATTEMPT else "stale"
     row = read_run(tx, run)
     if row is None:
@@ -284,7 +286,7 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
         span = AttemptSpan(began, when)
         booked = end_booking(tx, command, cause, (run, index, attempt)) if is_booked else None
         command = command if booked is None else booked.report
-        _finish(tx, command, row, graph, index, attempt, worker, span, AttemptState(state), booked)
+        _finish(tx, command, row, graph, index, attempt, worker, span, state, booked)
     else:
         tx.db.execute(
             "UPDATE attempt SET state = ?, running = ? WHERE session = ? AND n = ?",

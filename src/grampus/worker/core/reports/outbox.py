@@ -9,7 +9,7 @@ Times are wall-clock milliseconds.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from grampus.domain.run import FINAL_ATTEMPT
 from grampus.protocol import CONTROL_FRAME, Report, Reports
@@ -104,9 +104,11 @@ class StartReports:
         return min(self._due.values())
 
 
-def split_into_messages(reports: Iterable[Report]) -> list[Reports]:
+def split_into_messages(reports: Sequence[Report]) -> list[Reports]:
     """Distributes the reports over as few messages as possible. Each has at most
     `MAX_REPORTS_PER_MESSAGE` reports and fits into a control frame."""
+    if len(reports) == 1:
+        return [Reports(list(reports))]
     result: list[Reports] = []
     batch: list[Report] = []
     room = 0
@@ -136,7 +138,15 @@ def shorten_error(error: str) -> str:
 
 def _size(report: Report) -> int:
     """Returns an upper bound of the encoded size in bytes."""
-    size = 160 + 4 * len(report.error) + sum(8 + 4 * len(name) for name in report.exception)
+    size = 160
+    for text in (
+        report.error,
+        report.image,
+        report.cold_reason,
+        *report.exception,
+        *report.warnings,
+    ):
+        size += 8 + 4 * len(text)
     for value in (report.output, report.partial):
         if value is not None and value.data is not None:
             size += len(value.data)
@@ -147,5 +157,4 @@ def _size(report: Report) -> int:
         size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
     if report.files is not None:
         size += 100 + 4 * len(report.files.left_out)
-    texts = (*report.warnings, report.image, report.cold_reason)
-    return size + sum(8 + 4 * len(text) for text in texts)
+    return size

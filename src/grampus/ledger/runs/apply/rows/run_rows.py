@@ -55,7 +55,7 @@ def read_run(tx: RunTransaction, run: str) -> RunRow | None:
     if row is None:
         return None
     id, workflow, version, state, priority, remaining, *flags = row
-    return RunRow(id, workflow, version, RunState(state), priority, remaining, *map(bool, flags))
+    return RunRow(id, workflow, version, RunState[state], priority, remaining, *map(bool, flags))
 
 
 def set_run_state(
