@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -11,8 +12,13 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum
-from grampus.ledger.runs.commands import ReportAttempt
+from grampus.ledger import versions
+from grampus.ledger.access.commands import AddPerson
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.runs.commands import ReportAttempt, encode_command
+from grampus.ledger.runs.events import RunFinished
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.protocol import Assign
 from grampus.scheduler import driver, proposing
 from grampus.scheduler.core.early_starts import start_early
 from grampus.scheduler.core.inputs import ReadyTask, SecretsLocked, WorkerConnected
@@ -58,6 +64,38 @@ def test_a_chain_needs_one_log_entry_a_task(tmp_path: Path) -> None:
         assert stage.states() == ["SUCCEEDED", "SUCCEEDED", "RUNNING"]
         await report(stage, 3)
         assert stage.replica.applied_index == before + 3
+
+    play(tmp_path, scenario)
+
+
+def test_a_chain_that_is_longer_than_what_is_read_ahead(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        await begin(stage, task("t0"), *(task(f"t{n + 1}", f"t{n}") for n in range(39)))
+        before, heard = stage.replica.applied_index, stage.services[0].heard
+        heard.clear()
+        for n in range(1, 41):
+            await until(lambda n=n: len(stage.worker.assigned) == n)
+            await report(stage, n)
+        assert stage.replica.applied_index == before + 40
+        assert [type(event) for event in heard] == [RunFinished]
+        assert not stage.leadership._driver._state_loader._ahead
+
+    play(tmp_path, scenario)
+
+
+def test_the_task_after_the_first_user_gets_a_scoped_credential(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        stage.replica.apply([encode_command(RaiseVersion(1, versions.newest()))])
+        send = stage.worker.send = Mock(wraps=stage.worker.send)
+        await begin(stage, task("a"), task("b", "a"))
+        stage.replica.apply([encode_command(AddPerson(1, "anna"))])
+        await report(stage, 1)
+        await until(lambda: len(stage.worker.assigned) == 2)
+        sent = [call.args[1] for call in send.call_args_list if isinstance(call.args[1], Assign)]
+        assert [each.invocation.api.credential.split(".")[0] for each in sent] == [
+            "attempt",
+            "task",
+        ]
 
     play(tmp_path, scenario)
 
