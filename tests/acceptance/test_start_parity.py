@@ -180,6 +180,7 @@ def test_a_worker(client, tmp_path, name):
         results.append(result := client.result(run, "probe"))
         assert result["same"] == expected, result["way"]
         assert not result["leak"]
+        assert len(client.task(run, "probe").attempts) == 1
         if result["way"] in ("libraries", "module"):
             assert "".join(each.text for each in client.logs(run, "probe")) == "imported\n"
         return sum(each["way"] == case.way for each in results) >= (1 if case.way == "cold" else 2)

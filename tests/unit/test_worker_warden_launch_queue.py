@@ -85,3 +85,15 @@ def test_endpoints_and_other_launches_do_not_wait_for_each_other() -> None:
     assert queue.retry_later(endpoint, RETRY_INTERVAL_MS)
     assert queue.remove(2)
     assert (numbers(queue), queue.endpoints) == ([1], 0)
+
+
+def test_a_launch_that_waits_for_a_fork_server_keeps_its_slot_and_is_not_recalled():
+    queue = LaunchQueue(3)
+    for n in (1, 2, 3):
+        queue.append(waiting(n))
+    queue.hold(queue.pop_ready(0, 2), 100)
+    assert queue.pop_ready(0, 2).launch.n == 2
+    assert queue.pop_ready(0, 1) is None
+    assert [queue.remove_untried(n) for n in (1, 3)] == [False, True]
+    queue.resume_held()
+    assert queue.pop_ready(0, 1).launch.n == 1

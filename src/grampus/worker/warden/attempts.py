@@ -261,7 +261,7 @@ class WardenAttempts:
             self._start(queued)
 
     def _on_pool_change(self) -> None:
-        self._queue.resume_postponed()
+        self._queue.resume_held()
         self._start_queued()
 
     def _start(self, queued: QueuedLaunch) -> None:
@@ -272,7 +272,7 @@ class WardenAttempts:
             self._refuse_expired(launch)
             return
         if self._warm_pool.should_wait(launch):
-            self._queue.postpone(queued, monotonic_ms() + _WARM_WAIT_MS)
+            self._queue.hold(queued, monotonic_ms() + _WARM_WAIT_MS)
             self._loop.call_later(_WARM_WAIT_MS + 1, self._start_queued)
             return
         slot: Slot

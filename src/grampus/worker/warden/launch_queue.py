@@ -31,6 +31,8 @@ class QueuedLaunch:
     failed_at: int | None = None
     #: Earliest time of the next try.
     retry_at: int = 0
+    #: Its turn has come, and it keeps its slots while a fork server imports its libraries.
+    holds_slots: bool = False
 
 
 class LaunchQueue:
@@ -73,7 +75,10 @@ class LaunchQueue:
                 if queued.launch.slots > free_slots:
                     return None
                 self._queue.remove(queued)
+                queued.holds_slots = False
                 return queued
+            if queued.holds_slots:
+                free_slots -= queued.launch.slots
         return None
 
     def pop_endpoint(self, now: int) -> QueuedLaunch | None:
@@ -92,20 +97,24 @@ class LaunchQueue:
             queued.failed_at = now
         if now - queued.failed_at >= GIVE_UP_AFTER_MS:
             return False
-        self.postpone(queued, now + RETRY_INTERVAL_MS)
+        self._postpone(queued, now + RETRY_INTERVAL_MS)
         return True
 
-    def postpone(self, queued: QueuedLaunch, until: int) -> None:
-        """Returns a launch to its position. It blocks no other launch meanwhile."""
+    def hold(self, queued: QueuedLaunch, until: int) -> None:
+        """Returns a launch that waits for a fork server to its position."""
+        queued.holds_slots = True
+        self._postpone(queued, until)
+
+    def _postpone(self, queued: QueuedLaunch, until: int) -> None:
         queued.retry_at = until
         queue = self._queue_of(queued)
         behind = (i for i, other in enumerate(queue) if other.launch.n > queued.launch.n)
         queue.insert(next(behind, len(queue)), queued)
 
-    def resume_postponed(self) -> None:
-        """Lets postponed launches be tried now, except for those whose start has failed."""
+    def resume_held(self) -> None:
+        """Lets the launches that wait for a fork server be tried now."""
         for queued in self._queue:
-            if queued.failed_at is None:
+            if queued.holds_slots:
                 queued.retry_at = 0
 
     def remove(self, n: int) -> bool:
@@ -118,8 +127,11 @@ class LaunchQueue:
         return False
 
     def remove_untried(self, n: int) -> bool:
-        """Like `remove`, but leaves a launch in the queue if a start of it has failed before."""
-        tried = any(each.launch.n == n and each.failed_at is not None for each in self._queue)
+        """Like `remove`, but leaves a launch in the queue once its turn has come."""
+        tried = any(
+            each.launch.n == n and (each.failed_at is not None or each.holds_slots)
+            for each in self._queue
+        )
         return not tried and self.remove(n)
 
     def clear(self) -> list[Launch]:

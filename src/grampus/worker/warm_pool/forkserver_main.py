@@ -17,7 +17,6 @@ from __future__ import annotations
 
 import _signal  # type: ignore[import-not-found]
 import gc
-import importlib
 import os
 import signal
 import socket
@@ -67,8 +66,6 @@ from grampus.worker.warm_pool.warm_shim import Handlers, Inherited, WarmShim, Wa
 #: How often the code that runs in every attempt is executed before the first fork. After this many
 #: runs Python has finished specializing it.
 _WARM_UP_RUNS = 20
-#: The runner imports these only on demand.
-_NEEDED_BY_ATTEMPTS = ("grampus.tasks.startup.import_check", "grampus.tasks.startup.restart")
 #: Signals whose handlers a shim replaces.
 _SHIM_SIGNALS = (*STOP_SIGNALS, signal.SIGCHLD)
 
@@ -130,8 +127,6 @@ def _import_libraries(
         others = " ".join(each for each in imports if package_of(each) != error.package)
         control.set_inheritable(True)
         os.execve(sys.executable, [*sys.orig_argv[:-1], LIBRARIES + others], variables)
-    for name in _NEEDED_BY_ATTEMPTS:
-        importlib.import_module(name)
     observed = None
     if WATCHED in os.environ:
         from grampus.tasks.cache import import_tracer

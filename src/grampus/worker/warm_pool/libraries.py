@@ -7,7 +7,7 @@ import os
 import sys
 import sysconfig
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any
 
@@ -20,6 +20,16 @@ from grampus.worker.warm_pool.process_checks import (
     has_native_threads,
     why_not_forkable,
 )
+
+#: If a package is loaded, most attempts would import these too, for their inputs and results.
+_IMPORTED_ON_DEMAND = {
+    "grampus": (
+        "grampus.tasks.masking.masks",
+        "grampus.tasks.startup.import_check",
+        "grampus.tasks.startup.restart",
+    ),
+    "pyarrow": ("pyarrow.pandas_compat", "pyarrow.vendored.version"),
+}
 
 
 class Unshareable(Exception):
@@ -49,6 +59,7 @@ class LibraryImport:
             with _recording_variables(self.variables_read):
                 for target in imports:
                     _import(target, before)
+                _import_ahead_of_demand()
         finally:
             for folder in self._folders:
                 sys.path.remove(folder)
@@ -85,6 +96,13 @@ def _import(target: str, before: set[int]) -> None:
         has_temporary_folder = os.environb.get(b"MPLCONFIGDIR") != config_folder
         if has_temporary_folder or why_not_forkable(before) or has_native_threads():
             raise Unshareable(package)
+
+
+def _import_ahead_of_demand() -> None:
+    for package, modules in _IMPORTED_ON_DEMAND.items():
+        for module in modules if package in sys.modules else ():
+            with suppress(ImportError):
+                import_module(module)
 
 
 @contextmanager
