@@ -154,7 +154,14 @@ VALUE = open({str(settings)!r}).read()
             seen.append(paths | set(observed["own_paths"]))
         assert {f"{tmp_path}/native", f"{tmp_path}/child", str(settings), "/seabornrc"} < seen[0]
         assert seen[0] <= seen[1]
+        assert (await house.run("is_held_back"))[1] is False
         settings.write_text("22")
         assert (await house.run("look"))[1][1] == "22"
 
-    tell(tmp_path, f"import seaborn\n{FORKED}def look(): return [forked(), seaborn.VALUE]", story)
+    source = """
+import os, psutil, seaborn
+from grampus.worker.process.interruption import _has_handler_below
+def look(): return [forked(), seaborn.VALUE]
+def is_held_back(): return _has_handler_below(psutil.Process(os.getppid()).ppid())
+"""
+    tell(tmp_path, FORKED + source, story)

@@ -72,6 +72,9 @@ class Tracer:
     def follow(self, child: int) -> int:
         """Returns the exit code of `child` when all traced processes have ended."""
         code = 1
+        # This tells the shim that the handler for TERM isn't the task's, so that it doesn't hold
+        # the result back (`worker/process/interruption.py`).
+        signal.signal(signal.SIGURG, lambda *_: None)
         signal.signal(signal.SIGTERM, self._on_term)
         signal.pthread_sigmask(signal.SIG_SETMASK, ())  # A warm shim forks with signals blocked.
         with suppress(ChildProcessError, SystemExit):
