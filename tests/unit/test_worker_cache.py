@@ -459,6 +459,7 @@ def indirect(): return stamp()
 def clean():
     "Unlike stamp, it doesn't call time.time()."
 class Timer:
+    @property
     def start(self): return time.time()
 """
 
@@ -498,6 +499,12 @@ def uses_the_clock(attempt, code, **hints):
         "pd.Timestamp('now')",
         "x.stat().st_mtime",
         "func.now()",
+        "import pydoc; pydoc.locate(x)()",
+        "from pkgutil import resolve_name as find; find(x)()",
+        "hydra.utils.instantiate(x)",
+        "from django.utils.module_loading import import_string; import_string(x)()",
+        "import time; day = lambda at=None: time.strftime('%F', time.localtime(at))",
+        "import time; day = lambda *, at=None: time.ctime(at)",
     ],
 )
 def test_a_clock_that_the_task_can_reach_counts(attempt, code):
@@ -513,11 +520,31 @@ def test_a_clock_that_the_task_can_reach_counts(attempt, code):
         "from datetime import time; time()",
         "current_date = x.today; current_date.date().strftime('%F')",
         "x.execute(\"select date(day), strftime('%Y', day)\")",
-        "x.eval(); x.utils",
+        "x.eval(); x.utils; x.locate()",
+        "import time; day = lambda at, zone=None: time.gmtime(at)",
     ],
 )
 def test_unused_clocks_and_similar_names_do_not_count(attempt, code):
     assert not uses_the_clock(attempt, code)
+
+
+@pytest.mark.parametrize(
+    "jobs",
+    [
+        "from utils import stamp as used",
+        "from utils import stamp as day\ndef used(x): x.query('at < @day()')",
+        "import utils\n@register\ndef rule(): utils.stamp()",
+        "import utils\nclass Rule(Base):\n def run(self): utils.stamp()",
+        "import utils\nclass Rules:\n @staticmethod\n @register\n def rule(): utils.stamp()",
+        "import utils\ndef __getattr__(name): utils.stamp()",
+        "def used(x): library.load_plugins()",
+    ],
+)
+def test_a_clock_counts_if_it_is_reached_without_its_name(attempt, jobs):
+    attempt.write("project/utils.py", UTILS)
+    attempt.write("project/jobs.py", jobs)
+    with pytest.raises(NotCacheable, match="may depend on the time"):
+        attempt.record_imports("jobs", "utils")
 
 
 def test_a_function_that_arrives_in_a_pickle_can_read_the_clock(attempt):

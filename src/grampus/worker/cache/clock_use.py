@@ -17,11 +17,18 @@ from grampus.system.syntax import dotted_name, literal_arguments
 from grampus.worker.cache.source_code import mentioned_clock, words_in
 
 #: These decorators don't register what they wrap, so it is only reached by its name.
-_WRAPPERS = {"cache", "lru_cache", "contextmanager", "asynccontextmanager", "dataclass"}
+_WRAPPERS = {
+    *("cache", "lru_cache", "contextmanager", "asynccontextmanager", "dataclass"),
+    *("staticmethod", "classmethod", "property", "cached_property", "setter"),
+}
 #: These find a function that no code names.
-_BUILTIN_LOOKUPS = {"globals", "locals", "vars", "eval", "exec"}
-_LOOKUPS = {"import_module", "__import__", "getmodule", "__globals__", "f_globals"}
+_LOOKUP_PATHS = {"globals", "locals", "vars", "eval", "exec", "pydoc.locate"}
+_LOOKUPS = {
+    *("import_module", "__import__", "getmodule", "__globals__", "f_globals"),
+    *("resolve_name", "import_string", "ImportString", "entry_points", "hydra"),
+}
 _MAX_ALIASES = 50
+_Definition = ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef
 
 
 class Use(NamedTuple):
@@ -38,6 +45,8 @@ class Block:
     #: The words in its strings, and how those mention the clock, as in SQL.
     words: set[str] = field(default_factory=set)
     clock: str = ""
+    #: The parameters that default to None, which means "now" in `time.localtime(seconds)`.
+    optional: set[str] = field(default_factory=set)
 
     def add(self, node: ast.AST, arguments: tuple[object, ...] | None = None) -> None:
         """`arguments` are those that `node` is called with."""
@@ -57,12 +66,24 @@ class Block:
                     self.add(owner)
             case ast.Call():
                 self.uses.append(Use(dotted_name(node), arguments))  # This may be `getattr`.
-                self.add(node.func, literal_arguments(node))
+                is_optional = node.args and dotted_name(node.args[0]) in self.optional
+                given = literal_arguments(node)
+                self.add(node.func, (None, *given[1:]) if is_optional else given)
                 for each in (*node.args, *node.keywords):
                     self.add(each)
             case _:
+                if isinstance(node, ast.arguments):
+                    self.optional.update(_optional_parameters(node))
                 for child in ast.iter_child_nodes(node):
                     self.add(child)
+
+
+def _optional_parameters(node: ast.arguments) -> Iterator[str]:
+    parameters = [*node.posonlyargs, *node.args, *node.kwonlyargs]
+    defaults = [*node.defaults, *node.kw_defaults]
+    for parameter, default in zip(reversed(parameters), reversed(defaults), strict=False):
+        if isinstance(default, ast.Constant) and default.value is None:
+            yield parameter.arg
 
 
 @dataclass
@@ -105,15 +126,23 @@ def outline_of(source: bytes, is_imported: bool) -> Outline | None:
 
 def _only_name(node: ast.stmt) -> str:
     """Returns the name of a definition, or "" if code could reach it in another way."""
-    if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+    if not isinstance(node, _Definition) or node.name.startswith("__") or _may_register(node):
         return ""
-    if isinstance(node, ast.ClassDef) and (node.bases or node.keywords):
-        return ""  # A base class knows its subclasses.
+    return node.name
+
+
+def _may_register(node: _Definition) -> bool:
+    """Returns True if defining it hands it, or one of its methods, to other code."""
+    if isinstance(node, ast.ClassDef):
+        members = (each for each in node.body if isinstance(each, _Definition))
+        # A base class knows its subclasses.
+        if node.bases or node.keywords or any(map(_may_register, members)):
+            return True
     for decorator in node.decorator_list:
         called = decorator.func if isinstance(decorator, ast.Call) else decorator
         if dotted_name(called).rpartition(".")[2] not in _WRAPPERS:
-            return ""
-    return "" if node.name.startswith("__") else node.name
+            return True
+    return False
 
 
 def find_clock(outlines: Mapping[str, Outline], names: Iterable[str], home: str) -> str:
@@ -126,7 +155,9 @@ def find_clock(outlines: Mapping[str, Outline], names: Iterable[str], home: str)
         modules.setdefault(_module_name(file), []).append(outline)
     imported = set(home.split(".")).union(*(each.imports for each in outlines.values()))
     # Any function may be called in a module that a library has loaded or was handed.
-    exposed, reached = set(modules) - imported, {"", *names}
+    exposed = set(modules) - imported
+    originals = _original_names(outlines.values())
+    reached = _with_originals({"", *names}, originals)
     waiting = {(file, name) for file, outline in outlines.items() for name in outline.blocks}
     while due := {
         (f, name) for f, name in waiting if name in reached or _module_name(f) in exposed
@@ -145,7 +176,24 @@ def find_clock(outlines: Mapping[str, Outline], names: Iterable[str], home: str)
                     reached.update(path.split("."))
                     if _exposes_modules(path, use, outlines[file], modules):
                         exposed.update(modules)
+        reached = _with_originals(reached, originals)
     return ""
+
+
+def _original_names(outlines: Iterable[Outline]) -> dict[str, set[str]]:
+    """Maps `run` to `main` for `from job import main as run`."""
+    originals: dict[str, set[str]] = {}
+    for outline in outlines:
+        for alias, paths in outline.aliases.items():
+            names = {path.rpartition(".")[2] for path in paths}
+            originals.setdefault(alias, set()).update(names & outline.imports)
+    return originals
+
+
+def _with_originals(names: set[str], originals: Mapping[str, set[str]]) -> set[str]:
+    while new := {each for name in names for each in originals.get(name, ())} - names:
+        names = names | new
+    return names
 
 
 def _module_name(file: str) -> str:
@@ -154,7 +202,7 @@ def _module_name(file: str) -> str:
 
 def _exposes_modules(path: str, use: Use, scope: Outline, modules: Mapping[str, object]) -> bool:
     """Returns True for reflection, and for a module that is used as a value."""
-    if path in _BUILTIN_LOOKUPS or path.startswith("sys.modules") or _LOOKUPS & {*path.split(".")}:
+    if path in _LOOKUP_PATHS or path.startswith("sys.modules") or _LOOKUPS & {*path.split(".")}:
         return True
     root = use.path.partition(".")[0]
     is_imported = root in scope.aliases or root in scope.imports or "*" in scope.aliases
