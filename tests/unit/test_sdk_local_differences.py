@@ -1,10 +1,12 @@
 """local() applies a task's options, or warns where a worker would do something else."""
 
+import itertools
 import os
+import sys
 import threading
 import time
 from pathlib import Path
-from unittest.mock import MagicMock
+from unittest.mock import MagicMock, patch
 
 import pytest
 
@@ -61,7 +63,7 @@ def test_the_time_zone_applies_until_the_task_ends():
     ("steps", "options", "text"),
     [
         ([os.getcwd], {"cwd": "/usr"}, "not in its `cwd` /usr"),
-        ([lambda: time.sleep(0.01)], {"timeout": "1ms"}, "`timeout` of 1ms"),
+        ([lambda: time.sleep(0.03)], {"timeout": "1ms"}, "`timeout` of 1ms"),
         ([int], {"image": "debian"}, "ignores `image`"),
         ([int], {"env": {"DIFFERENCES_TARGET": "prod"}}, "read DIFFERENCES_TARGET on import"),
         ([lambda: {"a": threading.Lock()}], {}, "cannot be pickled"),
@@ -87,6 +89,7 @@ def test_a_difference_is_a_warning_but_never_an_error(steps, options, text, caps
         ([lambda: os.environ["INSIDE"]], {"env": {"INSIDE": "1"}, "secrets": ["token"]}),
         ([MagicMock, {}.keys], {}),
         ([read, read], {}),
+        ([lambda: open("log.txt", "a+").close()] * 2, {}),
         ([write, lambda: write() or read()], {}),
         ([write, lambda: Path("rows.csv").absolute().read_text()], {}),
         ([write, read], {"cwd": "."}),
@@ -96,6 +99,24 @@ def test_a_difference_is_a_warning_but_never_an_error(steps, options, text, caps
 def test_correct_code_gets_no_warning(steps, options):
     write()
     assert run(*steps, **options).warnings == []
+
+
+@pytest.mark.parametrize("name", ["os.getenv", "os.path.expanduser", "tempfile.TemporaryFile"])
+def test_a_mock_gets_only_the_calls_of_tasks(name):
+    run(int)
+    with patch(name) as mock:
+        assert run(int, env={"INSIDE": "1"}).warnings == []
+    mock.assert_not_called()
+
+
+def test_a_fake_clock_causes_no_timeout(monkeypatch):
+    """Like freezegun, this replaces the clock in the modules that have imported it."""
+    run(int)
+    real, fake = time.monotonic, itertools.count(time.monotonic(), 86_400).__next__
+    for name, module in list(sys.modules.items()):
+        if name.startswith(("time", "grampus")) and vars(module).get("monotonic") is real:
+            monkeypatch.setattr(module, "monotonic", fake)
+    assert run(int, timeout="1h").warnings == []
 
 
 def test_a_file_from_a_command_is_noticed(tmp_path):

@@ -59,5 +59,5 @@ def _on_event(event: str, arguments: tuple[Any, ...]) -> None:
         return
     for on_open in _listeners:
         with suppress(TypeError, ValueError, OSError):  # Such as a descriptor instead of a path.
-            is_output = event == "open" and arguments[2] & (os.O_WRONLY | os.O_TRUNC)
+            is_output = event == "open" and arguments[2] & (os.O_WRONLY | os.O_TRUNC | os.O_APPEND)
             on_open(os.fsdecode(arguments[0]), bool(is_output))

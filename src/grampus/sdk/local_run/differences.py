@@ -9,14 +9,13 @@ import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from time import monotonic  # A test that mocks `time.monotonic` means its tasks.
 
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.task_options import TASK_OPTIONS, is_set
 from grampus.domain.workflow import Notebook, Python, Task
 from grampus.sdk.local_run.host import CallerHost
 from grampus.sdk.local_run.import_variables import read_on_import
-from grampus.sdk.local_run.left_files import LeftFiles
+from grampus.sdk.local_run.left_files import LeftFiles, file_time
 
 _IGNORED = [name for name, option in TASK_OPTIONS.items() if option.local == "warns"]
 
@@ -57,11 +56,11 @@ class Differences:
             )
             self.warn(task, "files", text)
 
-        began = monotonic()
+        began_ns = file_time() if task.timeout else 0  # A test may have faked Python's clocks.
         try:
             with self.files.watching(task, on_left_file):
                 yield
-            if task.timeout is not None and monotonic() - began > task.timeout / 1000:
+            if task.timeout and file_time() - began_ns > task.timeout * 1_000_000:
                 limit = format_duration(task.timeout)
                 self.warn(
                     task, "timeout", f"a worker would have stopped it at its `timeout` of {limit}"

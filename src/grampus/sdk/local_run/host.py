@@ -67,7 +67,7 @@ class CallerHost(Host):
         #: The variables of `env` that have another value in the caller.
         self.changed_variables: list[str] = []
         #: The task's `cwd`. The caller's working directory never changes.
-        self.cwd = os.path.expanduser(spec.task.cwd or "")
+        self.cwd = os.path.expanduser(spec.task.cwd) if spec.task.cwd else ""
 
     def secrets(self) -> SecretValues:
         return self._secrets
@@ -79,7 +79,9 @@ class CallerHost(Host):
 
     @contextmanager
     def variables(self, rendered: Mapping[str, str]) -> Iterator[None]:
-        self.changed_variables += [name for name in rendered if os.getenv(name) != rendered[name]]
+        self.changed_variables += [
+            name for name in rendered if os.environ.get(name) != rendered[name]
+        ]
         with temporary_variables({**rendered, **self.reserved}):
             yield
 

@@ -21,7 +21,7 @@ class LeftFiles:
         #: The files that Python has written, with their `ctime` at the end of that task.
         self._written: dict[str, int] = {}
         #: Timestamps reveal what commands and compiled libraries have written since then.
-        self._began_ns = _file_time()
+        self._began_ns = file_time()
         #: The paths in results. Their content travels to other tasks.
         self.returned = set[Path]()
 
@@ -31,7 +31,7 @@ class LeftFiles:
         if task.dynamic == "driver":  # Its calls run inside this block.
             yield
             return
-        began, opened = _file_time(), dict[str, int]()
+        began, opened = file_time(), dict[str, int]()
         # Tasks with `cwd` do share a folder, and so do those that change to another one.
         folder = os.getcwd() if isinstance(task.action, Python) and task.cwd is None else None
 
@@ -50,7 +50,7 @@ class LeftFiles:
                 yield
         finally:
             if isinstance(task.action, Shell):
-                _wait_until_after(_file_time())
+                _wait_until_after(file_time())
             for path, before in opened.items():
                 if (after := _changed_ns(path)) != before:
                     self._written[path] = after
@@ -63,15 +63,15 @@ class LeftFiles:
         )
 
 
-def _file_time() -> int:
+def file_time() -> int:
     """Returns the timestamp that a file gets now. That clock is coarse, but tests can't mock it."""
-    with tempfile.TemporaryFile() as file:
-        return os.fstat(file.fileno()).st_ctime_ns
+    with tempfile.TemporaryDirectory(prefix="grampus-clock-") as folder:
+        return os.stat(folder).st_ctime_ns
 
 
 def _wait_until_after(time_ns: int) -> None:
     for _ in range(_MAX_WAITS):
-        if _file_time() > time_ns:
+        if file_time() > time_ns:
             return
         threading.Event().wait(0.001)  # Tests often count the calls of `time.sleep`.
 
