@@ -11,6 +11,11 @@ from pathlib import Path
 
 from msgspec import msgpack
 
+from grampus.system import garbage_collector
+
+if __name__ == "__main__":
+    garbage_collector.begin_start()  # Before MLflow is imported.
+
 from grampus.experiments import messages
 from grampus.experiments.answers import Answers, open_database
 from grampus.experiments.messages import LENGTH, Message, Reply
@@ -55,7 +60,7 @@ def main() -> None:
     output, source = os.fdopen(os.dup(1), "wb"), sys.stdin.buffer
     os.dup2(2, 1)
     engine, decoder = Engine(Path()), msgpack.Decoder(Message)
-    gc.freeze()
+    garbage_collector.end_start()
     while head := source.read(LENGTH.size):
         message = decoder.decode(source.read(LENGTH.unpack(head)[0]))
         # A search creates objects by the million, and none is garbage before it has answered.
