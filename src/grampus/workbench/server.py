@@ -73,6 +73,8 @@ def _configure_page(handler: RequestHandler, page: dict[str, Any]) -> dict[str, 
     return {
         **page,
         **own,
+        # Otherwise each page load has the server run Node.js, to see if JupyterLab needs a rebuild.
+        "buildCheck": False,
         "disabledExtensions": [*page.get("disabledExtensions", ()), *DISABLED],
         "token": key_for_page(handler.request.headers),
         # Otherwise JupyterLab sends no token with a WebSocket to its own origin.
