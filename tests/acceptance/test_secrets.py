@@ -119,6 +119,7 @@ tasks:
 LIVES = 6
 
 
+@pytest.mark.rotates("seed")
 @pytest.mark.parametrize("seed", range(2))
 def test_a_secret_is_on_no_disk_after_kills(tmp_path: Path, seed: int) -> None:
     """The node is killed while a task writes, between its end and the masks, and while files are

@@ -6,11 +6,11 @@ import sys
 
 import pytest
 
-from tests.tiers import manifest, selection
+from tests.tiers import manifest, rotation, selection
 from tests.tiers.manifest import Cost
 from tests.tiers.results import Result, fingerprint
 
-CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n"
+CONFIG = "[pytest]\ntestpaths = tests\nmarkers =\n  peers\n  more_seeds\n  airflow\n  rotates\n"
 HEAD = """
 import os, pathlib, subprocess, sys, pytest
 
@@ -65,6 +65,7 @@ class Checkout:
         (ran := self.root / "build/ran").write_text("")
         env = {name: text for name, text in os.environ.items() if not name.startswith("PYTEST_")}
         env |= {"PYTHONPATH": str(manifest.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ""}
+        env.pop("ROTATION", None)
         plugins = ["-p", "tests.tiers.plugin", "-p", "xdist.plugin", "-p", "no:cacheprovider"]
         done = subprocess.run(
             [sys.executable, "-m", "pytest", *plugins, *options],
@@ -90,6 +91,45 @@ def test_each_tier_runs_its_own_cases_and_a_new_file_counts_as_quick(checkout):
     assert checkout.run("--tier", "slow") == ["long", "first", "moody"]
     assert checkout.run("--tier", "peers") == ["cheap_peer"]
     assert checkout.run("--tier", "soak") == ["cheap", "cheap_seeds"]
+
+
+ROTATING = """
+@pytest.mark.rotates("release", always=["new"])
+@pytest.mark.parametrize("release", ["a", "b", "new"])
+@pytest.mark.parametrize("way", "xy")
+def test_v(way, release): pass
+"""
+
+
+def test_variants_take_turns_and_all_of_them_run_with_the_peers(checkout):
+    def variants(*options, **variables):
+        ran = checkout.run("--tier", *options, **variables)
+        return {name[2:-1] for name in ran if name.startswith("v[")}
+
+    checkout.write("rotating", ROTATING)
+    first = variants("new", "--record", ROTATION="0")
+    assert first == {"x-a", "y-b", "x-new", "y-new"}
+    tier = manifest.tier_of("", manifest.read(checkout.manifest)["tests/test_rotating.py"])
+    second = variants(tier, "--resume", ROTATION="1")
+    assert second == {"x-b", "y-a", "x-new", "y-new"}
+    assert "ROTATION=1." in checkout.output
+    assert variants("peers") == first | second
+
+
+def test_the_commit_decides_the_turn_unless_you_choose_one(checkout, monkeypatch):
+    monkeypatch.delenv("ROTATION", raising=False)
+    turns = set()
+    for message in "abc":
+        git = ["git", "-c", "user.name=Ann", "-c", "user.email=ann@example.com"]
+        subprocess.run([*git, "commit", "--allow-empty", "-m", message], cwd=checkout.root)
+        turns.add(rotation.current_turn(checkout.root))
+    assert len(turns) > 1
+    assert rotation.current_turn(checkout.root) in turns
+    monkeypatch.setenv("ROTATION", "all")
+    assert rotation.current_turn(checkout.root) is None
+    monkeypatch.setenv("ROTATION", "some")
+    with pytest.raises(pytest.UsageError, match="a number or `all`"):
+        rotation.current_turn(checkout.root)
 
 
 def test_a_word_selects_by_path_or_name_from_every_tier(checkout):

@@ -9,13 +9,13 @@ import sys
 from pathlib import Path
 
 import pytest
-from warden_ground import ALL_KINDS, KINDS, Ground, descriptors, play
+from warden_ground import ALL_KINDS, KINDS, Ground, descriptors, in_turn, play
 
 from grampus.worker.process.process_tree import children
 from grampus.worker.process.warden_messages import Ended, Started
 
-both = pytest.mark.parametrize("kind", KINDS)
-each = pytest.mark.parametrize("kind", ALL_KINDS)
+both = in_turn(KINDS)
+each = in_turn(ALL_KINDS)
 
 
 def ignored(mask: str) -> set[int]:

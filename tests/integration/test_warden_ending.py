@@ -10,12 +10,12 @@ import time
 from pathlib import Path
 
 import pytest
-from warden_ground import ALL_KINDS, Ground, is_alive, play, until
+from warden_ground import ALL_KINDS, Ground, in_turn, is_alive, play, until
 
 from grampus.worker.process.process_tree import MARK, descendants, find_marked
 from grampus.worker.process.warden_messages import Ended, Launch, Started
 
-each = pytest.mark.parametrize("kind", ALL_KINDS)
+each = in_turn(ALL_KINDS)
 
 #: 500 processes, each in a session of its own; half of them are daemons, and half ignore TERM.
 CROWD = """

@@ -22,10 +22,9 @@ ROOT = Path(__file__).parents[2]
 #: The user decides how namespaces are made, which PIDs can be chosen, and which processes can be
 #: seen and ended. For leases, for the size of output files and for imports of a warm attempt it
 #: makes no difference; a subreaper shows in some files that it finds and ends all processes.
-BY_THE_USER = (
-    *("attempts", "deaths", "ending", "endpoints", "mounts", "numbers", "patience", "process"),
-    *("succession", "warm", "warm_ends", "hidden_data"),
-)
+BY_THE_USER = ("attempts", "deaths", "ending", "mounts", "numbers", "process", "hidden_data")
+#: Root runs all of these for each commit, and an ordinary user one group.
+IN_TURN = [("warm", "endpoints"), ("warm_ends", "patience", "succession")]
 DEPENDS_ON_THE_USER = (
     "(not subreaper or test_warden_deaths or test_warden_process or test_warden_succession)"
     " and not thousand and not modules_cold"
@@ -85,13 +84,15 @@ def interpreter(folder: Path) -> str:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="this already is an ordinary user")
 @pytest.mark.timeout(1000)
-def test_warden_works_for_an_ordinary_user() -> None:
+@pytest.mark.rotates("files", always=[BY_THE_USER])
+@pytest.mark.parametrize("files", [BY_THE_USER, *IN_TURN], ids=lambda files: files[0])
+def test_warden_works_for_an_ordinary_user(files) -> None:
     folder = Path("/tmp") / f"grampus-nobody-{os.getpid()}"
     folder.mkdir(mode=0o700)
     os.chown(folder, NOBODY, NOBODY)
     try:
         python = interpreter(folder)
-        tests = [str(Path(__file__).parent / f"test_warden_{n}.py") for n in BY_THE_USER]
+        tests = [str(Path(__file__).parent / f"test_warden_{n}.py") for n in files]
         options = ["-p", "no:cacheprovider", f"--basetemp={folder}/t", "-rsf", "--tb=short"]
         command = [python, "-m", "pytest", *options, "-k", DEPENDS_ON_THE_USER, *tests]
         done = as_nobody(folder, [*WITH_OWN_MOUNTS, *command], 900, root=True)

@@ -7,14 +7,13 @@ import os
 import sys
 from pathlib import Path
 
-import pytest
-from warden_ground import KINDS, Ground, play
+from warden_ground import KINDS, Ground, in_turn, play
 
 from grampus.worker.process.output.files import head_size
 from grampus.worker.process.output.reading import position_after_cut, read_stream
 from grampus.worker.process.warden_messages import Ended
 
-both = pytest.mark.parametrize("kind", KINDS)
+both = in_turn(KINDS)
 CAP = 1 << 20
 
 

@@ -28,6 +28,11 @@ ALL_KINDS = ("pid-namespace", "cgroup", "subreaper")
 Said = TypeVar("Said", Started, Ended, Stuck)
 
 
+def in_turn(kinds):
+    """Parametrizes a test by containment. CI runs one of them per commit."""
+    return lambda test: pytest.mark.rotates("kind")(pytest.mark.parametrize("kind", kinds)(test))
+
+
 class Ground:
     """A warden with its client. Waiting for a notice has a time limit."""
 

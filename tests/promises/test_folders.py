@@ -201,7 +201,9 @@ def adopt_worker(site):
             ledger.execute("UPDATE session SET machine = ? WHERE machine LIKE '%@%'", (here,))
 
 
+# Every run opens the ledger of each release above, and the oldest and newest Raft folders here.
 @pytest.mark.raft
+@pytest.mark.rotates("release", always=["373c609", NEWEST])
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Site) -> None:
     unpack(release, "cluster", site.folder)

@@ -132,6 +132,7 @@ def use_commands(site: Site) -> None:
     assert "0 0 1 1 * Europe/Paris" in ask(site, "schedule list")
 
 
+@pytest.mark.rotates("release", always=RELEASES[-1:])
 @pytest.mark.parametrize("release", RELEASES)
 def test_commands_of_a_release_work_with_a_server_of_today(
     release: str, site: Site, programs: Path
@@ -140,6 +141,7 @@ def test_commands_of_a_release_work_with_a_server_of_today(
     use_commands(site)
 
 
+@pytest.mark.rotates("release", always=RELEASES[-1:])
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_python_program_of_a_release_works_with_a_server_of_today(
     release: str, site: Site, programs: Path

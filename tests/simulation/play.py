@@ -14,6 +14,14 @@ from grampus.testing.world.seed_runner import Outcome, tell
 soaks = pytest.mark.skipif("SOAK" not in os.environ, reason="make soak plays it")
 
 
+def in_turn(seeds: Iterable[int], size: int):
+    """Parametrizes a test by batches of seeds. CI runs one batch per commit."""
+    ordered = sorted(seeds)
+    batches = [ordered[first : first + size] for first in range(0, len(ordered), size)]
+    each = pytest.mark.parametrize("seeds", batches, ids=lambda batch: "-".join(map(str, batch)))
+    return lambda test: pytest.mark.rotates("seeds")(each(test))
+
+
 class Seeds:
     """The seeds of one simulation. `module` is its command, which is printed with a failure."""
 

@@ -4,13 +4,15 @@ import pytest
 
 from grampus.ledger.runs.apply import worker_sessions
 from grampus.testing.node.clones import MODULE, run_seed
-from tests.simulation.play import Seeds, soaks
+from tests.simulation.play import Seeds, in_turn, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
+#: Together, these seeds contain every fault and rare event.
+COVERING = (2, 5)
 
 
 def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
-    seen = SEEDS.end_well(range(1, 7))
+    seen = SEEDS.end_well(COVERING)
     assert all(seen[f"fault {kind}"] for kind in ("cloned disk", "cloned ID", "empty ID"))
 
 
@@ -20,6 +22,11 @@ def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
         (AssertionError, pytest.fail.Exception), match="is LOST, but its warden runs"
     ):
         Seeds(run_seed, MODULE).end_well(range(1, 7))
+
+
+@in_turn(set(range(1, 7)) - set(COVERING), size=1)
+def test_further_seeds_end_well(seeds):
+    SEEDS.end_well(seeds)
 
 
 @soaks

@@ -12,12 +12,14 @@ from grampus.testing.cluster.faults import FAULT_KINDS
 from grampus.testing.cluster.next_version import NEWEST, NEXT
 from grampus.testing.cluster.simulation import MODULE, choose_settings, run_seed
 from grampus.testing.world.world import World
-from tests.simulation.play import Seeds, soaks
+from tests.simulation.play import Seeds, in_turn, soaks
 
 pytestmark = pytest.mark.raft
 
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 8
+#: Together, these seeds contain every fault and rare event.
+COVERING = (2, 3, 7, 9, 11, 13, 20, 29, 31, 33)
 
 
 @pytest.mark.more_seeds
@@ -30,11 +32,10 @@ def test_a_seed_is_one_history_of_a_cluster() -> None:
     SEEDS.is_one_history(7)
 
 
-# It computes for most of a minute, and ten times as long on a busy machine.
+# It computes for half a minute, and ten times as long on a busy machine.
 @pytest.mark.timeout(1200)
 def test_the_seeds_of_clusters_reach_what_they_are_for() -> None:
-    # The last seeds contain rare events.
-    seen = SEEDS.end_well([*range(1, 22), 29, 31, 33, 34])
+    seen = SEEDS.end_well(COVERING)
     wanted = [f"fault {kind}" for kind in FAULT_KINDS]
     wanted += ["answered", "read", "unknown", "nothing happened", "elections", "disk lost"]
     wanted += ["grow done", "promote done", "shrink done", "replace done", "transfer done"]
@@ -61,6 +62,11 @@ def test_a_cluster_of_the_newest_version_agrees_and_answers() -> None:
 def test_most_seeds_of_a_soak_begin_at_the_newest_version() -> None:
     versions = [choose_settings(World(seed)).initial_version for seed in range(101, 133)]
     assert (versions.count(NEWEST), versions.count(1)) == (24, 8)
+
+
+@in_turn({*range(1, 22), 34} - set(COVERING), size=2)
+def test_further_seeds_end_well(seeds):
+    SEEDS.end_well(seeds)
 
 
 @soaks

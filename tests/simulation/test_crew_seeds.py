@@ -8,10 +8,12 @@ import pytest
 
 from grampus.ledger.versions import newest
 from grampus.testing.node.worker_fleet import FAULT_KINDS, MODULE, run_seed
-from tests.simulation.play import Seeds, soaks
+from tests.simulation.play import Seeds, in_turn, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 5
+#: Together, these seeds contain every fault and rare event.
+COVERING = (2, 4, 7, 11, 12, 14, 15, 17, 19, 21, 27)
 
 
 @pytest.mark.more_seeds
@@ -25,7 +27,7 @@ def test_a_seed_is_one_history() -> None:
 
 
 def test_the_seeds_reach_what_they_are_for() -> None:
-    seen = SEEDS.end_well(range(1, 31))
+    seen = SEEDS.end_well(COVERING)
     wanted = [f"fault {kind}" for kind in FAULT_KINDS]
     wanted += [
         "fenced",
@@ -36,7 +38,12 @@ def test_the_seeds_reach_what_they_are_for() -> None:
         "ended at version 1",
     ]
     assert [what for what in wanted if not seen[what]] == []
-    assert seen[f"ended at version {newest()}"] >= 20
+    assert seen[f"ended at version {newest()}"] >= len(COVERING) * 2 / 3
+
+
+@in_turn(set(range(1, 31)) - set(COVERING), size=3)
+def test_further_seeds_end_well(seeds):
+    SEEDS.end_well(seeds)
 
 
 @soaks

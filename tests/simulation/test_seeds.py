@@ -8,16 +8,14 @@ import pytest
 
 from grampus.ledger.versions import newest
 from grampus.testing.node.simulation import FAULT_KINDS, MODULE, run_seed
-from tests.simulation.play import Seeds, soaks
+from tests.simulation.play import Seeds, in_turn, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 10
 
 
-#: `make soak` has the others.
-@pytest.mark.parametrize(
-    "first", [41, *(pytest.param(n, marks=pytest.mark.more_seeds) for n in (51, 61, 71))]
-)
+@pytest.mark.more_seeds
+@pytest.mark.parametrize("first", [51, 61, 71])
 def test_everything_ends_well_whatever_fails(first: int) -> None:
     SEEDS.end_well(range(first, first + BATCH))
 
@@ -47,6 +45,11 @@ def test_the_seeds_reach_what_they_are_for() -> None:
     ]
     assert [what for what in wanted if not seen[what]] == []
     assert seen[f"ended at version {newest()}"] - seen["upgraded"] >= 30
+
+
+@in_turn(range(41, 51), size=2)
+def test_further_seeds_end_well(seeds):
+    SEEDS.end_well(seeds)
 
 
 @soaks

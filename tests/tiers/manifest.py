@@ -18,7 +18,7 @@ STORIES = "tests/stories/"
 QUICK_SECONDS, QUICK_SECONDS_PER_CASE = 0.5, 0.01
 #: It may also wait for this long.
 QUICK_WAIT_SECONDS = 2.0
-#: Markers that take a case out of CI. All other recorded markers name something to install.
+#: Markers that take a case out of CI. Except for `rotates`, the others name something to install.
 SOAK_MARKERS = ("more_seeds", "teeth")
 OUTSIDE_CI = ("peers", *SOAK_MARKERS)
 _HEAD = """\
@@ -42,7 +42,7 @@ def tier_of(file, cost):
         return "peers" if "peers" in cost.markers else "soak"
     if file.startswith(STORIES):
         return "quick"
-    needs_only_python = set(cost.markers) <= set(OUTSIDE_CI)
+    needs_only_python = set(cost.markers) <= {*OUTSIDE_CI, "rotates"}
     is_cheap = cost.cpu <= QUICK_SECONDS + QUICK_SECONDS_PER_CASE * cost.cases
     waits_little = cost.wall <= 2 * cost.cpu + QUICK_WAIT_SECONDS
     return "quick" if needs_only_python and is_cheap and waits_little else "slow"

@@ -8,11 +8,11 @@ from collections import Counter, defaultdict
 import pytest
 
 from tests.requirements import REQUIREMENTS
-from tests.tiers import manifest, selection
+from tests.tiers import manifest, rotation, selection
 from tests.tiers.cpu_time import CpuTime
 from tests.tiers.results import Result, Results, fingerprint
 
-_RECORDED_MARKERS = {*REQUIREMENTS, "database", *manifest.OUTSIDE_CI}
+_RECORDED_MARKERS = {*REQUIREMENTS, "database", rotation.MARKER, *manifest.OUTSIDE_CI}
 
 
 def pytest_addoption(parser):
@@ -71,11 +71,16 @@ def _plan(config):
             " tests/tiers/manifest.txt lists the files"
         )
     tree, passed = fingerprint(root), []
+    if tree:
+        # Passing with one choice of variants says nothing about another that you ask for.
+        tree += os.environ.get("ROTATION", "")
     if option.resume and option.tier == "quick" and selection.has_ended(costs, results, tree):
         Results(root).replace([])
     elif option.resume and os.environ.get("CI") != "true":
         passed = [file for file in files if selection.has_passed(results.get(file), tree)]
+    rotates = option.record or (option.tier in ("quick", "slow") and not option.only)
     return {
+        "turn": rotation.current_turn(root) if rotates else None,
         "files": selection.in_order(set(files) - set(passed), costs, results),
         "passed": len(passed),
         "tree": tree,
@@ -110,6 +115,10 @@ class TierRun:
         node.workerinput["plan"] = self._plan
 
     def pytest_sessionstart(self):
+        if self._is_main and self._plan["turn"] is not None:
+            self._config.get_terminal_writer().line(
+                f"Variants: ROTATION={self._plan['turn']}. To run every variant, set ROTATION=all."
+            )
         if self._is_main and self._plan["passed"]:
             self._config.get_terminal_writer().line(
                 f"Resuming. Files that have already passed on this tree: {self._plan['passed']}."
@@ -136,6 +145,8 @@ class TierRun:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, items):
+        left_out = rotation.left_out(items, self._plan["turn"])
+        items[:] = [item for item in items if item.nodeid not in left_out]
         for item in items:
             markers = {marker.name for marker in item.iter_markers()} & _RECORDED_MARKERS
             self._markers[self._file_of(item)] |= markers
@@ -158,7 +169,7 @@ class TierRun:
             # Cases that are only for `make soak` run with ONLY if their file has no others.
             is_alone = not self._cases_of_ci[self._file_of(item)]
             return tier == "soak" or (tier == "all" and is_alone and not self._option.record)
-        return tier != "peers"
+        return tier != "peers" or bool(item.get_closest_marker(rotation.MARKER))
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item):

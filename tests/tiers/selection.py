@@ -13,7 +13,7 @@ def belongs_to(tier, file, cost):
     if cost is None:
         return tier in ("new", "quick")
     if tier == "peers":
-        return "peers" in cost.markers
+        return "peers" in cost.markers or "rotates" in cost.markers
     if tier == "soak":
         return "more_seeds" in cost.markers or file.startswith(_RANDOM_FOLDERS)
     return tier_of(file, cost) == tier

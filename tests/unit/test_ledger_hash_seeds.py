@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from grampus.ledger import versions
 from grampus.ledger.commands import RaiseVersion, encode_command
@@ -53,7 +54,9 @@ def checksums(logs, seed):
     return json.loads(done.stdout)
 
 
-def test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds(tmp_path):
+@pytest.mark.rotates("seed")
+@pytest.mark.parametrize("seed", SEEDS[1:])
+def test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds(tmp_path, seed):
     logs = [at_newest_version(log) for log in read_logs(versions.RELEASED)]
     if UNRELEASED:
         logs += logs_of_tests(tmp_path / "logs", [TESTS / file for file in UNRELEASED])
@@ -61,6 +64,6 @@ def test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds(t
     commands = {kind.__struct_config__.tag for kind in versions.command_types(versions.newest())}
     assert commands - replayed == set(), "add the tests of these commands to UNRELEASED"
 
-    results = zip(logs, *(checksums(logs, seed) for seed in SEEDS), strict=True)
-    differing = [log.name for log, first, *others in results if others != [first] * len(others)]
+    results = zip(logs, checksums(logs, SEEDS[0]), checksums(logs, seed), strict=True)
+    differing = [log.name for log, first, other in results if other != first]
     assert differing == []

@@ -49,6 +49,7 @@ def test_outside_format_2_an_idiom_matches_or_warns(tmp_path: Path, body: str) -
         assert_same(tmp_path / "program.py")
 
 
+@pytest.mark.rotates("seed", always=range(10))
 @pytest.mark.parametrize("seed", range(40))
 def test_generated_programs(tmp_path: Path, seed: int) -> None:
     assert_same(write(tmp_path, generated(seed)))
