@@ -20,9 +20,10 @@ from benchmarks.node import running
 from benchmarks.workflows import spread
 from grampus.cli.console.links import make_link
 from grampus.clock import SystemClock
-from tests.browser.conftest import DESKTOP, OPTIONS, Site
+from tests.browser.conftest import DESKTOP, Site
 from tests.browser.example_runs import CAUSE, start_runs
 from tests.browser.made_up_api import add_large_run, busy_overviews
+from tests.browser.options import OPTIONS
 from tests.requirements import chromium
 
 ROUNDS = 5

@@ -17,7 +17,8 @@ from benchmarks.node import running
 from benchmarks.workflows import spread
 from grampus.cli.console.links import make_link
 from grampus.clock import SystemClock
-from tests.browser.conftest import DESKTOP, OPTIONS
+from tests.browser.conftest import DESKTOP
+from tests.browser.options import OPTIONS
 from tests.requirements import chromium
 
 DAYS = 365

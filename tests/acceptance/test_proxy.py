@@ -13,6 +13,7 @@ import pytest
 
 from tests.acceptance.cluster import Site
 from tests.acceptance.node import Ground, until
+from tests.browser.options import OPTIONS
 from tests.ports import free_ports
 from tests.requirements import chromium
 
@@ -120,7 +121,7 @@ def test_the_console_a_service_and_a_notebook_open_in_a_browser(laptop):
     text = "service: files\nstrip_path: true\nshell: python3 -m http.server $PORT -b 127.0.0.1\n"
     said(laptop, "service", "apply", str(laptop.write("files.yaml", text)), "--wait")
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=chromium())
+        browser = playwright.chromium.launch(executable_path=chromium(), args=OPTIONS)
         page = browser.new_page(ignore_https_errors=True)
         page.set_default_timeout(120_000)
         page.goto(f"https://apps.localhost:{laptop.port}/services/files/")

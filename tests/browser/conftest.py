@@ -27,19 +27,9 @@ from grampus.config import load_config
 from grampus.sdk.client import Client
 from tests.acceptance.node import Ground
 from tests.browser.example_runs import start_runs
+from tests.browser.options import OPTIONS
 from tests.requirements import chromium
 
-#: Chromium contacts no other machine with these options. Playwright makes a new profile folder.
-OPTIONS = [
-    "--disable-quic",
-    "--disable-gpu",
-    # Otherwise a scroll that is still being animated can undo that of the next key.
-    "--disable-smooth-scrolling",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-]
 PICTURES = Path(__file__).parents[2] / ".pytest_cache/browser"
 Theme = Literal["light", "dark"]
 DESKTOP, PHONE = (1440, 900), (390, 844)
@@ -76,7 +66,9 @@ class Site:
         return Client(config=load_config(flags, environ={}))
 
 
-@pytest.fixture(scope="session")
+# Not for the whole session: `training` would keep the node busy beside all later tests, and its
+# growing log would slow down the pages that show it.
+@pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     """A node with the runs of `example_runs`. Tests that change it leave these runs as they are."""
     ground = Ground(tmp_path_factory.mktemp("console"))

@@ -20,14 +20,16 @@ from tests.ports import free_port
 
 pytestmark = pytest.mark.workbench
 
-COUNT = 400
 #: Seconds for anything that usually takes a few.
 PATIENCE = 120
-LOOP = f"""import time
-for i in range({COUNT}):
+#: Counts until the file `stop` exists.
+LOOP = """import os, time
+for i in range(5_000):
     print(f"<{{i}}>", end="", flush=True)
-    time.sleep(0.1)
-print("over")"""
+    time.sleep(0.2)
+    if os.path.exists("{stop}"):
+        break
+print(i + 1, "numbers, over")"""
 
 
 def notebook(*sources: str) -> str:
@@ -77,7 +79,7 @@ class Notebook:
         end = time.monotonic() + PATIENCE
         while text not in (output := self.output(index)):
             assert time.monotonic() < end, f"the output of cell {index} ends with {output[-200:]!r}"
-            self.page.wait_for_timeout(100)
+            self.page.wait_for_timeout(250)
         return output
 
     def numbers(self, index: int) -> list[int]:
@@ -87,9 +89,9 @@ class Notebook:
         """Waits for five more outputs."""
         last = self.numbers(index)[-1]
         end = time.monotonic() + PATIENCE
-        while self.numbers(index)[-1] < min(last + 5, COUNT - 1):
+        while self.numbers(index)[-1] < last + 5:
             assert time.monotonic() < end, f"after {after}, the page stands still at {last}"
-            self.page.wait_for_timeout(100)
+            self.page.wait_for_timeout(250)
 
 
 class Shell:
@@ -119,7 +121,7 @@ class Shell:
         end = time.monotonic() + PATIENCE
         while text not in (shown := self.page.evaluate(self._TEXT)):
             assert time.monotonic() < end, f"the terminal ends with {shown[-200:]!r}"
-            self.page.wait_for_timeout(100)
+            self.page.wait_for_timeout(250)
         return shown
 
 
@@ -146,7 +148,10 @@ def kill(ground: Ground, program: str) -> None:
 def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -> None:
     port = free_port()
     node = start(ground, port)
-    note = ground.write("a.ipynb", notebook("x = 41", LOOP, "print('x is', x + 1)"))
+    stop = ground.tmp / "stop"
+    note = ground.write(
+        "a.ipynb", notebook("x = 41", LOOP.format(stop=stop), "print('x is', x + 1)")
+    )
     assert ground.cli("note", "put", str(note)).returncode == 0
     opened = ground.cli("workbench", "a.ipynb", "--no-browser", timeout=PATIENCE)
     assert opened.returncode == 0, opened.stderr
@@ -172,8 +177,9 @@ def test_no_output_of_a_running_cell_is_lost(ground: Ground, browser: Browser) -
         node.kill()
         node = start(ground, port)
         shown.wait_for_more(1, "the end of the node, which is server and worker")
-        shown.wait_for(1, "over")
-        assert shown.numbers(1) == list(range(COUNT))
+        stop.touch()
+        count = int(re.search(r"(\d+) numbers", shown.wait_for(1, "over"))[1])
+        assert shown.numbers(1) == list(range(count))
         shown.run(2)
         shown.wait_for(2, "x is 42")
         assert re.findall(r"<(\d+)>", shell.wait_for("<150>")) == list(map(str, range(1, 151)))

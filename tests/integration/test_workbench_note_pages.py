@@ -12,6 +12,7 @@ from notebook_servers import TOKEN, notebook_server
 
 import grampus
 from grampus.sdk.client import Client
+from tests.browser.options import OPTIONS
 from tests.requirements import chromium
 
 pytestmark = [pytest.mark.workbench, pytest.mark.browser]
@@ -41,7 +42,7 @@ def test_changes_of_others(tmp_path: Path) -> None:
         client.notes.put(NOTE, notebook("first text"))
         env = {"GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": API_TOKEN}
         with notebook_server(tmp_path / "server", env, lab=True) as url:
-            browser = play.chromium.launch(executable_path=chromium(), args=["--no-sandbox"])
+            browser = play.chromium.launch(executable_path=chromium(), args=OPTIONS)
             page = browser.new_page()
             page.set_default_timeout(90_000)
             page.add_init_script(path=SCRIPT)
