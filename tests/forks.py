@@ -23,7 +23,7 @@ COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 #: Scripts that patch Grampus and then call its `main`. Their patches work after the import.
 _SCRIPTS = [
     str(Path(__file__).parent / f"acceptance/{name}.py")
-    for name in ("aged", "buggy", "forged", "hanging_disk", "slow_office")
+    for name in ("aged", "buggy", "forged", "hanging_disk", "next_grampus/__main__", "slow_office")
 ]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"
 _API = "grampus.api.app grampus.api.http.listener"

@@ -6,6 +6,7 @@ Rule: `…` stands for anything within its line; a line that has nothing else, f
 from __future__ import annotations
 
 import re
+import sys
 
 
 def commands_of(page: str) -> list[tuple[str, str]]:
@@ -16,6 +17,14 @@ def commands_of(page: str) -> list[tuple[str, str]]:
             command, _, out = part.partition("\n")
             found.append((command, out))
     return found
+
+
+def arguments_of(command: str) -> list[str]:
+    """Returns the arguments that run a line of a page. A plain `grampus` command needs no shell, so
+    `tests/forks.py` can start it cheaply."""
+    if re.fullmatch(r"grampus [\w ./:,=@-]+", command):
+        return [sys.executable, "-m", "grampus.cli.main", *command.split()[1:]]
+    return ["bash", "-c", command]
 
 
 def comes_out(wanted: str, out: str) -> bool:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.node import COMMAND, PATIENCE, Ground
-from tests.pages import comes_out, commands_of
+from tests.pages import arguments_of, comes_out, commands_of
 from tests.ports import free_ports
 
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
@@ -41,7 +41,7 @@ class Shell:
 
     def run(self, command: str) -> str:
         done = subprocess.run(
-            ["bash", "-c", command], env=self.env, cwd=self.ground.folder, text=True, timeout=60,
+            arguments_of(command), env=self.env, cwd=self.ground.folder, text=True, timeout=60,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
         )  # fmt: skip
         return done.stdout
@@ -50,7 +50,7 @@ class Shell:
         """What it says until it is ready."""
         path = self.ground.folder / f"{name}.{len(self.running)}.said"
         with path.open("wb") as out:
-            argv = ["bash", "-c", f"exec {command}"]
+            argv = arguments_of(command)
             self.running.append(
                 subprocess.Popen(argv, env=self.env, cwd=self.ground.folder, stdout=out, stderr=out)
             )

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.node import COMMAND, PATIENCE, Ground
-from tests.pages import comes_out, commands_of
+from tests.pages import arguments_of, comes_out, commands_of
 
 PAGE = "".join(
     (Path(__file__).parents[2] / "docs" / name).read_text()
@@ -36,7 +36,7 @@ def test_the_section_is_true(title: str, count: int, tmp_path: Path) -> None:
 
     def run(command: str) -> str:
         done = subprocess.run(
-            ["bash", "-c", command], env=env, cwd=tmp_path, text=True, timeout=60,
+            arguments_of(command), env=env, cwd=tmp_path, text=True, timeout=60,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
         )  # fmt: skip
         return done.stdout

@@ -25,7 +25,7 @@ from tests.acceptance.cluster import Site
 from tests.acceptance.node import COMMAND, Node, until
 
 pytestmark = pytest.mark.raft
-NEXT = [sys.executable, "-m", "next_grampus"]
+NEXT = [sys.executable, str(Path(__file__).parent / "next_grampus/__main__.py")]
 #: The apply version of this program. The next one has one more.
 NOW = versions.newest()
 #: Seconds that an election may take on a machine with much else to do.
@@ -34,11 +34,6 @@ ELECTION = 15.0
 
 class Upgraded(Site):
     """Servers that are started with this version or with the next one."""
-
-    def __init__(self, folder: Path, names: str) -> None:
-        super().__init__(folder, names)
-        here = str(Path(__file__).parent)
-        self.env["PYTHONPATH"] = ":".join(p for p in (here, self.env["PYTHONPATH"]) if p)
 
     def begin(self, name: str, command: list[str], *options: str) -> Node:
         """Not ready yet."""
@@ -120,7 +115,7 @@ class Writers:
                     self.done[key] += 1
                     now = time.monotonic()
                     self.longest, last = max(self.longest, now - last), now
-                time.sleep(0.01)
+                time.sleep(0.05)
 
     @contextmanager
     def at_work(self) -> Iterator[None]:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.pages import comes_out, commands_of
+from tests.pages import arguments_of, comes_out, commands_of
 from tests.ports import free_port
 
 DOCS = Path(__file__).parents[2] / "docs" / "serving"
@@ -62,7 +62,7 @@ def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path:
     commands = commands_of(PAGE)
     assert len(commands) > 7
     for command, wanted in commands:
-        out = run(["sh", "-c", command.replace(":8472/", f":{port + 2}/")])
+        out = run(arguments_of(command.replace(":8472/", f":{port + 2}/")))
         assert not wanted or comes_out(wanted, out), f"{command}: {out}"
         if "training.py" in command:
             answer = run(["grampus", "run", "result", "last", "check"])

@@ -19,7 +19,7 @@ from grampus.config import load_config
 from grampus.domain.service import SERVICE_KEYS
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
-from tests.pages import comes_out, commands_of
+from tests.pages import arguments_of, comes_out, commands_of
 from tests.ports import free_port
 
 PROJECT = Path(__file__).parents[2]
@@ -66,7 +66,7 @@ def test_what_the_page_shows_comes_out(env: dict[str, str], port: int, tmp_path:
     commands = commands_of(PAGE)
     assert len(commands) > 3
     for command, wanted in commands:
-        shell = ["sh", "-c", command.replace(":8472/", f":{port + 2}/")]
+        shell = arguments_of(command.replace(":8472/", f":{port + 2}/"))
         done = subprocess.run(
             shell, env=env, cwd=tmp_path, capture_output=True, text=True, timeout=60
         )

@@ -1,4 +1,4 @@
-"""`python -m next_grampus` is the command line of the next version.
+"""This script is the command line of the next version.
 
 A put of a key under /mark/ proposes the new command, as a new feature would; a task with
 seven slots is what only the next version can read. Its servers compare their ledgers every second.
@@ -7,6 +7,7 @@ seven slots is what only the next version can read. Its servers compare their le
 from __future__ import annotations
 
 import sys
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -59,6 +60,7 @@ def has_seven_slots(workflow: Workflow) -> bool:
 
 cluster_handlers.HANDLERS[NEXT] = {**cluster_handlers.HANDLERS[NOW], Put: put, Mark: mark}
 runs_handlers.HANDLERS[NEXT] = runs_handlers.HANDLERS[NOW]
+sys.path.append(str(Path(__file__).parents[1]))  # The ledger reads the script from this package.
 versions.SCRIPTS[NEXT] = (("next_grampus", "schema_next.sql"),)
 ClusterServer.put = marking_put  # type: ignore[method-assign]
 required_version.NEW_FEATURES = (
