@@ -40,7 +40,7 @@ help: ## this list
 	@echo "make test   ruff and the quick tests, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)"
 	@echo "make test-all  everything that CI runs: make test, then make test-slow; resumes an interrupted run"
 	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
-	@echo "make test-peers  the tests with heavy programs of others, such as Spark (needs Java; ONLY=word for some)"
+	@echo "make test-peers  the tests with heavy programs of others, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
 	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
 	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"
 	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-all does it too)"
@@ -159,9 +159,11 @@ $(VENV)/raft.stamp: $(wildcard raft/src/*.rs raft/src/*/*.rs) raft/Cargo.toml ra
 	@PATH="$(dir $(CARGO)):$$PATH" $(PIP) install --force-reinstall --no-deps ./raft
 	@touch $@
 
+# The release profile reuses the libraries that the build has just compiled.
 $(VENV)/raft-tests.stamp: $(VENV)/raft.stamp
 	@echo "Testing the Rust code of grampus_raft ..."
-	@cd raft && PATH="$(dir $(CARGO)):$$PATH" cargo test -q --no-default-features
+	@cd raft && PATH="$(dir $(CARGO)):$$PATH" cargo test -q --no-default-features --release \
+		$(foreach check,debug-assertions overflow-checks,--config profile.release.package.grampus-raft.$(check)=true)
 	@touch $@
 
 demo: $(VENV)/demo.stamp
@@ -282,7 +284,7 @@ costs: $(VENV)/dev.stamp
 	@$(if $(ONLY),$(SUBMAKE) needs-nothing $(addprefix needs-,$(filter-out spark kubernetes,$(shell $(BIN)/python -m tests.tiers.manifest "$(ONLY)"))))
 	@$(QUICKLY) --record --tier $(if $(ONLY),all --only "$(ONLY)",new)
 
-lowest: | $(BIN)/python
+lowest: | $(BIN)/uv
 	@echo "Installing the lowest versions of all libraries into $(VENV)/lowest ..."
 	@$(BIN)/python -P tests/lowest.py $(VENV)/lowest
 

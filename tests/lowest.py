@@ -68,12 +68,16 @@ def constraints() -> str:
 
 def install(folder: Path) -> Path:
     """The Python that has it."""
-    venv.create(folder, clear=True, with_pip=True)
+    venv.create(folder, clear=True, symlinks=True)
     python = folder / "bin/python"
     lowest = folder / "lowest.txt"
     lowest.write_text(constraints())
-    command = [python, "-m", "pip", "--disable-pip-version-check", "-q", "install", "-c", lowest]
-    subprocess.run([*command, "--no-compile", ROOT], check=True, timeout=INSTALL)
+    wanted = ["install", "-q", "-c", lowest, ROOT]
+    uv = [sys.executable, "-m", "uv", "pip", *wanted, "--python", python]
+    # uv doesn't read pip's settings, such as a mirror, so pip takes over if uv fails.
+    if subprocess.run([*uv, "--refresh-package", "grampus"], timeout=INSTALL).returncode:
+        pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", python]
+        subprocess.run([*pip, *wanted, "--no-compile"], check=True, timeout=INSTALL)
     return python
 
 
