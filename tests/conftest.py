@@ -13,7 +13,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from grampus.system import garbage_collector
-from tests import ledger_copies
+from tests import certificate_cache, ledger_copies
 from tests.forks import Forks
 from tests.requirements import REQUIREMENTS, requirements_of
 
@@ -54,6 +54,10 @@ def _has_room(folder: Path) -> bool:
 # Each worker tries the container engine when it starts. Keep it away from the machine's daemon.
 os.environ["DOCKER_HOST"] = "unix:///nonexistent/docker.sock"
 
+# By default, idle threads of OpenMP and OpenBLAS spin for a while, which starves other tests.
+os.environ.setdefault("OMP_WAIT_POLICY", "passive")
+os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")
+
 if "TMPDIR" not in os.environ and _has_room(_MEMORY):
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", str(_MEMORY))
 
@@ -76,6 +80,7 @@ def pytest_configure(config: pytest.Config) -> None:
         # A test that needs a marker then fails here as it would in a fresh clone.
         sys.modules.update(dict.fromkeys(filter(find_spec, _EXTRAS)))
     ledger_copies.install()
+    certificate_cache.install()
     if not config.option.no_forks:
         forks = Forks()
         forks.install()

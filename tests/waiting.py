@@ -17,7 +17,7 @@ _MAX_LINES, _MAX_LENGTH = 20, 2_000
 def pause_after(waited):
     """Returns the seconds until the next look. Most looks are requests, and at full speed a long
     wait would take a fifth of a core."""
-    return min(waited / 20, 0.15)
+    return min(waited / 10, 0.25)
 
 
 def until(what: Callable[[], Any], within: float = PATIENCE, every: float = 0.02) -> Any:

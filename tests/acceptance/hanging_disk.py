@@ -24,7 +24,7 @@ def hurt(sync: Sync, file: Path) -> Sync:
         while (said := file.read_text()) not in ("", "quick"):
             if said != "hang" and time.monotonic() - begun >= float(said):
                 break
-            time.sleep(0.002)
+            time.sleep(max(0.002, min((time.monotonic() - begun) / 10, 0.02)))
         if said != "quick":
             sync(fd)
 

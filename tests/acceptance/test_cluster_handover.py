@@ -63,7 +63,7 @@ class Work:
     def _run(self) -> None:
         try:
             with self._ground.client(timeout=3.0) as client:
-                while not self._over.wait(0.05):
+                while not self._over.wait(0.15):
                     try:
                         self.runs.append(client.submit("flow").id)
                     except ServerUnreachable:
@@ -95,7 +95,7 @@ def busy(folder: Path) -> Iterator[tuple[Site, Writers, Work]]:
         ground.grow()
         for name in ("w1", "w2"):
             ground.worker(name)
-        work, written = Work(ground), Writers(lambda: ground.client(timeout=3.0))
+        work, written = Work(ground), Writers(lambda: ground.client(timeout=3.0), pause=0.04)
         with work, written:
             until(lambda: len(written.times) > 50 and len(work.runs) > 5)
             yield ground, written, work

@@ -74,6 +74,10 @@ class Ward(Site):
         super().end()
 
 
+#: The first test runs with both kinds of sync. In the others they take turns.
+either_sync = pytest.mark.rotates("ward")
+
+
 @pytest.fixture(params=["0.001", "quick"], ids=["thread", "loop"])
 def ward(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Ward]:
     """Syncs wait for a thread, or hold up the event loop itself."""
@@ -145,6 +149,7 @@ def _says_itself(ward: Ward, old: str, others: str) -> None:
     assert "Start it again" not in table.stdout
 
 
+@either_sync
 def test_work_goes_on_under_another_leader_while_the_disk_of_the_old_one_hangs(ward: Ward) -> None:
     """Its workers go over to the other one, in time for the shortest lease."""
     ward.grow()
@@ -158,6 +163,7 @@ def test_work_goes_on_under_another_leader_while_the_disk_of_the_old_one_hangs(w
     with ward.client(servers=ward.others(old)) as client, writers(ward) as written:
         # Nothing need be written to notice it: keep-alives alone are not.
         until(lambda: len(written.times) > 20)
+        written.pause = 0.5
         assert client.wait(run, timeout=60).state is RunState.SUCCEEDED
         assert [len(task.attempts) for task in client.tasks(run)] == [1, 1]
         assert ward.line(old, ward.others(old)).state == "silent"
@@ -167,6 +173,7 @@ def test_work_goes_on_under_another_leader_while_the_disk_of_the_old_one_hangs(w
         assert client.run(run).state is RunState.SUCCEEDED
 
 
+@either_sync
 def test_a_follower_whose_disk_hangs_holds_nobody_up(ward: Ward) -> None:
     ward.grow()
     leader = ward.leader()
@@ -184,6 +191,7 @@ def test_a_follower_whose_disk_hangs_holds_nobody_up(ward: Ward) -> None:
         gap = written.gap(begun)
         assert gap < SOON, f"nothing was written for {gap:.1f} s"
         after = {name: _memory(ward.servers[name]) for name in ward.servers}
+        written.pause = 0.04  # Full speed was only needed to fill the buffers.
         ward.heal(late)
         ward.settled(3)
     for name, memory in after.items():
@@ -237,9 +245,10 @@ def test_a_server_whose_disk_never_answers_can_be_stopped_and_started_again(
         ward.grow()
         late = ward.others(ward.leader())[0]
         with writers(ward) as written:
-            until(lambda: len(written.times) > 20)
+            until(lambda: len(written.times) > 50)
             ward.hurt(late, "hang")
             until(lambda: ward.line(late, ward.others(late)).complaint.startswith(HANGS))
+            written.pause = 0.5  # The rest is a wait for the server's timer.
             ward.servers[late].process.terminate()
             code, said = ward.servers[late].ended(within=STOP_TIMEOUT_S + 10.0)
             assert code == 4, said
@@ -261,11 +270,12 @@ def test_a_server_that_fails_while_its_disk_hangs_ends_in_time(tmp_path: Path) -
         late = ward.others(ward.leader())[0]
         others = ward.others(late)
         with writers(ward) as written:
-            until(lambda: len(written.times) > 20)
+            until(lambda: len(written.times) > 50)
             ward.hurt(late, "hang")
             until(lambda: ward.line(late, others).complaint.startswith(HANGS))
             with ward.client(servers=others) as client:
                 client.change_member(late, "remove")
+            written.pause = 0.5  # The rest is a wait for the server's timer.
             code, said = ward.servers[late].ended(within=STOP_TIMEOUT_S + 15.0)
         assert code == 4, said
         assert "was removed" in said

@@ -17,7 +17,7 @@ FLOW = """workflow: flow
 tasks:
   only:
     lease: 2m
-    shell: "while [ ! -e GO ]; do sleep 0.05; done; echo once >> RAN"
+    shell: "while [ ! -e GO ]; do sleep 0.2; done; echo once >> RAN"
 """
 
 

@@ -29,13 +29,15 @@ def run_id(number: int) -> str:
 async def flood(url: str, token: str) -> Counter[int]:
     """Each caller submits one run, all at the same moment, and obeys Retry-After."""
     seen: Counter[int] = Counter()
-    limits = httpx.Limits(max_connections=CALLERS, max_keepalive_connections=CALLERS)
     headers = {"Authorization": f"Bearer {token}"}
-    async with httpx.AsyncClient(limits=limits, timeout=60, headers=headers) as client:
-        go = asyncio.Event()
+    go, tls = asyncio.Event(), httpx.create_ssl_context()
 
-        async def submit(number: int) -> None:
-            body = {"workflow": "one", "id": run_id(number)}
+    async def submit(number: int) -> None:
+        body = {"workflow": "one", "id": run_id(number)}
+        # Each caller has its own client, because httpx's pool takes quadratic time per request.
+        async with httpx.AsyncClient(
+            timeout=60, headers=headers, verify=tls, trust_env=False
+        ) as client:
             await go.wait()
             while True:
                 try:
@@ -51,10 +53,10 @@ async def flood(url: str, token: str) -> Counter[int]:
                 assert answer.json()["type"] == "urn:grampus:problem:overloaded"
                 await asyncio.sleep(float(answer.headers["retry-after"]))
 
-        async with asyncio.timeout(120), asyncio.TaskGroup() as group:
-            for number in range(CALLERS):
-                group.create_task(submit(number))
-            go.set()
+    async with asyncio.timeout(120), asyncio.TaskGroup() as group:
+        for number in range(CALLERS):
+            group.create_task(submit(number))
+        go.set()
     return seen
 
 

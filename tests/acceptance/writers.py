@@ -23,7 +23,7 @@ class Writers:
         self, open_client: Callable[[], Client], count: int = 3, size: int = 16, pause: float = 0
     ) -> None:
         """Without a `pause` between its writes, in seconds, a writer takes all the CPU it can."""
-        self._pause = pause
+        self.pause = pause
         self._open = open_client
         self._size = size
         self._over = threading.Event()
@@ -60,7 +60,7 @@ class Writers:
         try:
             with self._open() as client:
                 number = 0
-                while not self._over.wait(self._pause):
+                while not self._over.wait(self.pause):
                     number += 1
                     self._write(client, f"{PLACE}{me}/{number}")
         except BaseException as failure:

@@ -10,8 +10,11 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import cache
+from importlib import metadata
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import httpx
 
@@ -26,6 +29,9 @@ from grampus.serving.main import Replica
 from grampus.serving.settings import Settings
 from grampus.tasks.models.opening import open_model, read_folder
 from tests.zoo.entry import Entry
+
+#: Reading them takes longer than all predictions of a model, and they don't change.
+_installed_packages = cache(metadata.packages_distributions)
 
 
 @dataclass
@@ -54,7 +60,8 @@ class Served:
 def add(entry: Entry, folder: Path, strict: bool = True) -> Path:
     """Writes the version that `models.add` makes, as a worker stores it, and returns its folder.
     Without `strict`, it's a version that an earlier release has added."""
-    prepared = prepare(entry.source, folder=folder, **entry.add)
+    with patch.object(metadata, "packages_distributions", _installed_packages):
+        prepared = prepare(entry.source, folder=folder, **entry.add)
     manifest, _ = hash_files(prepared, lambda progress: None)
     version = folder / "version"
     for file in prepared.files:
