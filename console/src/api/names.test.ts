@@ -17,5 +17,5 @@ test.each(NAMES)("a refreshed response keeps a field named %s", (name) => {
 
 test("an unchanged response is reused", () => {
   const before = { items: [{ name: "a" }] }
-  expect(shareUnchanged(before, structuredClone(before))).toBe(before)
+  expect(shareUnchanged(before, JSON.parse(JSON.stringify(before)))).toBe(before)
 })
