@@ -32,7 +32,7 @@ DIST   := dist
 DOCS_VENV := $(VENV)/docs
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test test-all test-slow test-peers costs lowest raft generate console console-dev docs picture dist lint style format bench soak fuzz clean
+.PHONY: help demo demo-cluster test test-all test-slow test-peers costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
@@ -53,6 +53,7 @@ help: ## this list
 	@echo "make lint   ruff, mypy, import-linter"
 	@echo "make format write the code in its one format"
 	@echo "make bench  speed, side by side with the limits of this machine (BENCH=name for one)"
+	@echo "make bench-readme  the times in the README, with Dagster, Metaflow and Prefect in the same run"
 	@echo "make soak   faults of a busy node, then of a busy cluster, for SOAK=minutes each (default 10), then the random tests with many more examples"
 	@echo "make fuzz   fuzz Grampus's own parsers with atheris, for MINUTES each (default 10; FUZZ=name for one)"
 	@echo "make clean  remove what the above made"
@@ -124,6 +125,25 @@ $(VENV)/airflow-$(AIRFLOW).stamp: | $(VENV)/dev.stamp
 		apache-airflow==$(AIRFLOW) $(addprefix apache-airflow-providers-,http postgres sqlite)
 	@touch $@
 export AIRFLOW_PYTHON ?= $(abspath $(VENV))/airflow-$(AIRFLOW)/bin/python
+
+# The libraries that fork servers preload, as far as the other tests don't install them.
+$(VENV)/libraries.stamp: | $(VENV)/dev.stamp
+	@echo "Installing more libraries, for the test of preloading ..."
+	@$(INSTALL) --target $(VENV)/libraries boto3 duckdb lxml matplotlib networkx openpyxl orjson psycopg2-binary \
+		pydantic-settings pytz seaborn statsmodels tenacity tqdm xarray
+	@touch $@
+export OTHER_LIBRARIES ?= $(abspath $(VENV))/libraries
+
+$(VENV)/bench.stamp: | $(VENV)/serving.stamp
+	@echo "Installing the libraries of the nightly pipeline ..."
+	@$(INSTALL) duckdb loguru polars python-dotenv
+	@touch $@
+
+$(VENV)/rivals.stamp: | $(VENV)/dev.stamp
+	@echo "Installing Dagster, Metaflow and Prefect ..."
+	@$(BIN)/python -m venv --without-pip $(VENV)/rivals
+	@$(BIN)/uv pip install -q --compile-bytecode --python $(VENV)/rivals/bin/python pandas pyarrow dagster metaflow prefect
+	@touch $@
 
 # A real S3 server, for the test of the bucket.
 SEAWEED := $(if $(shell command -v micromamba),$(VENV)/seaweed.stamp)
@@ -276,7 +296,7 @@ test-slow: $(VENV)/dev.stamp
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
 # One at a time, because these programs use all cores.
-test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
+test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) --tier peers --only "$(ONLY)"
 
 # Without ONLY, it measures the files that the manifest lacks. ONLY=tests/ measures all of them.
@@ -292,8 +312,12 @@ format: $(VENV)/dev.stamp
 	@$(BIN)/ruff check --fix .
 	@$(BIN)/ruff format .
 
-bench: $(VENV)/dev.stamp $(BROWSER) $(VENV)/workbench.stamp $(VENV)/serving.stamp
+bench: $(VENV)/dev.stamp $(BROWSER) $(VENV)/workbench.stamp $(VENV)/bench.stamp
 	@$(BIN)/python -m benchmarks $(BENCH)
+
+bench-readme: $(VENV)/bench.stamp $(VENV)/rivals.stamp $(VENV)/raft.stamp
+	@$(BIN)/python -m benchmarks.nightly 3 --peers-python $(abspath $(VENV))/rivals/bin/python
+	@$(BIN)/python -m benchmarks.cluster --works failover --failovers 5
 
 soak: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak --minutes $(or $(SOAK),10)

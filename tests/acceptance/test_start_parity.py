@@ -188,3 +188,24 @@ def test_a_worker(client, tmp_path, name):
     until(has_started_that_way)
     assert len({each["draw"] for each in results}) == len(results)
     assert case.way == "module" or "module" not in {each["way"] for each in results}
+
+
+LOCAL = """
+import probe as module
+from grampus import task, workflow
+
+pickled, plain, probe = map(task, (module.pickled, module.plain, module.probe))
+
+@workflow
+def parity(target: str = "prod", zone: str = "JST-9"):
+    probe.options(env={"TARGET": target, "TZ": zone})(pickled(), plain(), "")
+"""
+
+
+def test_local_differs_only_in_what_the_caller_has_imported(tmp_path):
+    case = with_env("local", TARGET=PARAM, TZ=ZONE)
+    write_project(tmp_path, case)
+    (tmp_path / "local_flow.py").write_text(LOCAL)
+    code = "from local_flow import parity; print(json.dumps(parity.local().result('probe')))"
+    found, expected = run_python(code, tmp_path, tmp_path, {}), fresh_interpreter(tmp_path, case)
+    assert [name for name in expected if found[name] != expected[name]] == ["on import"]

@@ -26,8 +26,8 @@ class Batch:
 BATCH = Batch()
 SUFFIXES = [".batch"]
 
-def save(out):
-    Path(out, RUN + SUFFIXES[0]).touch()
+# With a third function, even the first attempt would be a fork.
+save = lambda out: Path(out, RUN + SUFFIXES[0]).touch()
 
 @task
 def probe(out: str):
