@@ -49,9 +49,12 @@ tasks:
     grace: 4s
 """
 MODULE = """
+import os
 import grampus
+from grampus.http_client.contact import CONTACT_VARIABLE
 
 def look():
+    assert os.path.exists(os.environ[CONTACT_VARIABLE]), "it couldn't wait out an outage"
     return [open("/etc/marker").read().strip(), len(grampus.context().secrets["token"])]
 """
 SERVICE = """

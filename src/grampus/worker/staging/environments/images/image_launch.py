@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.images import Mount, read_mount
 from grampus.domain.workflow import Python, Task
+from grampus.http_client.contact import CONTACT_VARIABLE
 from grampus.tasks.kinds.shell import WRAPPER
 from grampus.tasks.launch import LaunchSettings, Process, TaskFailure
 from grampus.worker.staging.environments.images.gpu_driver import find_driver
@@ -42,6 +43,8 @@ def prepare_in_image(
     Raises what `prepare` raises."""
     driver, declared = find_driver(), [read_mount(text) for text in task.mounts]
     variables = base_variables(image, settings.env, declared, driver)
+    if contact := settings.env.get(CONTACT_VARIABLE):  # It is in the worker's shared folder.
+        variables[CONTACT_VARIABLE] = contact
     process = prepare(replace(settings, env=variables))
     own = {os.path.abspath(path) for path in shared}
     mounts = [*declared, *(Mount(path) for path in sorted(own) if os.path.exists(path))]
