@@ -574,3 +574,33 @@ def test_a_rebuilt_environment_differs_only_by_its_packages(attempt, installed, 
     observed = Observed(paths=seen(f"{site}/own.pth"), listings=listings, hints={"import": ["a"]})
     record = make_record(attempt.contents, around, observed, False)
     assert attempt.change(record, python=build("new", installed)) == change
+
+
+def test_the_installed_copy_of_a_project_counts_by_its_files(attempt):
+    python = PythonEnvironment(f"{attempt.folder}/env/bin/python", "/packages")
+    file = attempt.write("env/project/src/a.txt", "")
+    folder = os.path.dirname(file)
+    observed = Observed(
+        paths=seen(file) | seen(folder), listings={folder: listing(folder)}, hints={"import": ["x"]}
+    )
+    record = make_record(attempt.contents, attempt.around(python=python), observed, False)
+    os.chmod(folder, 0o710)  # Unpacking gives a folder without files of its own another mode.
+    assert attempt.change(record, python=python) == ""
+    attempt.write("env/project/src/b.txt", "")
+    assert attempt.change(record, python=python) == f"the list of files in {folder} changed"
+
+
+def test_a_function_that_a_configuration_file_names_can_read_the_clock(attempt):
+    attempt.write("project/utils.py", UTILS)
+    attempt.write("project/jobs.py", "import utils")
+    attempt.write("project/steps.yaml", "call: utils.indirect")
+    with pytest.raises(NotCacheable, match="may depend on the time"):
+        attempt.record_imports("jobs", "utils", own_paths={"/steps.yaml": True})
+
+
+@pytest.mark.parametrize("folder", ["site-packages", "environments/packages-0a1b"])
+def test_linking_a_library_into_another_environment_does_not_change_it(attempt, folder):
+    path = attempt.write(f"{folder}/library.py", "")
+    kind, now = seen(path)[path]
+    with_earlier_ctime = now.rpartition(":")[0] + ":1"
+    assert attempt.change(attempt.record(paths={path: (kind, with_earlier_ctime)})) == ""

@@ -145,7 +145,7 @@ class Files:
         if how == "imports":
             return _digest([each for each in listing(path) if self._is_importable(each)])
         kind, status = stamp(path)
-        if kind.startswith("folder") and name.startswith(PROJECT):
+        if kind.startswith("folder") and name.startswith((PROJECT, f"{_INSTALLED_PROJECT}/")):
             return "folder"
         if status is None:
             return without_roots(kind, self._roots)
