@@ -116,6 +116,13 @@ def test_waiting_ends_if_the_lease_would_not_end_it(world, has_file):
     assert world.minutes == 3
 
 
+def test_a_client_can_choose_not_to_wait(world):
+    world.contact.on_lost()
+    with closing(AttemptClient(waits=False)) as client, pytest.raises(ServerUnreachable):
+        client.request("GET", "/")
+    assert world.minutes == 0
+
+
 def test_a_worker_that_cannot_write_the_file_does_not_seem_lost(world):
     world.contact.path.with_suffix(".new").mkdir()
     world.contact.on_registered([])

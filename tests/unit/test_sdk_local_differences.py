@@ -1,5 +1,6 @@
 """local() applies a task's options, or warns where a worker would do something else."""
 
+import importlib
 import itertools
 import os
 import sys
@@ -11,6 +12,7 @@ from unittest.mock import MagicMock, patch
 import pytest
 
 from grampus import context, shell, task, workflow
+from grampus.sdk.local_run.import_variables import read_on_import
 
 TARGET = os.environ.get("DIFFERENCES_TARGET", "dev")
 TOKEN = "k3vx7tq2m4ab-Zq81xw"
@@ -127,3 +129,12 @@ def test_a_file_from_a_command_is_noticed(tmp_path):
         step.options(after=shell("echo 1 > rows.csv", cwd=str(tmp_path)))(0)
 
     assert "it read rows.csv" in flow.local().warnings[0]
+
+
+def test_a_variable_that_an_imported_module_has_read_is_found(tmp_path, monkeypatch):
+    Path("stage_job.py").write_text("from stage_settings import STAGE")
+    Path("stage_settings.py").write_text("import os\nSTAGE = os.getenv('STAGE')")
+    monkeypatch.syspath_prepend(tmp_path)
+    with patch.dict(sys.modules):
+        found = read_on_import(importlib.import_module("stage_job"), ["STAGE", "OTHER"])
+        assert list(found) == [("STAGE", "stage_settings.py:2")]
