@@ -477,6 +477,11 @@ import utils
 def a(number):
     return number * utils.RATE
 
+@task(cache=True)
+def child():
+    import subprocess, sys
+    return subprocess.call([sys.executable, "-Ic", "import plugin"])
+
 @task
 def choose():
     return utils.stamp
@@ -489,6 +494,7 @@ def apply(function):
 def shop(k: int = 1):
     a(k * 2 + 1)
     apply(choose())
+    child()
 """,
 }
 
@@ -507,6 +513,8 @@ def test_an_installed_project_keeps_its_results_until_the_used_code_changes(
     subprocess.run([find_uv_bin(), "lock", "--offline"], cwd=tmp_path, env=ground.env, check=True)
     assert "utils.py uses time.time" in run_with({})["apply"]
     edited = "# A comment.\n" + SHOP["flow.py"].replace("function()", "1")
-    assert run_with({"NOTES.md": "", "flow.py": edited})["a"].startswith("cached from")
+    after_edit = run_with({"NOTES.md": "", "plugin.py": "", "flow.py": edited})
+    assert after_edit["a"].startswith("cached from")
+    assert after_edit["child"].startswith("ran because the list of files")
     changed = {"utils.py": SHOP["utils.py"].replace("2", "3")}
     assert run_with(changed)["a"] == "ran because utils.py changed"

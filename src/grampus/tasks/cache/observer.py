@@ -106,6 +106,8 @@ class Observer:
 
     def on_exec(self, thread: int) -> None:
         """Adds the program and its loader, which the kernel opens itself."""
+        if "import" in self.hints:  # The runner has begun, and this program won't send hints.
+            self.hints["child"] = set()
         with open(f"/proc/{thread}/maps", "rb") as maps:
             for line in maps:
                 if b" /" in line:

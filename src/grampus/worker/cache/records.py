@@ -117,8 +117,9 @@ class Files:
             self._add("content" if total <= MAX_HASHED_BYTES else "version", self._name(path))
             _unchanged_size(path, observed.paths[path])
         # Tasks import from their own folder first. If one has read no file of the installed copy,
-        # only imports have searched that.
-        is_searched = self._record.imports and not any(
+        # only imports have searched that. Nothing tells which modules a child process looked for.
+        knows_imports = self._record.imports and "child" not in observed.hints
+        is_searched = knows_imports and not any(
             is_within(name, _INSTALLED_PROJECT) and ".egg-info/" not in name for name in self.read
         )
         for path, names in sorted(observed.listings.items()):
