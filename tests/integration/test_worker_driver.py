@@ -359,7 +359,10 @@ def test_a_new_session_for_the_same_warden_replaces_the_warden(tmp_path: Path) -
         assert find_marked(first.instance) == []
         server.assign(1, Shell("true"))
         report = await server.until(
-            lambda: next((r for r in server.reports if r.session == 3), None)
+            lambda: next(
+                (r for r in server.reports if r.session == 3 and r.state != AttemptState.RUNNING),
+                None,
+            )
         )
         assert (report.n, report.state) == (1, AttemptState.SUCCEEDED)
 
