@@ -206,6 +206,6 @@ def test_local_differs_only_in_what_the_caller_has_imported(tmp_path):
     case = with_env("local", TARGET=PARAM, TZ=ZONE)
     write_project(tmp_path, case)
     (tmp_path / "local_flow.py").write_text(LOCAL)
-    code = "from local_flow import parity; print(json.dumps(parity.local().result('probe')))"
+    code = "from local_flow import parity; print(json.dumps(parity.local().outputs['probe']))"
     found, expected = run_python(code, tmp_path, tmp_path, {}), fresh_interpreter(tmp_path, case)
     assert [name for name in expected if found[name] != expected[name]] == ["on import"]

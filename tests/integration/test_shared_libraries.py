@@ -23,7 +23,8 @@ LIBRARIES = {
     "scipy": ("scipy.stats", "scipy.linalg.norm(X, 2).round(3)", "scipy.stats.norm.rvs()"),
     "sklearn": ("sklearn.ensemble",
                 "sklearn.ensemble.HistGradientBoostingRegressor(max_iter=1).fit(X, Y).predict(X)",
-                "sklearn.utils.shuffle(Y)"),
+                "sklearn.ensemble.HistGradientBoostingRegressor(max_iter=2, max_features=0.2)"
+                ".fit(X, Y).predict(X)"),
     "statsmodels": ("statsmodels.api", "statsmodels.api.OLS(Y, X).fit().params.round(3)", ""),
     "pyarrow": ("pyarrow.dataset", "pyarrow.dataset.dataset(pyarrow.table({'y': Y})).to_table()",
                 "pyarrow.compute.random(1)[0]"),
@@ -72,7 +73,7 @@ LIBRARIES = {
     "typing_extensions": ("typing_extensions", "typing_extensions.get_args(list[int])", ""),
 }  # fmt: skip
 SOURCE = """
-import datetime, gc, pathlib, random, sys, uuid, numpy.random, {imports}
+import datetime, gc, pathlib, random, sys, tempfile, uuid, numpy.random, {imports}
 from io import BytesIO, StringIO
 X = numpy.sin(numpy.arange(4000.0) ** 2).reshape(400, 10); Y = numpy.arange(400) % 7
 PLAIN = (str, bytes, int, float, datetime.date, pathlib.PurePath, uuid.UUID)
@@ -83,16 +84,17 @@ def look():
     for module in list(sys.modules):
         for name, value in list(getattr(sys.modules[module], "__dict__", {{}}).items()):
             if issubclass(type(value), PLAIN) and not name.startswith("__"):
-                # Sorted, because some texts are made from sets.
-                state[f"{{module}}.{{name}}"] = "".join(sorted(ascii(value)))[:200]
+                state[f"{{module}}.{{name}}"] = ascii(value)[:200]
     draws = {{name: str(eval(code)) for name, code in {draws!r}.items()}}
+    # These replace their generators when they are first used in a fork.
+    [next(each) for each in gc.get_objects() if type(each) is tempfile._RandomNameSequence]
     numbers = [each.random() for each in gc.get_objects() if issubclass(type(each), GENERATORS)]
     work = {{name: str(eval(code)) for name, code in {work!r}.items()}}
     return {{"state": state, "draws": draws, "numbers": numbers, "work": work}}
 gc.unfreeze()
 """
 #: Values that differ between fresh processes, but that forks can share: addresses of functions, the
-#: name of a deleted semaphore, and the time in the comments of generated Fortran wrappers.
+#: name of a deleted semaphore, and the time in generated Fortran comments.
 HARMLESS = r"_addr$|guards\._torchinductor_|_multiprocessing_helpers\.name$|\.generationtime$"
 
 
@@ -118,6 +120,7 @@ def selection(request, tmp_path):
     return [n for n in LIBRARIES if not find_spec(n) and n != "torch"], {"PYTHONPATH": folder}
 
 
+@pytest.mark.serving
 def test_forks_are_like_fresh_processes(tmp_path, selection):
     names, env = selection
     imports = [LIBRARIES[name][0] for name in names]
@@ -133,6 +136,8 @@ def test_forks_are_like_fresh_processes(tmp_path, selection):
         return [house.result(n) for n in numbers]
 
     async def story(house):
+        # A fixed hash seed keeps values that come from sets out of the comparison.
+        house.env["PYTHONHASHSEED"] = "0"
         house.env |= {**env, "HOME": str(tmp_path), "PYTHONDONTWRITEBYTECODE": ""}
         house.preload(None)
         fresh = await look_twice(house, False)
@@ -143,7 +148,9 @@ def test_forks_are_like_fresh_processes(tmp_path, selection):
         assert differing(forks, "draws") == set(draws)
         shared = differing(fresh, "state") - differing(forks, "state")
         assert " ".join(name for name in shared if not re.search(HARMLESS, name)) == ""
-        assert repeated(forks) <= repeated(fresh)
+        # Two private classes behind scikit-learn's HistGradientBoosting have a generator as a
+        # default argument. Its draw above shows that the estimators don't use them.
+        assert len(repeated(forks) - repeated(fresh)) <= (2 if "sklearn" in names else 0)
 
     tell(tmp_path, source, story)
 
