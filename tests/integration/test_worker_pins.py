@@ -1,6 +1,7 @@
 """Workers with real uv agree on their packages through a real ledger, while the index changes."""
 
 import asyncio
+import hashlib
 import os
 import re
 import shutil
@@ -251,3 +252,33 @@ def test_a_project_may_require_another_uv(cluster, name, table):
     assert doubt.endswith("on your PATH")
     cluster.deploy("./uv.lock")
     assert cluster.run("a") == {"krill-1"}
+
+
+def link(file, has_hash=True):
+    fragment = f"#sha256={hashlib.sha256(file.read_bytes()).hexdigest()}" if has_hash else ""
+    with file.with_name("index.html").open("a") as page:
+        page.write(f'<a href="{file.name}{fragment}">{file.name}</a>')
+
+
+def release_source(cluster):
+    """Adds a source archive of whale 1 to the index."""
+    write_project(cluster.folder / "whale-1", "whale", "1", "krill")
+    name = cluster.index.folder / "whale/whale-1"
+    return Path(shutil.make_archive(name, "gztar", cluster.folder, "whale-1"))
+
+
+def test_an_index_may_have_hashes_for_only_some_files(cluster):
+    link(release_source(cluster))
+    link(cluster.index.release("whale", "1", requires="krill"), has_hash=False)
+    assert cluster.run("a") == cluster.run("b") == FIRST
+
+
+@pytest.mark.parametrize("late", ["wheel", "build", "label"])
+def test_a_file_that_is_added_to_a_pinned_release_changes_nothing(cluster, late):
+    wheel = cluster.index.release("whale", "1", requires="krill")
+    link(release_source(cluster) if late == "wheel" else wheel)
+    assert cluster.run("a") == FIRST
+    new = make_wheel(cluster.folder, "whale", "", "1+cpu" if late == "label" else "1")
+    name = "whale-1-2-py3-none-any.whl" if late == "build" else new.name
+    link(new.rename(wheel.with_name(name)))
+    assert cluster.run("b") == FIRST

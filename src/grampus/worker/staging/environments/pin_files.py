@@ -47,11 +47,14 @@ def constraints(pins: Pins, requires: Sequence[str], *, with_hashes: bool) -> li
     """Returns the constraints for packages from indexes. The user's own hashes take precedence."""
     hashed = (_REQUIREMENT.match(line) for line in requires if " --hash=" in line)
     own = {found["name"] for found in hashed if found}
-    return [
-        f"{pin.name}=={pin.version}{_hashes(pin) if with_hashes and pin.name not in own else ''}"
-        for pin in pins
-        if pin.version
-    ]
+    lines = []
+    for pin in pins:
+        if pin.version and pin.hashes and with_hashes:
+            # `==1` would prefer a build such as `1+cpu`, which has other hashes.
+            lines.append(f"{pin.name}==={pin.version}{'' if pin.name in own else _hashes(pin)}")
+        elif pin.version:
+            lines.append(f"{pin.name}=={pin.version}")
+    return lines
 
 
 def pinned_urls(pins: Pins, lines: Iterable[str]) -> dict[str, str]:
