@@ -1,17 +1,21 @@
 """Which pins a run gets, who may record them, and how long they stay."""
 
+import asyncio
+
 import msgspec
 import pytest
 
 from grampus.clock import SystemClock
+from grampus.domain.definition.origin import Checkout
 from grampus.domain.definition.pins import MAX_HASHES, Pin, canonical_pins
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.deployments.commands import Deployment, deploy_commands
 from grampus.ledger.packages.commands import RecordPins, RefreshPackages
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs import commands as c
-from grampus.protocol import Report
+from grampus.protocol import PinPackages, Report
 from grampus.scheduler.workers.package_pins import PackagePins, read_scope
 from tests.unit.runs_book import Book, refused
 from tests.unit.services_book import ServiceBook
@@ -149,3 +153,79 @@ def test_a_huge_resolution_fits_into_a_command():
     assert len(pins) == 200
     assert MAX_HASHES - 200 < sum(len(pin.hashes) for pin in pins) <= MAX_HASHES
     assert len(msgspec.msgpack.encode(pins)) < c.COMMAND_LIMIT
+
+
+class Project:
+    """Deploys workflows, and asks for their pins as a worker does."""
+
+    def __init__(self):
+        self.book = Book()
+
+    async def propose(self, command):
+        return [self.book.do(command)]
+
+    async def read_barrier(self):
+        pass
+
+    def deploy(self, name, source="shop", task=TASK, bundle=None):
+        definition = c.pack_definition(Workflow(name, (task,), bundle=bundle).content())
+        deployment = Deployment(
+            source=source, checkout=Checkout(), members=[c.ApplyWorkflow(1, name, definition)],
+            files=["a.yaml"],
+        )  # fmt: skip
+        self.book.do(*deploy_commands(1, name, deployment))
+        self.start(name, name)
+
+    def start(self, name, run):
+        self.book.do(c.SubmitRun(3, run, name, 1, b"{}", run, 0, 3))
+
+    def ask(self, run, resolved=None, platform="x86"):
+        asked = PinPackages(run, 0, "key", platform, pins=resolved and (Pin("whale", resolved),))
+        answer = asyncio.run(
+            PackagePins(self, self.book.queries, SystemClock()).answer("w1", asked)
+        )
+        return answer.pins and answer.pins[0].version
+
+
+def test_the_workflows_of_a_project_start_with_the_same_pins():
+    project = Project()
+    for name in ("daily", "weekly", "racing", "late"):
+        project.deploy(name)
+    record(project.book, "daily", "1")
+    assert project.ask("weekly") == project.ask("racing", "2") == "1"
+    assert project.ask("weekly", platform="arm") is None
+    project.book.do(RefreshPackages(6, "daily", "ann"))
+    project.start("daily", "again")
+    assert project.ask("again") is None
+    record(project.book, "again", "3")
+    assert project.ask("weekly") == project.ask("late") == "1"
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        {"source": "other"},
+        {"task": Task("a", Shell("true"), requires=("whale>0",))},
+        {"task": Task("a", Shell("true"), requires=("whale",), group="gpu")},
+    ],
+    ids=["project", "list", "group"],
+)
+def test_pins_stay_within_their_project_list_and_group(other):
+    project = Project()
+    project.deploy("daily")
+    project.deploy("weekly", **other)
+    assert (project.ask("daily", "1"), project.ask("weekly")) == ("1", None)
+
+
+def test_dags_start_with_the_pins_with_which_they_were_read():
+    project = Project()
+    definition = c.pack_definition(Workflow("read_dags", (TASK,), bundle="a" * 64).content())
+    project.book.do(
+        c.SubmitTrial(
+            at=2, run="read", workflow="read_dags", needs=1, packed=definition, params=b"{}",
+            request="read", priority=0, tick=2,
+        )
+    )  # fmt: skip
+    assert project.ask("read", "1") == "1"
+    project.deploy("sales", bundle="a" * 64)
+    assert project.ask("sales") == "1"

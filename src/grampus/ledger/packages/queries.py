@@ -14,6 +14,24 @@ from grampus.storage.sqlite import Database
 MAX_LISTED = 50
 _OF_LIST = "workflow = ? AND generation = ? AND list = ?"
 _NEWEST = f"ORDER BY at DESC, requirements, platform LIMIT {MAX_LISTED}"
+#: The current pins of the project's workflows, and of trial runs of its files. Workflows that have
+#: never been refreshed come first, so that trying an upgrade in one doesn't spread to others.
+_OF_PROJECT = """
+WITH related (workflow, version) AS (
+    SELECT w.name, w.version FROM source_member own
+    JOIN source_member other USING (source) JOIN workflow w ON w.name = other.workflow
+    WHERE own.workflow = ?1
+    UNION
+    SELECT other.name, other.version FROM workflow_version own
+    JOIN workflow_version other USING (bundle)
+    WHERE own.name = ?1 AND own.version = ?2 AND NOT own.trial AND other.trial
+)
+SELECT workflow, version, generation FROM related CROSS JOIN package_resolution r USING (workflow)
+WHERE list = ?3 AND requirements = ?4 AND platform = ?5 AND generation = (
+    SELECT coalesce(max(generation), 0) FROM package_refresh WHERE workflow = r.workflow
+)
+ORDER BY generation, at, workflow
+"""
 
 
 class ListKey(NamedTuple):
@@ -60,6 +78,31 @@ def read_pins(db: Database, key: ListKey, requirements: str, platform: str) -> P
         (*key, requirements, platform),
     )
     return None if data is None else decode_pins(data)
+
+
+def read_project_pins(
+    queries: RunQueries, key: ListKey, run: str, requirements: str, platform: str
+) -> Pins | None:
+    """Returns the pins that a run should take over from its project, if it has none of its own."""
+    db = queries.database
+    if key.generation or read_pins(db, key, requirements, platform) is not None:
+        return None
+    version = db.value("SELECT version FROM run WHERE id = ?", (run,))
+    groups = _groups(queries, key, version)
+    rows = db.query(_OF_PROJECT, (key.workflow, version, key.list, requirements, platform))
+    for workflow, other_version, generation in rows:
+        other = ListKey(workflow, generation, key.list)
+        # Only the workers that may run a workflow get a say in its packages.
+        if (found := _groups(queries, other, other_version)) and found <= groups:
+            return read_pins(db, other, requirements, platform)
+    return None
+
+
+def _groups(queries: RunQueries, key: ListKey, version: int) -> set[str]:
+    """Returns the groups of the tasks that have this list."""
+    if (graph := queries.graph(key.workflow, version)) is None:
+        return set()
+    return {graph.task(i).group for i, each in graph.package_lists.items() if each == key.list}
 
 
 def newest_version(queries: RunQueries, workflow: str) -> int | None:

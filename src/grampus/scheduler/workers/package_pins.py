@@ -5,12 +5,19 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.clock import Clock
+from grampus.domain.definition.pins import Pins
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run_warnings import within_limits
 from grampus.errors import NotFound, Refused
 from grampus.ledger.apply_versions import PACKAGE_VERSION
 from grampus.ledger.packages.commands import RecordPins
-from grampus.ledger.packages.queries import ListKey, read_digests, read_generation, read_pins
+from grampus.ledger.packages.queries import (
+    ListKey,
+    read_digests,
+    read_generation,
+    read_pins,
+    read_project_pins,
+)
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -43,10 +50,10 @@ class PackagePins:
 
     async def answer(self, worker: str, asked: PinPackages) -> PackagesPinned:
         """Raises NotFound, Refused, and the errors of `propose`."""
-        if asked.pins is not None:
+        if (pins := self._pins_to_record(asked)) is not None:
             command = RecordPins(
                 self._clock.now(), worker, asked.run, asked.index, asked.requirements,
-                asked.platform, asked.model, asked.pins,
+                asked.platform, asked.model, pins,
             )  # fmt: skip
             (answer,) = await self._proposer.propose(command)
             if isinstance(answer, Refusal) and answer.code != "not-found":
@@ -57,6 +64,12 @@ class PackagePins:
             raise NotFound(f"there is no run {asked.run} with such a task")
         db = self._queries.database
         return PackagesPinned(read_pins(db, key, asked.requirements, asked.platform))
+
+    def _pins_to_record(self, asked: PinPackages) -> Pins | None:
+        if (key := _list_key(self._queries, asked.run, asked.index)) is None:
+            return asked.pins
+        found = read_project_pins(self._queries, key, asked.run, asked.requirements, asked.platform)
+        return asked.pins if found is None else found
 
     def warn_if_pinned(self, worker: str, report: Report) -> Report:
         """Adds a warning to the report of a worker that is too old to follow its task's pins."""
