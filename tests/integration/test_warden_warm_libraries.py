@@ -31,6 +31,7 @@ def test_what_a_module_does_before_an_import_is_checked(tmp_path):
         (f"sys.path.insert(0, {str(tmp_path)!r})", "vendored", "adds another seaborn to sys.path"),
         ("class Green(socket.socket): ...\nsocket.socket = Green", None, "patches socket.socket"),
         ("sys.modules['sqlite3'] = os", None, "replaces the module sqlite3"),
+        ("import logging.config as c; c.dictConfig({'version': 1})", None, "configures logging"),
         (hook, None, "installs an import hook"),
     ]
 
@@ -59,6 +60,42 @@ def test_what_a_module_does_before_an_import_is_checked(tmp_path):
             assert json.loads(report.read_text())["conflict"] == conflict
 
     tell(tmp_path, source, story)
+
+
+def test_the_warning_filters_of_a_library_precede_earlier_ones(tmp_path):
+    source = "import warnings\nwarnings.simplefilter('ignore')\nimport seaborn\n"
+    source += "def look(): return [forked(), [each[0] for each in warnings.filters[:2]]]"
+
+    async def story(house):
+        install(house, "seaborn", "import warnings; warnings.simplefilter('always', UserWarning)")
+        house.env |= {IMPORT_REPORT: str(tmp_path / "report"), CHECKED_IMPORTS: "seaborn"}
+        house.preload(["seaborn"])
+        assert (await house.run("look"))[1] == [True, ["always", "ignore"]]
+
+    tell(tmp_path, FORKED + source, story)
+
+
+@pytest.mark.parametrize("shares_module", [False, True])
+def test_a_fork_server_is_replaced_when_a_library_or_its_settings_change(tmp_path, shares_module):
+    (styles := tmp_path / "styles").mkdir()
+    (styles / "a").write_text("a")
+    library = f"import glob; SEEN = [open(x).read() for x in sorted(glob.glob('{styles}/*'))]"
+
+    async def story(house):
+        install(house, "seaborn", library)
+        if not shares_module:
+            house.preload(["seaborn"])
+        for change, seen in [
+            (lambda: (styles / "a").write_text("aa"), ["aa"]),
+            (lambda: (styles / "b").write_text("b"), ["aa", "b"]),
+            (lambda: install(house, "seaborn", "SEEN = 2"), 2),
+        ]:
+            await house.warm_up()
+            assert (await house.run("forked"))[1]
+            change()
+            assert (await house.run("look"))[1] == seen
+
+    tell(tmp_path, FORKED + "import seaborn\ndef look(): return seaborn.SEEN", story)
 
 
 def test_a_version_that_cannot_be_forked_is_left_out(tmp_path):

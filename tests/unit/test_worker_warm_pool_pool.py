@@ -180,7 +180,7 @@ def test_shared_libraries_get_a_fork_server_at_once_within_a_limit_of_their_own(
 @pytest.mark.parametrize(
     ("changes", "waits"),
     [({}, True), ({"idle": [WarmSlot(2, "/", 1, "i", None)]}, False),
-     ({"has_old_mounts": True}, False), ({"deadline": None}, False)],
+     ({"is_outdated": True}, False), ({"deadline": None}, False)],
 )  # fmt: skip
 def test_a_task_waits_only_for_a_slot_that_is_coming(clock, changes, waits):
     pool, launch = Quiet(), with_libraries(module.AIRFLOW)

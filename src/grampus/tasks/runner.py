@@ -31,8 +31,9 @@ from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.secret_values import SecretValues, hold
 from grampus.tasks.spec import Spec, decode_spec, scope_of
-from grampus.tasks.startup.attempt_host import AttemptHost, Preloaded
+from grampus.tasks.startup.attempt_host import AttemptHost
 from grampus.tasks.startup.environment import task_environment
+from grampus.tasks.startup.libraries import Preloaded
 from grampus.tasks.stream_order import ORDER_RECORDER
 from grampus.tasks.user_traceback import user_traceback
 

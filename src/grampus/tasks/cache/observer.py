@@ -155,7 +155,7 @@ class Observer:
                 self.add(f"{compiled[1]}/{compiled[2]}.py", is_read)
         elif f"{path}/".startswith(self._private):
             self._add_private(path, is_read)
-        elif not _is_machine_state(path):
+        elif not is_machine_state(path):
             path = _EMPTY_STEPS.sub("", path) or "/"
             if not (path in self._paths or self._is_above_private(path) or self._was_absent(path)):
                 kind, status = stamp(path)
@@ -163,7 +163,7 @@ class Observer:
                     time.sleep(wait)
                 self._paths[path] = kind, version(status)
             if is_read and self._paths.get(path, ("",))[0].endswith(SPECIAL):
-                if not _is_machine_state(os.path.realpath(path)):
+                if not is_machine_state(os.path.realpath(path)):
                     self.doubt = f"it opened {path}, which is a pipe or a device"
 
     def _add_private(self, path: str, is_read: bool, links: int = 0) -> None:
@@ -206,7 +206,7 @@ class Observer:
         return any(each.startswith(prefix) for each in self._private)
 
     def _add_listing(self, path: str, is_whole: bool) -> None:
-        if "/__pycache__" in path or _is_machine_state(path):
+        if "/__pycache__" in path or is_machine_state(path):
             return
         if is_within(path, self._own):
             name = path.removeprefix(self._own)
@@ -252,7 +252,9 @@ def _absolute(thread: int, folder: int, path: str) -> str:
     return path
 
 
-def _is_machine_state(path: str) -> bool:
+def is_machine_state(path: str) -> bool:
     """Returns True for the kernel's own files, which differ all the time."""
     path = os.path.normpath(path) + "/"
+    if path.startswith("/dev/shm/__KMP_REGISTERED_LIB_"):  # OpenMP marks each process like this.
+        return True
     return path.startswith(("/proc/", "/sys/", "/dev/")) and not path.startswith("/dev/shm/")

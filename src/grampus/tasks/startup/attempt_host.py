@@ -3,25 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection
 from functools import partial
-from typing import NamedTuple
 
 from grampus.domain.workflow import Python
 from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
 from grampus.tasks.spec import Spec
+from grampus.tasks.startup.libraries import Preloaded
 
 #: If the worker wants an `ImportCheck`: the path of the report, and the imports to check.
 IMPORT_REPORT, CHECKED_IMPORTS = "GRAMPUS_IMPORT_REPORT", "GRAMPUS_CHECKED_IMPORTS"
-
-
-class Preloaded(NamedTuple):
-    """What a fork has inherited from its fork server."""
-
-    has_module: bool
-    #: The variables that the libraries read when they were imported.
-    variables_read: Collection[str] = ()
 
 
 class AttemptHost(Host):
@@ -43,7 +34,6 @@ class AttemptHost(Host):
         from grampus.tasks.startup.import_check import ImportCheck
         from grampus.tasks.startup.restart import restart
 
-        read = None if self._preloaded is None else self._preloaded.variables_read
         start_over = partial(restart, self._given, self._start, self.secrets())
-        with ImportCheck(self._report, self._imports, read, start_over):
+        with ImportCheck(self._report, self._imports, self._preloaded, start_over):
             super().import_module(action)

@@ -8,9 +8,11 @@ check. If one gets another answer, it updates the report and restarts in a fresh
 from __future__ import annotations
 
 import builtins
+import logging
 import os
 import sys
-from collections.abc import Callable, Collection, Sequence
+import warnings
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from importlib.machinery import PathFinder
 from types import ModuleType
@@ -19,7 +21,14 @@ from typing import Any, NoReturn
 import msgspec
 from msgspec import Struct
 
-from grampus.tasks.startup.libraries import FOLDER, SHARED, SLOW, is_read_on_load, package_of
+from grampus.tasks.startup.libraries import (
+    FOLDER,
+    SHARED,
+    SLOW,
+    Preloaded,
+    is_read_on_load,
+    package_of,
+)
 
 #: Libraries keep references to these, and gevent, truststore or freezegun replace them.
 _PATCHABLE = (
@@ -50,12 +59,12 @@ class ImportCheck:
         self,
         report: str,
         expected: Sequence[str],
-        variables_read: Collection[str] | None,
+        preloaded: Preloaded | None,
         restart: Callable[[], NoReturn],
     ) -> None:
         """`report` is a path. `expected` has the imports that are preloaded, or would be.
-        `variables_read` has what they read in the fork server; it is None in a cold process."""
-        self._report, self._variables_read, self._restart = report, variables_read, restart
+        `preloaded` is None in a cold process."""
+        self._report, self._preloaded, self._restart = report, preloaded, restart
         self._pending = {each for each in expected if package_of(each) in SHARED}
         self._packages = set(map(package_of, self._pending))
         self._seen: set[str] = set()
@@ -65,6 +74,8 @@ class ImportCheck:
         self._import = builtins.__import__
         self._pid = os.getpid()
         self._is_active = True
+        #: `dictConfig` disables all loggers that exist, including those of preloaded libraries.
+        self._logger = logging.getLogger(__name__)
         self._record_state()
 
     def __enter__(self) -> None:
@@ -78,7 +89,8 @@ class ImportCheck:
             return
         if self._pending:  # The function imports these.
             self._compare_state()
-        if self._variables_read is None:
+            self._repeat_filters(self._pending)
+        if self._preloaded is None:
             self._write_report()
 
     def _on_import(
@@ -104,12 +116,20 @@ class ImportCheck:
         if package not in SHARED or os.getpid() != self._pid:
             return False
         if package not in self._packages:
-            return self._variables_read is None and package in SLOW and package not in sys.modules
+            return self._preloaded is None and package in SLOW and package not in sys.modules
         targets = {name, *(f"{name}:{each}" for each in fromlist)}
         is_new = package not in self._seen or not self._pending.isdisjoint(targets)
         self._seen.add(package)
+        self._repeat_filters(self._pending & targets)
         self._pending -= targets
         return is_new
+
+    def _repeat_filters(self, targets: set[str]) -> None:
+        """Puts the warning filters of these imports ahead of those that the module has added."""
+        filters: Any = warnings.filters
+        for target, added in self._preloaded.filters.items() if self._preloaded else ():
+            if target in targets:
+                filters[:] = [*added, *(each for each in filters if each not in added)]
 
     def _record_state(self) -> None:
         self._variables = _read_variables()
@@ -121,14 +141,18 @@ class ImportCheck:
             name for name, _ in _read_variables().items() ^ self._variables.items()
         )
         self._conflict = self._conflict or self._find_conflict()
-        if self._conflict and self._variables_read is not None:
+        if self._conflict and self._preloaded is not None:
             self._write_report()
             self._restart()
 
     def _find_conflict(self) -> str:
         for name in sorted(self._changed):
-            if is_read_on_load(name) or name in (self._variables_read or ()):
+            if is_read_on_load(name) or (
+                self._preloaded and name in self._preloaded.variables_read
+            ):
                 return f"changes {name}"
+        if self._logger.disabled or type(self._logger) is not logging.getLoggerClass():
+            return "configures logging"
         if os.sched_getaffinity(0) != self._processors:
             return "changes its CPU affinity"
         for folder in (each for each in sys.path if each not in self._path):

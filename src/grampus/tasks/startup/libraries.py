@@ -7,6 +7,9 @@ processes. Its generators are reseeded in `worker/warm_pool/reseeding.py`.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
 #: These take long enough to import that a pipeline's first task starts a fork server for them.
 SLOW = frozenset(
     "numpy pandas scipy sklearn statsmodels pyarrow duckdb xarray torch xgboost lightgbm matplotlib"
@@ -34,6 +37,16 @@ _READ_BY_COMPILED_CODE = tuple(
     " KINETO_ CUDA_ CUBLAS NCCL_ OPENSSL_ SSLKEYLOGFILE EXPAT_ XML_DEBUG FC_ FONTCONFIG_ FREETYPE_"
     " XDG_ PSUTIL_ PSYCOPG_ CONDA_PY_ CRYPTOGRAPHY_".split()
 )
+
+
+class Preloaded(NamedTuple):
+    """What a fork has inherited from its fork server."""
+
+    has_module: bool
+    #: The variables that the libraries read when they were imported.
+    variables_read: Collection[str] = ()
+    #: The warning filters that each import has added.
+    filters: Mapping[str, Sequence[object]] = {}
 
 
 def is_read_at_start(name: str) -> bool:

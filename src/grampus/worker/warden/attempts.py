@@ -392,14 +392,14 @@ class WardenAttempts:
         for payload in channel.receive():
             answer = self._decode_answer(payload)
             if isinstance(answer, Ended):
-                if answer.startup and slot.launch is not None:
+                if answer.startup and not answer.cold_reason and slot.launch is not None:
                     reason = self._warm_pool.explain_cold_start(slot.launch, slot)
                     answer = replace(answer, cold_reason=reason)
                     payload = self._encode(answer)
                 payload = self._final_notice(answer, payload)
                 self._slot_table.release(slot)
                 if isinstance(slot, WarmSlot):
-                    self._warm_pool.release(slot, answer.exit)
+                    self._warm_pool.release(slot, answer)
                 elif isinstance(slot, ReusingSlot):
                     self._reuse_pool.release(slot)
                 queued = self._restartable.pop(answer.n, None)

@@ -121,8 +121,8 @@ class ForkServer:
         self.pending: tuple[WarmSlot, socket.socket] | None = None
         #: Number of attempts in a row that crashed.
         self.crashes = 0
-        #: Whether its mounts are out of date. Then no attempt starts there any more.
-        self.has_old_mounts = False
+        #: Whether its mounts or libraries are out of date. Then no attempt starts there any more.
+        self.is_outdated = False
 
     def find_slot(self, launch: Launch) -> WarmSlot | None:
         """Returns an idle slot that has seen no secrets of another workflow, or None."""

@@ -31,8 +31,7 @@ from grampus.tasks.arguments import cache_converters
 from grampus.tasks.cache.hints import WATCHED, hint, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import as_utf8
-from grampus.tasks.startup.attempt_host import Preloaded
-from grampus.tasks.startup.libraries import package_of
+from grampus.tasks.startup.libraries import Preloaded, package_of
 from grampus.worker.process.cgroup import Cgroup
 from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
 from grampus.worker.process.interruption import STOP_SIGNALS
@@ -43,8 +42,8 @@ from grampus.worker.warm_pool.libraries import (
     LibraryImport,
     Unshareable,
     import_airflow,
-    package_folders,
 )
+from grampus.worker.warm_pool.library_files import LibraryFiles, package_folders
 from grampus.worker.warm_pool.module_import import ModuleImport
 from grampus.worker.warm_pool.pool_messages import (
     AIRFLOW,
@@ -88,9 +87,11 @@ def main() -> None:
         imports = module.removeprefix(LIBRARIES).split()
         reason, inherited = _import_libraries(imports, bundle, control)
     else:
-        imported = ModuleImport(module, bundle)
+        imported, files = ModuleImport(module, bundle), LibraryFiles(bundle)
         reason = imported.run()
-        inherited = Inherited(Preloaded(True), imported.watch.files_read, imported.printed)
+        inherited = Inherited(
+            Preloaded(True), files.finish(()), imported.watch.files_read, imported.printed
+        )
     reason = reason or why_not_forkable(before)
     has_threads = not reason and has_native_threads()
     if has_threads and getattr(sys.modules.get(module), "GRAMPUS_WARM", None) is not True:
@@ -119,6 +120,7 @@ def _import_libraries(
     """Returns why attempts can't share them, or "". Starts this program over without a library
     that can't be shared."""
     variables, libraries = dict(os.environ), LibraryImport(bundle)
+    files = LibraryFiles(bundle)
     if WATCHED in os.environ:
         watch_imports(bundle)
     try:
@@ -135,9 +137,10 @@ def _import_libraries(
             hint("import", name)  # A new file with that name in the bundle would replace it.
         observed = import_tracer.finish()
         reason = reason or observed.get("doubt", "")
-        libraries.add_files(observed.get("paths", ()))
-    preloaded = Preloaded(False, libraries.variables_read)
-    inherited = Inherited(preloaded, libraries.files_read, observed=observed)
+    preloaded = Preloaded(False, libraries.variables_read, libraries.filters)
+    inherited = Inherited(
+        preloaded, files.finish((observed or {}).get("paths", ())), observed=observed
+    )
     return reason or libraries.find_hidden_module(), inherited
 
 

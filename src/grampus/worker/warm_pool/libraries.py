@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import os
 import sys
-import sysconfig
-from collections.abc import Iterable, Iterator, Sequence
+import warnings
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from importlib import import_module
 from typing import Any
@@ -14,7 +14,6 @@ from typing import Any
 from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import FOLDER, SHARED, package_of
-from grampus.worker.warm_pool.import_watch import FileState, file_state
 from grampus.worker.warm_pool.process_checks import (
     descriptors,
     has_native_threads,
@@ -46,8 +45,8 @@ class LibraryImport:
         self._bundle = bundle
         self._folders = list(filter(os.path.isdir, import_path(bundle, os.environ)))
         self.variables_read: set[str] = set()
-        #: The folders of packages, and files with settings, such as `matplotlibrc`.
-        self.files_read = package_folders()
+        #: The warning filters that each import has added.
+        self.filters: dict[str, list[object]] = {}
 
     def run(self, imports: Sequence[str]) -> str:
         """Returns why attempts cannot share any of them, or "". Raises Unshareable."""
@@ -58,23 +57,16 @@ class LibraryImport:
         try:
             with _recording_variables(self.variables_read):
                 for target in imports:
+                    known = list(warnings.filters)
                     _import(target, before)
+                    self.filters[target] = [x for x in warnings.filters if x not in known]
                 _import_ahead_of_demand()
         finally:
             for folder in self._folders:
                 sys.path.remove(folder)
-        if matplotlib := sys.modules.get("matplotlib"):
+        if "matplotlib" in sys.modules:  # It looks for `matplotlibrc` there.
             self.variables_read.add(FOLDER)
-            personal = os.path.join(matplotlib.get_configdir(), "matplotlibrc")
-            self.add_files([personal, os.path.abspath(matplotlib.matplotlib_fname())])
         return ""
-
-    def add_files(self, paths: Iterable[str]) -> None:
-        """Adds to `files_read`, except for code: each attempt would check thousands of files."""
-        code = (sys.prefix + "/lib", sys.base_prefix + "/lib", "/lib", "/usr/lib")
-        for path in paths:
-            if not (path.startswith(code) or path.endswith(".py") or os.path.isdir(path)):
-                self.files_read[path] = file_state(path)
 
     def find_hidden_module(self) -> str:
         """Returns a reason if the workflow has its own version of an imported module."""
@@ -132,8 +124,3 @@ def import_airflow() -> str:
     except BaseException as error:
         return one_line(error)
     return ""
-
-
-def package_folders() -> dict[str, FileState]:
-    """Returns the states of the folders that change when a package is installed or upgraded."""
-    return {path: file_state(path) for path in map(sysconfig.get_path, ("purelib", "platlib"))}

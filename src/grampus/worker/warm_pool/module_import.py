@@ -14,6 +14,7 @@ from grampus.system.syscalls import memfd_create
 from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import SHARED, package_of
 from grampus.worker.warm_pool.import_watch import ImportWatch
+from grampus.worker.warm_pool.library_files import is_library_importing
 
 #: Each attempt repeats what the import has printed, up to this size per stream.
 _MAX_PRINTED = 1 << 16
@@ -70,7 +71,8 @@ class ModuleImport:
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> None:
         """As the first finder, it sees every module that is imported."""
-        if not _is_trusted(name) and not _is_library_importing():
+        # The test of a shared library covers what it imports itself.
+        if not _is_trusted(name) and not is_library_importing():
             self._wanted.append(name)
 
     def _is_own(self, name: str) -> bool:
@@ -98,11 +100,3 @@ def _is_trusted(module: str) -> bool:
     package = package_of(module)
     is_standard = package in sys.stdlib_module_names or package.startswith("_sysconfigdata")
     return is_standard or package in SHARED or package == "grampus"
-
-
-def _is_library_importing() -> bool:
-    """The test of a shared library covers what it imports itself."""
-    return any(
-        frame.f_code.co_name == "<module>" and _is_trusted(frame.f_globals.get("__name__", ""))
-        for frame, _ in traceback.walk_stack(sys._getframe())
-    )

@@ -28,12 +28,13 @@ from grampus.worker.process.limits.cgroups import Homes
 from grampus.worker.process.process_tree import kill_orphans
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
-from grampus.worker.process.warden_messages import Launch
+from grampus.worker.process.warden_messages import Ended, Launch
 from grampus.worker.warm_pool.demand import DECLINE_PERIOD_MS, IDLE_TIMEOUT_MS, Demand, ModuleKey
 from grampus.worker.warm_pool.forkserver import ForkServer, WarmSlot
 from grampus.worker.warm_pool.pool_messages import (
     AIRFLOW,
     LIBRARIES,
+    OLD_LIBRARIES,
     Declined,
     ForkShim,
     ModuleReady,
@@ -123,7 +124,7 @@ class WarmPool:
         if key not in self._servers and wanted.is_shared:
             self._request_server(key, True)
         server = self._servers.get(key)
-        if server is None or server.has_old_mounts or server.why_unfit(launch):
+        if server is None or server.is_outdated or server.why_unfit(launch):
             return False
         if server.find_slot(launch) is not None:
             return False
@@ -158,7 +159,7 @@ class WarmPool:
             self._request_server(key, wanted is not None and wanted.is_shared and wanted.is_slow)
             return None
         server.used_at = monotonic_ms()
-        if not server.ready or server.has_old_mounts:
+        if not server.ready or server.is_outdated:
             return None
         if wanted is not None and (not wanted.is_checked or server.why_unfit(launch)):
             return None
@@ -185,18 +186,18 @@ class WarmPool:
         slot.kill()
         slot.close_pidfd()
 
-    def release(self, slot: WarmSlot, exit: int | None) -> None:
-        """Makes a slot idle whose attempt is over. `exit` is the exit code, which counts
-        crashes."""
+    def release(self, slot: WarmSlot, ended: Ended) -> None:
+        """Makes a slot idle whose attempt is over."""
         server = slot.server
+        server.is_outdated |= ended.cold_reason == OLD_LIBRARIES
         server.busy.discard(slot)
         server.used_at = monotonic_ms()
         if self._servers.get(server.key) is not server:
             return
         server.idle.append(slot)
-        if server.has_old_mounts:
+        if server.is_outdated:
             self._loop.call_later(0, self._end_outdated)
-        server.crashes = server.crashes + 1 if exit in _CRASHED else 0
+        server.crashes = server.crashes + 1 if ended.exit in _CRASHED else 0
         if server.crashes >= MAX_CRASHES and not server.busy:
             why = "its attempts crash"
             # Later, because the connection of this slot is being read now.
@@ -218,12 +219,12 @@ class WarmPool:
         """Replaces the fork servers, whose mounts are out of date. Running attempts finish where
         they are, and the next ones start cold."""
         for server in self._servers.values():
-            server.has_old_mounts = True
+            server.is_outdated = True
         self._end_outdated()
 
     def _end_outdated(self) -> None:
         for server in list(self._servers.values()):
-            if server.has_old_mounts and not server.busy:
+            if server.is_outdated and not server.busy:
                 self._end_server(server, "")
 
     def shim_pids(self) -> set[int | None]:

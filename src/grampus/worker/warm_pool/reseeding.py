@@ -25,6 +25,8 @@ def reset_start() -> None:
         is_nanoseconds = isinstance(getattr(logging, "_startTime", None), int)
         now = time.time_ns()
         logging._startTime = now if is_nanoseconds else now / 1e9
+    if (threading := modules.get("threading")) is not None:
+        threading.current_thread()._native_id = threading.get_native_id()
     if (process := modules.get("multiprocessing.process")) is not None:
         process.ORIGINAL_DIR = os.getcwd()
         process.current_process().authkey = os.urandom(32)

@@ -22,19 +22,23 @@ from itertools import pairwise
 from types import FrameType
 from typing import Any, NamedTuple, NoReturn
 
+from msgspec.structs import replace
+
 from grampus.domain.workflow import Python, Task
 from grampus.system.core_dumps import CORE_DUMPS, forbid_for_good
 from grampus.system.syscalls import memfd_create
 from grampus.tasks import runner, tracker
 from grampus.tasks.spec import Input, Spec, decode_spec, encode_spec
-from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT, Preloaded
+from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
+from grampus.tasks.startup.libraries import Preloaded
 from grampus.worker.process.containment import Containment
 from grampus.worker.process.limits.spawn import fork_into
 from grampus.worker.process.output.files import SlotFiles
-from grampus.worker.process.shim import Shim
-from grampus.worker.process.warden_messages import Launch
+from grampus.worker.process.shim import Shim, StillAlive
+from grampus.worker.process.warden_messages import Ended, Launch
 from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.import_watch import FileState, file_state
+from grampus.worker.warm_pool.pool_messages import OLD_LIBRARIES
 from grampus.worker.warm_pool.preforked import AttemptStart, PreforkedProcess, receive_start
 from grampus.worker.warm_pool.process_checks import fork
 from grampus.worker.warm_pool.reseeding import reseed, reset_start
@@ -54,8 +58,9 @@ class Inherited(NamedTuple):
     """What a fork server knows about its import."""
 
     preloaded: Preloaded
-    #: The files that it has read, with their state at that time.
-    files_read: dict[str, FileState]
+    #: The files that libraries and the user's module have read, with their state at that time.
+    library_files: Mapping[str, FileState]
+    module_files: Mapping[str, FileState] = {}
     #: What it wrote to stdout and stderr, by descriptor.
     printed: Mapping[int, bytes] = {}
     #: For tasks with `cache`: all that it has looked at (`tasks/cache/import_tracer.py`).
@@ -110,6 +115,7 @@ class WarmShim(Shim):
         self._inherited = inherited
         #: Limits and the cache's watcher need a process that is forked for its attempt.
         self._can_prefork = True
+        self._has_old_libraries = False
         self._preforked: PreforkedProcess | None = None
         #: Whether the warden has reported that no launch is waiting.
         self._prefork_wanted = False
@@ -142,14 +148,14 @@ class WarmShim(Shim):
         libraries = None if self._inherited.preloaded.has_module else launch.libraries
         watcher = "" if libraries is None else libraries.watcher
         self._can_prefork = self._cgroup is None and not watcher
-        read = self._inherited.files_read
-        is_outdated = any(file_state(path) != before for path, before in read.items())
+        self._has_old_libraries = _has_changed(self._inherited.library_files)
+        is_outdated = self._has_old_libraries or _has_changed(self._inherited.module_files)
         if self._preforked is not None and (is_outdated or not self._can_prefork):
             self._preforked.end()
             self._preforked = None
         if is_outdated:
-            # The module has the old content in memory. This attempt starts cold, and the pool
-            # starts a new fork server after this one was idle for a while.
+            # The old content is in memory, so this attempt starts cold. The pool replaces old
+            # libraries at once, but a module only after a while: its file may change all the time.
             return super()._spawn(launch, secrets)
         # The other variables are those with which the module was imported, or that it has set.
         given = (*launch.env.items(), *self._extra_env(launch).items())
@@ -166,6 +172,11 @@ class WarmShim(Shim):
         if process is not None and process.send(start, descriptors):
             return process.pid
         return self._fork_for(start, descriptors, watcher)
+
+    def _send(self, message: Ended | StillAlive) -> None:
+        if self._has_old_libraries and isinstance(message, Ended):
+            message = replace(message, cold_reason=OLD_LIBRARIES)
+        super()._send(message)
 
     def _fork_for(self, start: AttemptStart, streams: list[int], watcher: str) -> int:
         """Forks the attempt. The spec is decoded before the fork, where that copies no memory
@@ -215,9 +226,9 @@ class WarmShim(Shim):
                 CORE_DUMPS.allow()
             for low, high in self._closed:
                 os.closerange(low, high)
-            reset_start()
             if watcher:
                 self._start_watcher(watcher)
+            reset_start()
             for stream, text in self._inherited.printed.items():
                 os.write(stream, text)
             # The collector skips the objects of the shim, which are not garbage of this attempt.
@@ -241,6 +252,10 @@ class WarmShim(Shim):
 
         watcher.watch(settings, self._inherited.observed)
         hints.forget_sent()
+
+
+def _has_changed(files: Mapping[str, FileState]) -> bool:
+    return any(file_state(path) != before for path, before in files.items())
 
 
 @contextlib.contextmanager
