@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import importlib.util
 import os
+import sqlite3
 from pathlib import Path
 
 import pytest
@@ -124,9 +125,12 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
          "temporary folder"),
         ("import iniconfig", "imports iniconfig"),
         ("import os; os.chdir('/')", "working directory"),
+        ("open('../imports.log', 'a').write('x')", "imports.log changes"),
+        ("import socket as s\nwith s.create_server(('127.0.0.1', 0)) as own:\n"
+         "    s.create_connection(own.getsockname()).close()", "uses the network"),
     ],
     ids=["asked", "threads", "socket", "device", "memory", "value", "number", "raises", "exits",
-         "native", "temporary", "untested", "folder"],
+         "native", "temporary", "untested", "folder", "writes", "network"],
 )  # fmt: skip
 def test_starts_modules_cold_that_cannot_be_shared(
     tmp_path: Path, source: str, reason: str
@@ -184,6 +188,29 @@ def look(): return [RATE, FILES]
         assert (await house.ground.ended(n)).exit == 0
         assert await house.is_warm(n)
         assert house.result(n) == ["22", ["more.csv", "rates.csv"]]
+
+    tell(tmp_path, source, story)
+
+
+def test_starts_cold_after_a_change_that_no_python_code_has_opened(tmp_path):
+    flag, database = tmp_path / "flag", sqlite3.connect(tmp_path / "db")
+    database.execute("pragma user_version = 1")
+    source = f"""
+import os, sqlite3
+database = sqlite3.connect("{tmp_path}/db")
+SEEN = [os.path.exists("{flag}"), *database.execute("pragma user_version").fetchone()]
+database.close()
+def look(): return SEEN
+"""
+
+    async def story(house):
+        await house.warm_up()
+        flag.touch()
+        assert (await house.run("look"))[1] == [True, 1]
+        flag.unlink()
+        database.execute("pragma user_version = 2")
+        database.close()
+        assert (await house.run("look"))[1] == [False, 2]
 
     tell(tmp_path, source, story)
 

@@ -1,6 +1,8 @@
-"""Watches a fork server from its start until it has imported its libraries.
+"""Watches what a fork server looks at while it imports, also through compiled code.
 
-Each of its attempts begins with these observations, so preloading hides no read from the cache.
+Tasks with `cache` begin with these observations, so preloading hides no read from the cache. A
+module is only shared for as long as the files that it read stay the same.
+
 Unlike the watcher, this tracer stops at every system call. A seccomp filter would be faster, but
 can't be removed again.
 """
@@ -10,6 +12,7 @@ from __future__ import annotations
 import ctypes
 import json
 import os
+import resource
 import signal
 import struct
 import sys
@@ -23,11 +26,14 @@ from grampus.tasks.cache.system_calls import FIRST_UNKNOWN, MACHINES, call_names
 
 #: Has the tracer's PID and the descriptor on which it sends its observations.
 _TRACER = "GRAMPUS_IMPORT_TRACER"
-_NEXT_CALL, _INTERRUPT, _PR_SET_PTRACER = 24, 0x4207, 0x59616D61
+_CONTINUE, _NEXT_CALL, _INTERRUPT, _PR_SET_PTRACER = 7, 24, 0x4207, 0x59616D61
 #: Mark the stops at system calls, follow forks, vforks and threads, and report execs.
 _OPTIONS = 0x1 | 0x2 | 0x4 | 0x8 | 0x10
 _AT_CALL, _ENTERING = signal.SIGTRAP | 0x80, 1
 _DONE = "preloaded"
+#: A process ignores these signals by default, but its tracer sees them.
+_PAUSE, _RESUME = signal.SIGWINCH, signal.SIGURG
+UNAVAILABLE = "this machine doesn't let Grampus watch a fork server"
 
 
 def argv(command: Sequence[str]) -> list[str]:
@@ -35,39 +41,50 @@ def argv(command: Sequence[str]) -> list[str]:
     return [*watcher.python_command(__name__), *command]
 
 
-def finish() -> dict[str, Any]:
-    """Ends the tracing of this process, and returns the `Observer.result`."""
-    pid, descriptor = map(int, os.environ.pop(_TRACER).split())
+def pause(is_paused: bool) -> None:
+    """Lets this process run at full speed, or watches it again."""
+    signal.raise_signal(_PAUSE if is_paused else _RESUME)
+
+
+def finish(tracer: str = "") -> dict[str, Any]:
+    """Ends the tracing of this process, and returns the `Observer.result`. `tracer` is the result
+    of `start`, unless the process was started with `argv`."""
+    pid, descriptor = map(int, (tracer or os.environ.pop(_TRACER)).split())
     hint(_DONE, "")
     with open(descriptor, "rb") as pipe:
         data = pipe.read()
     if os.waitpid(pid, 0)[1]:
-        return {"doubt": "this machine doesn't let Grampus watch a fork server"}
+        return {"doubt": UNAVAILABLE}
     observed: dict[str, Any] = json.loads(data)
     observed["paths"] = {path: tuple(seen) for path, seen in observed.get("paths", {}).items()}
     return observed
 
 
-def main() -> None:
+def start() -> str:
+    """Forks a tracer for this process, which must have one thread."""
     server, (report, report_writer) = os.getpid(), os.pipe()
     allowed, allow = os.pipe()
     if not (tracer := os.fork()):
         os.read(allowed, 1)
         _trace(server, report_writer)
-    os.close(report_writer)
     watcher.LIBC.prctl(_PR_SET_PTRACER, tracer, 0, 0, 0)  # Yama only lets ancestors trace.
     os.write(allow, b"1")
+    for descriptor in (report_writer, allowed, allow):
+        os.close(descriptor)
     os.read(report, 1)
     os.set_inheritable(report, True)
-    os.execve(
-        sys.argv[1], sys.argv[1:], watcher.first_variables() | {_TRACER: f"{tracer} {report}"}
-    )
+    return f"{tracer} {report}"
+
+
+def main() -> None:
+    os.execve(sys.argv[1], sys.argv[1:], watcher.first_variables() | {_TRACER: start()})
 
 
 def _trace(server: int, report: int) -> NoReturn:
     """Its exit releases all traced threads."""
     code, ptrace = 1, watcher.LIBC.ptrace
     try:
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # systemd's filter kills it for `ptrace`.
         if (
             ptrace(watcher.SEIZE, server, 0, _OPTIONS) == 0
             and ptrace(_INTERRUPT, server, 0, 0) == 0
@@ -89,6 +106,7 @@ def _follow(observer: Observer) -> None:
     names, architecture = call_names(machine), MACHINES[machine][1]
     call = ctypes.create_string_buffer(88)
     unpack = struct.Struct("B3xI16x7Q").unpack_from
+    request = _NEXT_CALL
     while not observer.doubt and _DONE not in observer.hints:
         thread, status = os.waitpid(-1, watcher.ALL_THREADS)
         if not os.WIFSTOPPED(status):
@@ -106,4 +124,6 @@ def _follow(observer: Observer) -> None:
                 observer.on_call(thread, names[called], arguments)
         elif event == watcher.EVENT_EXEC:
             observer.on_exec(thread)
-        ptrace(_NEXT_CALL, thread, 0, 0 if event or number == _AT_CALL else number)
+        elif not event and number in (_PAUSE, _RESUME):
+            request, number = _CONTINUE if number == _PAUSE else _NEXT_CALL, 0
+        ptrace(request, thread, 0, 0 if event or number == _AT_CALL else number)

@@ -87,10 +87,13 @@ def main() -> None:
         imports = module.removeprefix(LIBRARIES).split()
         reason, inherited = _import_libraries(imports, bundle, control)
     else:
-        imported, files = ModuleImport(module, bundle), LibraryFiles(bundle)
+        imported = ModuleImport(module, bundle)
         reason = imported.run()
         inherited = Inherited(
-            Preloaded(True), files.finish(()), imported.watch.files_read, imported.printed
+            Preloaded(True),
+            imported.library_files.finish(()),
+            imported.watch.files_read,
+            imported.printed,
         )
     reason = reason or why_not_forkable(before)
     has_threads = not reason and has_native_threads()

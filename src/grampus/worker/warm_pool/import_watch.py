@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
 from types import FrameType, ModuleType
 from typing import Any
@@ -48,7 +49,12 @@ def file_state(path: str) -> FileState:
 class ImportWatch:
     """A context manager that watches an import. Use it on the thread that runs the import."""
 
-    def __init__(self, module: str, bundle: str) -> None:
+    def __init__(
+        self, module: str, bundle: str, on_library: Callable[[bool], None] = lambda _: None
+    ) -> None:
+        """`on_library` gets True when the import of a library begins, and False when the user's
+        code continues."""
+        self._on_library, self._is_in_library = on_library, False
         self._module = module
         self._bundle = f"{bundle}/"
         #: The first volatile call, as "FUNCTION in FILE:LINE"; empty if there was none.
@@ -66,14 +72,15 @@ class ImportWatch:
         run = SourceFileLoader.exec_module
 
         def exec_module(loader: SourceFileLoader, module: ModuleType) -> None:
-            before = sys.getprofile()
-            sys.setprofile(
-                self._on_profile_event if self._is_own(loader.path, module.__name__) else None
-            )
+            before, was_in_library = sys.getprofile(), self._is_in_library
+            is_own = self._is_own(loader.path, module.__name__)
+            self._set_in_library(not is_own)
+            sys.setprofile(self._on_profile_event if is_own else None)
             try:
                 run(loader, module)
             finally:
                 sys.setprofile(before)
+                self._set_in_library(was_in_library)
             if module.__name__ == "torch":
                 TORCH_GENERATOR.record_state()
 
@@ -91,6 +98,11 @@ class ImportWatch:
         if TORCH_GENERATOR.check_import():
             self._named = self._named or "PyTorch's generator"
         self.volatile_call = self.volatile_call or self._named
+
+    def _set_in_library(self, is_in_library: bool) -> None:
+        if is_in_library != self._is_in_library:
+            self._is_in_library = is_in_library
+            self._on_library(is_in_library)
 
     def _is_own(self, file: str, name: str | None) -> bool:
         """Returns True if a file or module belongs to the user's bundle."""

@@ -8,13 +8,16 @@ import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 from grampus.domain.definition.import_path import import_path
 from grampus.system.syscalls import memfd_create
+from grampus.tasks.cache import import_tracer
+from grampus.tasks.cache.stamps import stamp, version
 from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import SHARED, package_of
-from grampus.worker.warm_pool.import_watch import ImportWatch
-from grampus.worker.warm_pool.library_files import is_library_importing
+from grampus.worker.warm_pool.import_watch import ImportWatch, file_state
+from grampus.worker.warm_pool.library_files import LibraryFiles, is_library_importing
 
 #: Each attempt repeats what the import has printed, up to this size per stream.
 _MAX_PRINTED = 1 << 16
@@ -23,7 +26,8 @@ _MAX_PRINTED = 1 << 16
 class ModuleImport:
     def __init__(self, module: str, bundle: str) -> None:
         self._module, self._bundle = module, bundle
-        self.watch = ImportWatch(module, bundle)
+        self.watch = ImportWatch(module, bundle, import_tracer.pause)
+        self.library_files = LibraryFiles(bundle)
         #: What the import wrote to each stream.
         self.printed: dict[int, bytes] = {}
         #: The packages that were looked for, other than by the import of a shared library.
@@ -38,7 +42,7 @@ class ModuleImport:
         the error in an attempt."""
         sys.path[:0] = import_path(self._bundle, os.environ)
         sys.meta_path.insert(0, self)
-        folder = os.getcwd()
+        folder, tracer = os.getcwd(), import_tracer.start()
         try:
             with self._capturing(1), self._capturing(2), self.watch:
                 importlib.import_module(self._module)
@@ -46,6 +50,8 @@ class ModuleImport:
             traceback.print_exc()
             return one_line(error)
         sys.meta_path[:] = [each for each in sys.meta_path if each is not self]
+        import_tracer.pause(False)
+        effect = self._record_files(import_tracer.finish(tracer))
         if self.setting is False:
             return "it sets GRAMPUS_WARM = False"
         if any(map(os.path.exists, self.watch.temporary_folders)):
@@ -53,8 +59,24 @@ class ModuleImport:
         if self.setting is True:
             self.printed.clear()
             return ""
-        reason = self._find_difference(folder)
+        reason = self._find_difference(folder) or effect
         return f"{reason}; see GRAMPUS_WARM" if reason else ""
+
+    def _record_files(self, observed: dict[str, Any]) -> str:
+        """Adds what compiled code has read. Returns what each attempt has to do itself, or ""."""
+        if doubt := observed.get("doubt"):
+            # Without ptrace, only the reads of Python code are known.
+            return "" if doubt == import_tracer.UNAVAILABLE else f"on import, {doubt}"
+        effect = "its import uses the network" if observed["uses_network"] else ""
+        for path in filter(self.library_files.counts, observed["listings"]):
+            self.watch.files_read.setdefault(path, file_state(path))
+        for path in filter(self.library_files.counts, observed["paths"]):
+            if not os.path.isdir(path):
+                self.watch.files_read.setdefault(path, file_state(path))
+            kind, status = stamp(path)
+            if (kind, version(status)) != observed["paths"][path]:
+                effect = f"{path} changes while it is imported"
+        return effect
 
     def _find_difference(self, folder: str) -> str:
         """Returns how a fork could differ from a fresh process, or ""."""
