@@ -205,6 +205,14 @@ def lock(cluster):
     subprocess.run(argv, cwd=cluster.bundle, env=env, check=True)
 
 
+def lock_as_from_pypi(cluster):
+    lock(cluster)
+    file = cluster.bundle / "uv.lock"
+    # The URLs of its files still point to the test's index.
+    text = re.sub('registry = ".*?"', 'registry = "https://pypi.org/simple"', file.read_text())
+    file.write_text(text)
+
+
 def test_a_lock_file_decides_and_packages_beside_it_are_pinned(cluster):
     lock(cluster)
     cluster.index.release("krill", "2")
@@ -229,11 +237,7 @@ def test_a_workers_own_python_counts_only_with_the_pinned_versions(cluster, tmp_
 def test_locked_packages_of_pypi_come_from_the_workers_index_if_it_has_them(
     cluster, tmp_path, is_mirror
 ):
-    lock(cluster)
-    file = cluster.bundle / "uv.lock"
-    # The URLs of its files still point to the test's index.
-    text = re.sub('registry = ".*?"', 'registry = "https://pypi.org/simple"', file.read_text())
-    file.write_text(text)
+    lock_as_from_pypi(cluster)
     cluster.index.release("krill", "2")
     cluster.deploy("./.", "./uv.lock")
     if is_mirror:
@@ -282,3 +286,29 @@ def test_a_file_that_is_added_to_a_pinned_release_changes_nothing(cluster, late)
     name = "whale-1-2-py3-none-any.whl" if late == "build" else new.name
     link(new.rename(wheel.with_name(name)))
     assert cluster.run("b") == FIRST
+
+
+def test_a_refresh_replaces_an_environment_from_before_pins(cluster):
+    cluster.run("a", can_pin=False)
+    cluster.index.release("krill", "2")
+    cluster.refresh()
+    assert cluster.run("a", "new") == SECOND
+
+
+def test_a_package_from_a_url_keeps_the_extras_that_others_require(cluster):
+    cluster.index.release("seal", "1", requires="whale[food]")
+    file = cluster.index.release("whale", "1", 'krill; extra == "food"\nProvides-Extra: food')
+    cluster.deploy("seal", f"whale @ {cluster.index.url}/whale/{file.name}")
+    assert cluster.run("a") == {"seal-1", *FIRST}
+
+
+def test_a_mirror_cannot_replace_a_locked_file(cluster, tmp_path):
+    link(cluster.index.release("krill", "1"))
+    lock_as_from_pypi(cluster)
+    cluster.deploy("./uv.lock")
+    with serve_index(tmp_path / "own") as own:
+        own.release("krill", "1", text="replaced = True")
+        cluster.worker("a", own)
+        cluster.run("a")
+    (module,) = (tmp_path / "worker a/environments/made").rglob("krill.py")
+    assert "replaced" not in module.read_text()

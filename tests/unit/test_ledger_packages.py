@@ -229,3 +229,17 @@ def test_dags_start_with_the_pins_with_which_they_were_read():
     assert project.ask("read", "1") == "1"
     project.deploy("sales", bundle="a" * 64)
     assert project.ask("sales") == "1"
+
+
+def test_a_version_without_a_run_keeps_the_pins_of_a_deleted_trial(book):
+    book.do(
+        c.SubmitTrial(
+            at=2, run="trial", workflow="new", needs=1, packed=packed("new", "true", "whale"),
+            params=b"{}", request="trial", priority=0, tick=2,
+        )
+    )  # fmt: skip
+    record(book, "trial", "2")
+    version, _ = book.do(c.ApplyWorkflow(6, "new", packed("new", "date", "whale")))
+    book.do(c.CancelRun(7, "trial", "ann"), c.DeleteRun(8, "trial"))
+    book.do(c.SubmitRun(9, "first", "new", version, b"{}", "x", 0, 9))
+    assert pinned(book, "first") == {"x86": "2"}
