@@ -116,7 +116,7 @@ def test_a_fake_clock_causes_no_timeout(monkeypatch):
     run(int)
     real, fake = time.monotonic, itertools.count(time.monotonic(), 86_400).__next__
     for name, module in list(sys.modules.items()):
-        if name.startswith(("time", "grampus")) and vars(module).get("monotonic") is real:
+        if name.startswith(("time", "grampus")) and getattr(module, "monotonic", 0) is real:
             monkeypatch.setattr(module, "monotonic", fake)
     assert run(int, timeout="1h").warnings == []
 
