@@ -197,6 +197,7 @@ def test_starts_cold_after_a_change_that_no_python_code_has_opened(tmp_path):
     database.execute("pragma user_version = 1")
     source = f"""
 import os, sqlite3
+GRAMPUS_WARM = True
 database = sqlite3.connect("{tmp_path}/db")
 SEEN = [os.path.exists("{flag}"), *database.execute("pragma user_version").fetchone()]
 database.close()

@@ -37,6 +37,7 @@ def asked(folder: Path, source: str, monkeypatch: pytest.MonkeyPatch) -> str:
         ("from datetime import datetime, timezone; NOW = datetime.now(timezone.utc)", "now"),
         ("import time; DAY = time.strftime('%Y-%m-%d')", "strftime"),
         ("import uuid; RUN = uuid.uuid4()", "urandom"),
+        ("import sqlite3; sqlite3.connect(':memory:').close()", "SQLite"),
         ("import os; RUN = os.environ.get('GRAMPUS_RUN', 'dev')", "GRAMPUS_RUN"),
         ("import os; DAY = os.getenv('GRAMPUS_TICK_DATE')", "GRAMPUS_TICK_DATE"),
         ("import os; HERE = 'GRAMPUS_TASK' in os.environ", "GRAMPUS_TASK"),

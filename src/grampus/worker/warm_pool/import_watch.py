@@ -133,6 +133,8 @@ class ImportWatch:
         """Records files that the user's code reads, and temporary folders."""
         if not self._over and event == "tempfile.mkdtemp":
             self.temporary_folders.append(args[0])
+        if not self._over and event == "sqlite3.connect":  # SQL has its own clock and generator.
+            self._record_call(sys._getframe(), "SQLite")
         if self._over or event not in _READ_EVENTS or not args or not isinstance(args[0], str):
             return
         flags = args[2] if event == "open" and len(args) > 2 else os.O_RDONLY
