@@ -114,3 +114,12 @@ def test_code_before_a_library_is_checked_by_a_cold_attempt(build):
     third = build(source)
     assert (third.libraries.imports, third.libraries.is_checked) == (("yaml",), True)
     assert third.cold_reason == "its module changes TZ before it imports a library"
+
+
+def test_an_indirect_import_stays_preloaded_after_another_cold_attempt(build):
+    source = "import company_tools"
+    report = Path(build(source).process.env[IMPORT_REPORT])
+    # The second attempt is told to expect pandas, so it doesn't report that as indirect.
+    for indirect in (("pandas",), ()):
+        report.write_bytes(msgspec.json.encode(ImportReport(indirect=indirect)))
+        assert build(source).libraries.imports == ("pandas",)

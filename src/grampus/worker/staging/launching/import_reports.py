@@ -30,6 +30,8 @@ class ImportReports:
     def __init__(self, folder: Path) -> None:
         self._folder = folder.absolute()
         self._paths: dict[object, Path] = {}
+        #: The indirect imports of each report so far. An attempt lists only unexpected ones.
+        self._indirect: dict[Path, dict[str, None]] = {}
         shutil.rmtree(folder, ignore_errors=True)
 
     def choose_libraries(
@@ -50,7 +52,9 @@ class ImportReports:
                 obstacle = f"its module {report.conflict} before it imports a library"
                 imports, report = found.leading, ImportReport()
             else:
-                imports += () if report is None else report.indirect
+                indirect = self._indirect.setdefault(path, {})
+                indirect |= dict.fromkeys(() if report is None else report.indirect)
+                imports += tuple(indirect)
                 process.env.update({IMPORT_REPORT: str(path), CHECKED_IMPORTS: " ".join(imports)})
         own = tuple(name for name in plan.templated_env if not is_read_on_load(name))
         libraries = WarmLibraries(
@@ -72,7 +76,9 @@ class ImportReports:
         if key not in self._paths:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             if len(self._paths) >= MAX_REPORTS:
-                self._paths.pop(next(iter(self._paths))).unlink(missing_ok=True)
+                oldest = self._paths.pop(next(iter(self._paths)))
+                self._indirect.pop(oldest, None)
+                oldest.unlink(missing_ok=True)
             # It is random, because attempts of an earlier worker process may still write theirs.
             self._paths[key] = self._folder / os.urandom(8).hex()
         return self._paths[key]
