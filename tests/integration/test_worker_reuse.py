@@ -27,6 +27,10 @@ from grampus.sdk.context import context
 ME, KEPT = os.urandom(8).hex(), []
 os.environ["FROM_IMPORT"] = "kept"
 KEY_FILE = os.environ.get("KEY_FILE")
+if "LD_LIBRARY_PATH" in os.environ:
+    os.environ["LD_LIBRARY_PATH"] += ":/more"
+    os.environ["PGPASSWORD"] = os.environ["TOKEN"]
+def shows_password(): return [ME, "PGPASSWORD" in open("/proc/self/environ").read()]
 def me(): return ME
 def speak(word):
     print(word, end="")
@@ -276,5 +280,16 @@ def test_shares_only_with_the_same_secrets_and_version_and_keeps_few_processes(t
         log = (sharing.ground.folder / "warden.log").read_text()
         assert "Traceback" not in log
         assert log.count("is not reused: this worker keeps at most 2") == 1
+
+    tell(tmp_path, story)
+
+
+def test_a_later_attempt_does_not_restart_with_what_the_import_has_set(tmp_path):
+    env = {"LD_LIBRARY_PATH": "/{{ run.workflow }}", "TOKEN": "{{ secrets.s }}"}
+
+    async def story(sharing):
+        options = {"env": env, "secrets": {"secrets.s": "hidden"}}
+        me = await sharing.run("me", **options)
+        assert await sharing.run("shows_password", **options) == [me, False]
 
     tell(tmp_path, story)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from functools import partial
 
 from grampus.domain.workflow import Python
@@ -16,11 +17,13 @@ IMPORT_REPORT, CHECKED_IMPORTS = "GRAMPUS_IMPORT_REPORT", "GRAMPUS_CHECKED_IMPOR
 
 
 class AttemptHost(Host):
-    can_restart = True
-
     def __init__(self, spec: Spec, hooks: python.Hooks | None, preloaded: Preloaded | None) -> None:
         super().__init__(spec, hooks)
         self._preloaded = preloaded
+        # With `reuse`, the module has already seen its `env`, and may have copied secrets into it.
+        action = spec.task.action
+        is_imported = isinstance(action, Python) and action.call.partition(":")[0] in sys.modules
+        self.can_restart = hooks is None or not is_imported
         self.has_environment = preloaded is not None and preloaded.has_module
         self._report = "" if self.has_environment else os.environ.pop(IMPORT_REPORT, "")
         if self._report:
