@@ -202,3 +202,69 @@ def look(): return [forked(), seaborn.VALUE]
 def is_held_back(): return _has_handler_below(psutil.Process(os.getppid()).ppid())
 """
     tell(tmp_path, FORKED + source, story)
+
+
+def test_a_folder_on_the_path_replaces_what_a_library_has_imported(tmp_path):
+    code, vendor = tmp_path / "code", tmp_path / "vendor"
+    source = f"import sys\nVENDOR = {str(vendor)!r}\nexec(open({str(code)!r}).read())\n"
+    source += "import seaborn, colors\ndef look(): return [forked(), colors.ORIGIN]"
+    vendor.mkdir()
+    (vendor / "colors.py").write_text("ORIGIN = NEW = 'vendored'")
+
+    async def story(house):
+        install(house, "seaborn", "import colors")
+        install(house, "colors", "ORIGIN = 'installed'")
+        house.env |= {IMPORT_REPORT: str(tmp_path / "report"), CHECKED_IMPORTS: "seaborn"}
+        house.preload(["seaborn"])
+        results = []
+        for text in (
+            "append(VENDOR)",
+            "insert(0, VENDOR)",
+            "insert(0, VENDOR); from colors import NEW",
+        ):
+            code.write_text(f"sys.path.{text}")
+            results.append((await house.run("look"))[1])
+        assert results == [[True, "installed"], [False, "vendored"], [False, "vendored"]]
+
+    tell(tmp_path, FORKED + source, story)
+
+
+def test_a_warning_on_import_names_the_line_of_the_user(tmp_path):
+    async def story(house):
+        install(house, "old", "import warnings; warnings.warn('old', stacklevel=2); import gone")
+        house.env |= {IMPORT_REPORT: str(tmp_path / "report"), CHECKED_IMPORTS: ""}
+        await house.run("nothing")
+        printed = house.ground.file(1, "err").read_text()
+        assert "mod.py:2: UserWarning: old" in printed
+        assert "import_check" not in printed
+
+    tell(tmp_path, "import old", story)
+
+
+def test_a_library_that_the_function_imports_is_checked_too(tmp_path):
+    source = "import os; os.environ['MODE'] = 'set'\n"
+    source += "def look(): import seaborn; return seaborn.MODE"
+
+    async def story(house):
+        install(house, "seaborn", "import os; MODE = os.getenv('MODE')")
+        house.env |= {IMPORT_REPORT: str(tmp_path / "report"), CHECKED_IMPORTS: "seaborn"}
+        house.preload(["seaborn"])
+        ended, mode = await house.run("look")
+        assert (mode, await house.is_warm(ended.n)) == ("set", True)
+
+    tell(tmp_path, source, story)
+
+
+def test_each_fork_has_its_own_start_time_and_key_for_multiprocessing(tmp_path):
+    source = "import logging, multiprocessing as mp\n"
+    source += (
+        "def look(): return [forked(), logging._startTime, mp.current_process().authkey.hex()]"
+    )
+
+    async def story(house):
+        house.preload(["multiprocessing"])
+        results = [(await house.run("look"))[1] for _ in range(2)]
+        forked, starts, keys = map(set, zip(*results, strict=True))
+        assert (forked, len(starts), len(keys)) == ({True}, 2, 2)
+
+    tell(tmp_path, FORKED + source, story)

@@ -74,6 +74,7 @@ class ImportCheck:
         self._import = builtins.__import__
         self._pid = os.getpid()
         self._is_active = True
+        self._inherited = [] if preloaded is None else list(sys.modules)
         #: `dictConfig` disables all loggers that exist, including those of preloaded libraries.
         self._logger = logging.getLogger(__name__)
         self._record_state()
@@ -81,11 +82,13 @@ class ImportCheck:
     def __enter__(self) -> None:
         _BUILTINS.__import__ = self._on_import
 
-    def __exit__(self, failure: object, *_: object) -> None:
+    def __exit__(self, kind: object, failure: object, *_: object) -> None:
         self._is_active = False
         if _BUILTINS.__import__ == self._on_import:
             _BUILTINS.__import__ = self._import
         if failure is not None:
+            if self._pending and self._preloaded is not None and isinstance(failure, Exception):
+                self._compare_state()  # Preloading may have caused it.
             return
         if self._pending:  # The function imports these.
             self._compare_state()
@@ -109,6 +112,11 @@ class ImportCheck:
         if is_indirect:
             self._indirect.append(name)
         return module
+
+    # `warnings` skips frames with such a file name, so it names the user's line instead of ours.
+    _on_import.__code__ = _on_import.__code__.replace(
+        co_filename=f"{__file__} (importlib._bootstrap)"
+    )
 
     def _take(self, name: str, fromlist: Sequence[str]) -> bool:
         """Returns True for an import that preloading would move ahead, when it first occurs."""
@@ -156,7 +164,7 @@ class ImportCheck:
         if os.sched_getaffinity(0) != self._processors:
             return "changes its CPU affinity"
         for folder in (each for each in sys.path if each not in self._path):
-            if name := _find_library_in(folder):
+            if name := _find_library_in(folder) or _find_replaced(self._inherited, folder):
                 return f"adds another {name} to sys.path"
         for finder in sys.meta_path:
             if finder is PathFinder:
@@ -181,6 +189,17 @@ def _find_library_in(folder: str) -> str:
         spec = PathFinder.find_spec(name, [folder])
         if spec is not None and spec.origin is not None:
             return name
+    return ""
+
+
+def _find_replaced(modules: Sequence[str], folder: str) -> str:
+    """Returns a loaded module that a fresh process would take from `folder` instead."""
+    for name in modules:
+        if "." not in name and PathFinder.find_spec(name, [folder]) is not None:
+            loaded = getattr(sys.modules.get(name), "__spec__", None)
+            first = PathFinder.find_spec(name)
+            if loaded and loaded.has_location and first and first.origin != loaded.origin:
+                return name
     return ""
 
 
