@@ -92,7 +92,7 @@ CASES = {
     "json-input": with_env("libraries", BOOKED, TARGET=("{{ tasks.plain.output.target }}", "prod")),
     "secret": with_env("libraries", TARGET=TOKEN, MODE=("{{ params.target | upper }}", "PROD")),
     "computed-zone": with_env("cold", TZ=("{{ params.zone | upper }}", "JST-9")),
-    "pickled-input": with_env("cold", TARGET=PICKLED, MODE=TOKEN),
+    "pickled-input": with_env("cold", TARGET=PICKLED, MODE=TOKEN, PASSWORD=TOKEN),
     "interpreter-flag": with_env("cold", PYTHONOPTIMIZE=OPTIMIZE, TARGET=TOKEN),
     "library-flag": with_env("module", NUMPY_MADVISE_HUGEPAGE=("{{ params.off }}", "0")),
     "cwd": Case({"cwd": "sub"}, "libraries"),

@@ -4,10 +4,13 @@ import io
 import json
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.tasks.secret_values import SecretValues
+from grampus.tasks.tracking.mlflow_launch import _read_secrets
 from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
 from grampus.tasks.tracking.relay import outbox
 from grampus.tasks.tracking.relay.requests import TaskRelay
@@ -218,3 +221,12 @@ def test_an_artifact_with_a_secret_is_not_uploaded_and_an_outage_is_an_error(tas
     task.open.side_effect = error(503)
     with pytest.raises(MlflowError):
         task.upload("run0/artifacts/b")
+
+
+def test_the_relay_reads_the_secrets_of_a_runner_without_using_them_up(tmp_path, monkeypatch):
+    data = msgspec.msgpack.encode(SecretValues({"secrets.s": SECRET}, {}))
+    (tmp_path / "secrets").write_bytes(data)
+    with open(tmp_path / "secrets", "rb") as file:
+        monkeypatch.setenv("GRAMPUS_SECRETS", str(file.fileno()))
+        assert _read_secrets() == {"secrets.s": SECRET}
+        assert file.read() == data
