@@ -140,6 +140,23 @@ def test_exits_without_a_worker_unless_ends_are_unrecorded(
     asyncio.run(story())
 
 
+def test_a_killed_worker_leaves_no_recorded_end_behind(tmp_path: Path) -> None:
+    """Such an end would keep the warden waiting for a day."""
+
+    async def story(ground: Ground) -> None:
+        ground.sh(1, "true")
+        await ground.ended(1)
+        killed = ground.client
+        killed.send(EndsRecorded([1]))
+        await asyncio.sleep(0)
+        killed._transport.abort()
+        killed.detach()
+        await ground.attach()
+        assert ground.client.running == []
+
+    play(story, tmp_path, "subreaper")
+
+
 def test_stops_a_warden_with_another_protocol(tmp_path: Path) -> None:
     """Its first message cannot be decoded: it belongs to another release."""
     folder = tmp_path / "worker"

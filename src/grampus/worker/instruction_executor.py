@@ -94,7 +94,7 @@ class InstructionExecutor:
                 self._health_checks.cancel(n)
                 self._relay.remove(n)
             case ReleaseEnds(numbers):
-                self._supervisor.send(EndsRecorded(list(numbers)))
+                self._supervisor.send(EndsRecorded(list(numbers)), at_once=not core.attempts.live)
             case ReadResult(n, ended):
                 self._staged.read(n, ended)
             case EndAttempt(n, after, notice):

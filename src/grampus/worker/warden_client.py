@@ -24,12 +24,10 @@ import msgspec
 from grampus.errors import GrampusError, ProtocolError
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.core_dumps import CORE_DUMPS
-from grampus.system.deadline_timer import DeadlineTimer
 from grampus.system.syscalls import pidfd_open, pidfd_send_signal
 from grampus.worker.process.channel import FRAME_LIMIT
 from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import (
-    EndsRecorded,
     KnownAttempt,
     Ready,
     Shutdown,
@@ -43,8 +41,6 @@ MAX_LOG_BYTES = 1 << 20
 LOG = "warden.log"
 #: How long the warden may take to exit beyond the grace period of its attempts.
 _STOP_MARGIN_S = 5.0
-#: How long `EndsRecorded` waits for another request.
-_RECORDED_DELAY_S = 0.05
 #: How long a running warden may take to respond. After that it is ended.
 _ATTACH_TIMEOUT_S = 5.0
 
@@ -71,8 +67,6 @@ class WardenClient(asyncio.Protocol):
         self._decode = msgspec.msgpack.Decoder(WardenNotice).decode
         self._encode = msgspec.msgpack.Encoder().encode
         self._outgoing: list[bytes] = []
-        self._is_flush_due = False
-        self._late_flush = DeadlineTimer(self._flush)
         #: Notices that arrived before `start` or `attach` returned; None after that.
         self._early: list[WardenNotice] | None = []
         self._first: asyncio.Future[Ready] = self._loop.create_future()
@@ -211,12 +205,7 @@ class WardenClient(asyncio.Protocol):
         self._outgoing.append(frame(self._encode(request)))
         if at_once:
             self._flush()
-        elif isinstance(request, EndsRecorded):
-            # It only frees memory, so it goes with the next request instead of waking the warden.
-            if len(self._outgoing) == 1:
-                self._late_flush.set(_RECORDED_DELAY_S)
-        elif not self._is_flush_due:
-            self._is_flush_due = True
+        elif len(self._outgoing) == 1:
             self._loop.call_soon(self._flush)
 
     async def stop(self, grace: int) -> None:
@@ -298,7 +287,6 @@ class WardenClient(asyncio.Protocol):
         return self._process.is_gone()
 
     def _flush(self) -> None:
-        self._is_flush_due = False
         if self._transport is not None and self._outgoing:
             self._transport.write(b"".join(self._outgoing))
         self._outgoing.clear()
