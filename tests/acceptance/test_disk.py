@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import resource
 import subprocess
@@ -15,6 +16,7 @@ import pytest
 from grampus.domain.run import RunState
 from grampus.errors import GrampusError, ServerUnreachable
 from grampus.sdk.client import Client
+from grampus.worker.warden_client import WardenClient
 from tests.acceptance import hanging_disk
 from tests.acceptance.node import Ground, Node, until
 
@@ -69,6 +71,11 @@ def is_final(client: Client, run: str) -> bool:
     return False
 
 
+async def stop_warden(folder: Path) -> None:
+    if warden := await WardenClient.attach(folder, lambda _: None, lambda: None):
+        await warden.stop(0)
+
+
 def fill(path: Path) -> None:
     """Takes every byte that is left."""
     with suppress(OSError), path.open("ab", buffering=0) as file:
@@ -100,6 +107,8 @@ def test_a_full_disk_stops_the_node_clearly_and_room_lets_it_go_on(
     node.kill()
     assert code == 4
     assert "Traceback" not in said
+    # If a task was running when the node failed, the warden keeps its result for a day.
+    asyncio.run(stop_warden(disk / "data/worker"))
     until(lambda: not ground.processes())
 
     (disk / "junk").unlink()
