@@ -16,6 +16,8 @@ from grampus.worker.process.process_tree import MARK, descendants, find_marked
 from grampus.worker.process.warden_messages import Ended, Launch, Started
 
 each = in_turn(ALL_KINDS)
+#: Each containment has its own code to find and signal processes, so these cases never take turns.
+always_each = pytest.mark.parametrize("kind", ALL_KINDS)
 
 #: 500 processes, each in a session of its own; half of them are daemons, and half ignore TERM.
 CROWD = """
@@ -47,7 +49,7 @@ def _parent(pid: int) -> int:
         return 0
 
 
-@each
+@always_each
 def test_sends_term_to_all_processes_and_waits_for_the_grace(kind: str, tmp_path: Path) -> None:
     async def story(ground: Ground) -> None:
         ground.sh(
@@ -82,7 +84,7 @@ def test_kills_a_process_that_ignores_term_after_the_grace(kind: str, tmp_path: 
     play(story, tmp_path, kind)
 
 
-@each
+@always_each
 def test_ends_a_stopped_process_with_term(kind: str, tmp_path: Path) -> None:
     async def story(ground: Ground) -> None:
         ground.sh(1, "echo up; kill -STOP $$; sleep 60", grace=60_000)
@@ -146,7 +148,7 @@ def test_kills_five_hundred_daemons_of_an_attempt(kind: str, way: str, tmp_path:
     play(story, tmp_path, kind, slots=1)
 
 
-@each
+@always_each
 def test_kills_a_process_that_forks_continuously(kind: str, tmp_path: Path) -> None:
     # Every 2 ms a process forks a child and exits, so any list of processes is soon out of date.
     program = (
@@ -192,7 +194,7 @@ while True:
 """
 
 
-@each
+@always_each
 @pytest.mark.parametrize("way", ["is ended", "runs out of time"])
 def test_kills_processes_that_are_forked_while_term_is_sent(
     kind: str, way: str, tmp_path: Path
@@ -216,7 +218,7 @@ def test_kills_processes_that_are_forked_while_term_is_sent(
     play(story, tmp_path, kind, slots=1)
 
 
-@each
+@always_each
 def test_kills_an_unmarked_daemon_before_the_report(kind: str, tmp_path: Path) -> None:
     async def story(ground: Ground) -> None:
         ground.sh(1, f"unset {MARK}; (setsid setsid sleep 600 &) ; (sleep 600 &) ; exit 0")
