@@ -24,7 +24,7 @@ from grampus.scheduler.core.early_starts import start_early
 from grampus.scheduler.core.inputs import ReadyTask, SecretsLocked, WorkerConnected
 from grampus.scheduler.state_loader import StateLoader
 from tests.flow_world import FlowWorld
-from tests.unit.leadership_ground import Checked, Stage, play, until
+from tests.unit.leadership_ground import RUN, Checked, Stage, play, until
 from tests.world import World
 
 
@@ -79,6 +79,22 @@ def test_a_chain_that_is_longer_than_what_is_read_ahead(tmp_path: Path) -> None:
         assert stage.replica.applied_index == before + 40
         assert [type(event) for event in heard] == [RunFinished]
         assert not stage.leadership._driver._state_loader._ahead
+
+    play(tmp_path, scenario)
+
+
+def test_a_new_leadership_forgets_what_the_last_one_read_ahead(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        await begin(stage, task("a"), task("b", "a"), task("c", "b"))
+        await report(stage, 1)
+        loader = stage.leadership._driver._state_loader
+        stage.replica.depose()
+        await until(lambda: stage.leadership.epoch == 0)
+        stage.worker.finish(2)
+        stage.replica.lead()
+        await stage.until_held()
+        assert stage.states() == ["SUCCEEDED", "SUCCEEDED", "READY"]
+        assert loader.load_next(RUN, 1, 1_000) == ()
 
     play(tmp_path, scenario)
 

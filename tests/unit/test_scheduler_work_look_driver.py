@@ -6,9 +6,11 @@ import asyncio
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from grampus.scheduler.routine_events import without_routine
 from grampus.scheduler.work import look_driver
 from grampus.scheduler.work.look_driver import SETTLE_S, LookDriver
 from tests.unit.test_ledger_looks import HOUR, Looking
@@ -42,3 +44,17 @@ def test_a_new_leader_gives_workers_time_for_the_last_look(monkeypatch: pytest.M
     driver = LookDriver(*parts)
     asyncio.run(driver.run(world.scheduler.epoch))
     assert sleeps == [(0, "RETRYING"), (SETTLE_S * 1000, "TIMED_OUT")]
+
+
+def test_the_driver_hears_of_a_sensor_that_is_ready_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, driver = Looking(), LookDriver(Mock(), Mock(), Mock())
+    driver._changed = Mock()
+    step = world.scheduler.step
+
+    def pass_on(now, inputs, *args, **kwargs):
+        driver.on_commit(0, without_routine(inputs))
+        return step(now, inputs, *args, **kwargs)
+
+    monkeypatch.setattr(world.scheduler, "step", pass_on)
+    world.look()
+    driver._changed.set.assert_called()

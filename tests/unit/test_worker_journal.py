@@ -177,3 +177,14 @@ def test_the_next_process_knows_the_health_of_an_endpoint() -> None:
     assert (memory.launched, memory.health, memory.failed) == ({1: launched}, {1: change}, {1})
     memory.add([Forgotten([1])])
     assert (memory.launched, memory.health, memory.failed) == ({}, {}, set())
+
+
+def test_short_writes_are_continued(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pwrite = os.pwrite
+    monkeypatch.setattr(
+        os, "pwrite", lambda fd, data, at: pwrite(fd, data[: len(data) // 2 + 1], at)
+    )
+    journal = Journal.open(tmp_path / "journal.db")
+    journal.write(STORY)
+    journal.close()
+    assert are_equal(Journal.open(tmp_path / "journal.db").state, told(STORY))
