@@ -312,3 +312,14 @@ def test_a_mirror_cannot_replace_a_locked_file(cluster, tmp_path):
         cluster.run("a")
     (module,) = (tmp_path / "worker a/environments/made").rglob("krill.py")
     assert "replaced" not in module.read_text()
+
+
+def test_a_pinned_package_comes_from_the_index_that_its_project_names(cluster, tmp_path):
+    write_project(cluster.bundle, "app", "1", "seal")
+    with serve_index(tmp_path / "corp") as corp:
+        corp.release("seal", "1+cpu")
+        with (cluster.bundle / "pyproject.toml").open("a") as file:
+            file.write('[tool.uv.sources]\nseal = {index = "corp"}\n')
+            file.write(f'[[tool.uv.index]]\nname = "corp"\nurl = "{corp.url}"\nexplicit = true\n')
+        cluster.deploy("./pyproject.toml")
+        assert cluster.run("a") == {"seal-1+cpu"}

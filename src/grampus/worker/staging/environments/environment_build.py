@@ -32,7 +32,12 @@ from grampus.system.uv_program import find_uv
 from grampus.tasks.installer.installer_output import find_reason, read_log
 from grampus.tasks.installer.process import MAX_INSTALL_S, bound_to_parent
 from grampus.tasks.launch import PythonEnvironment
-from grampus.worker.staging.environments.pin_files import compiled_pins, constraints, pinned_urls
+from grampus.worker.staging.environments.pin_files import (
+    compiled_pins,
+    constraints,
+    hashed_requirements,
+    pinned_urls,
+)
 from grampus.worker.staging.environments.project_build import (
     mirror_steps,
     overriding_variables,
@@ -117,18 +122,19 @@ class Build:
             await asyncio.to_thread(_mark_built_modules, self._folder, self._source)
 
     async def _install_pinned(self, pins: Pins) -> None:
-        """Pins only constrain the list, so that its options and a project's sources still apply."""
+        """Pins are added to the list, so that its options and a project's sources still apply."""
         has_uv = self._steps.has_uv
         overrides = await self._pin_urls(pins) if has_uv else []
         install = [*self._steps.install, *overrides]
         # Given one hash, pip demands them for everything, even for folders.
-        limits = self._write(_PINS, constraints(pins, self._requires, with_hashes=has_uv))
+        limits = self._write(_PINS, constraints(pins, checks_hashes=has_uv))
         lines = (self._folder / _LIST).read_text().splitlines()
         if overrides:
             # An override drops the extras with which other packages require it.
             lines += [pin.name for pin in pins if pin.version]
         if has_uv:
-            # uv ignores the hashes of constraints that a requirements file includes with `-c`.
+            # uv 0.9 ignores the hashes of constraints.
+            lines += hashed_requirements(pins, self._requires)
             install += self._file_options("constraint", limits)
         else:
             lines = ["".join(pinned_urls(pins, [line]).values()) or line for line in lines]

@@ -43,18 +43,25 @@ def installed_pins(environment: Path) -> Iterator[Pin]:
             yield Pin(canonical_name(package.name), package.version)
 
 
-def constraints(pins: Pins, requires: Sequence[str], *, with_hashes: bool) -> list[str]:
-    """Returns the constraints for packages from indexes. The user's own hashes take precedence."""
+def constraints(pins: Pins, *, checks_hashes: bool) -> list[str]:
+    """Returns the constraints for packages from indexes."""
+    # `==1` would prefer a build such as `1+cpu`, which has other hashes.
+    return [
+        f"{pin.name}{'===' if checks_hashes and pin.hashes else '=='}{pin.version}"
+        for pin in pins
+        if pin.version
+    ]
+
+
+def hashed_requirements(pins: Pins, requires: Sequence[str]) -> list[str]:
+    """Returns the lines that make uv check hashes. The user's own hashes take precedence."""
     hashed = (_REQUIREMENT.match(line) for line in requires if " --hash=" in line)
     own = {found["name"] for found in hashed if found}
-    lines = []
-    for pin in pins:
-        if pin.version and pin.hashes and with_hashes:
-            # `==1` would prefer a build such as `1+cpu`, which has other hashes.
-            lines.append(f"{pin.name}==={pin.version}{'' if pin.name in own else _hashes(pin)}")
-        elif pin.version:
-            lines.append(f"{pin.name}=={pin.version}")
-    return lines
+    return [
+        f"{pin.name}=={pin.version}{_hashes(pin)}"
+        for pin in pins
+        if pin.version and pin.hashes and pin.name not in own
+    ]
 
 
 def pinned_urls(pins: Pins, lines: Iterable[str]) -> dict[str, str]:
