@@ -14,6 +14,7 @@ from api_node import Node, play, problem_of, shell
 from api_senders import HOOKS, play_staffed, post, start_runs
 
 from grampus.api.http import request_guard
+from grampus.api.routes.workflows import deliveries
 from grampus.clock import SystemClock
 from grampus.domain.schedules.event_schedule import MAX_EVENT_BYTES
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -230,5 +231,34 @@ def test_too_many_events_are_told_to_come_later(
         busy = await post(node, "orders", b"{}", bearer)
         assert "are being received" in problem_of(busy, 429, "overloaded")["detail"]
         assert (await node.client.get(HOOKS)).status_code == 200, "others go on"
+
+    play_staffed(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("scheme", ["token", "github"])
+@pytest.mark.parametrize("knows_old_hook", [False, True])
+def test_a_server_that_is_behind_catches_up_before_it_refuses(
+    tmp_path, monkeypatch, scheme, knows_old_hook
+):
+    async def scenario(node):
+        read, barrier = deliveries.read_hook, node.status._log.read_barrier
+        if knows_old_hook:
+            other = "github" if scheme == "token" else "token"
+            await node.client.put(f"{HOOKS}/orders", json={"scheme": other})
+        old = await node.reads.query(read, "orders")
+        made = (await node.client.put(f"{HOOKS}/orders", json={"scheme": scheme})).json()
+        if knows_old_hook and scheme == "token":
+            await node.client.put("/api/v1/secrets/hook_orders", json={"value": "the old secret"})
+
+        async def catch_up():
+            monkeypatch.setattr(deliveries, "read_hook", read)
+            await barrier()
+
+        monkeypatch.setattr(deliveries, "read_hook", lambda *_: old)
+        monkeypatch.setattr(node.status._log, "read_barrier", catch_up)
+        digest = hmac.new((made["value"] or "").encode(), b"{}", hashlib.sha256).hexdigest()
+        headers = {**GITHUB, "X-Hub-Signature-256": f"sha256={digest}"}
+        headers["Authorization"] = f"Bearer {made['token']}"
+        assert (await post(node, "orders", b"{}", headers)).status_code == 202
 
     play_staffed(tmp_path, scenario)

@@ -47,6 +47,8 @@ class AppState:
     sso: SingleSignOn = field(default_factory=SingleSignOn)
     #: One object per request that waits for a lock.
     waiting: set[object] = field(default_factory=set)
+    #: The deliveries that wait for a read barrier before they are refused.
+    doubted: set[int] = field(default_factory=set)
     refusals: RefusedDeliveries = field(default_factory=RefusedDeliveries)
     #: The bytes received so far of each event that is being received, by the `id` of its request.
     receiving: dict[int, int] = field(default_factory=dict)

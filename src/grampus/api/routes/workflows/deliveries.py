@@ -18,6 +18,7 @@ from fastapi import APIRouter, Header, Path, Query, Request, Response
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, TheState, new_router
 from grampus.api.event_bodies import FORM, MULTIPART, decompress, read_event
+from grampus.api.identity.authentication import MAX_WAITING
 from grampus.api.problems import WRITES, HttpProblem, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.version_support import explain_mismatch
@@ -119,14 +120,18 @@ async def send_hook(
 ) -> Response:
     backend = shared.backend
     hook = await backend.reads.query(read_hook, name)
-    if hook is None:
-        raise _Unauthorized("")
+    if hook is None or _check_sender(backend, hook, request, tokens, None):
+        hook = await _newest_hook(shared, request, name)
     try:
-        if hook.scheme == "token":
-            if reason := check_token(request.headers, hook.token, tokens or ()):
-                raise _Unauthorized(reason)
+        if reason := _check_sender(backend, hook, request, tokens, None):
+            raise _Unauthorized(reason)
         with _receiving(shared, request):
-            return await _deliver(backend, hook, request, await _read(shared, request))
+            body = await _read(shared, request)
+            if _check_sender(backend, hook, request, tokens, body):
+                hook = await _newest_hook(shared, request, name)
+                if reason := _check_sender(backend, hook, request, tokens, body):
+                    raise _Unauthorized(reason)
+            return await _deliver(backend, hook, request, body)
     except OutcomeUnknown:
         raise  # The event may have been published.
     except (HttpProblem, GrampusError) as error:
@@ -135,13 +140,35 @@ async def send_hook(
         raise
 
 
+def _check_sender(
+    backend: Backend, hook: HookView, request: Request, tokens: list[str] | None, body: bytes | None
+) -> str:
+    """Returns why the sender is refused, or "". A signature is only checked with the `body`."""
+    if hook.scheme == "token":
+        return check_token(request.headers, hook.token, tokens or ())
+    if body is None:
+        return ""
+    secret = _signing_secret(backend, hook)
+    return check_signature(hook.scheme, secret, request.headers, body, backend.clock.now())
+
+
+async def _newest_hook(shared: AppState, request: Request, name: str) -> HookView:
+    """Another server may just have created or renewed the hook, and senders don't retry a 401."""
+    if len(shared.doubted) >= MAX_WAITING:
+        raise Overloaded(f"{MAX_WAITING} unknown senders are being checked, which is the limit")
+    shared.doubted.add(id(request))
+    try:
+        await shared.backend.barrier()
+    finally:
+        shared.doubted.discard(id(request))
+    if (hook := await shared.backend.reads.query(read_hook, name)) is None:
+        raise _Unauthorized("")
+    return hook
+
+
 async def _deliver(backend: Backend, hook: HookView, request: Request, body: bytes) -> Response:
-    """Checks the signature of a request if the hook has signatures, and publishes its event."""
+    """Publishes the event of a sender that has been checked."""
     headers = request.headers
-    if hook.scheme != "token":
-        secret = _signing_secret(backend, hook)
-        if reason := check_signature(hook.scheme, secret, headers, body, backend.clock.now()):
-            raise _Unauthorized(reason)
     if headers.get("x-github-event") == "ping":
         # GitHub sends this event once, when a user creates the hook there.
         return respond(EventAccepted(event=None, created=False), 202)
