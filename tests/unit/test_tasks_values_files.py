@@ -25,7 +25,7 @@ from grampus.domain.values.references import REFERRING
 from grampus.domain.values.trailer import Description, encode_trailer, read_trailer
 from grampus.domain.workflow import Python, Task
 from grampus.scheduler.work.result_list import trailer_of_json
-from grampus.sdk.local_run.results import passed_on
+from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.system import disk_space
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks import secret_values
@@ -152,7 +152,7 @@ def test_a_lazy_frame_is_refused_in_format_2(store, monkeypatch, tmp_path):
     with pytest.raises(TaskFailure, match=r"call \.collect"):
         store(result)
     with pytest.raises(TaskFailure, match=r"call \.collect"):
-        passed_on(result, 0, bool)
+        passed_on(result, 0, bool, Inspection({}))
 
 
 def test_a_result_waits_for_room_and_the_worker_says_so(store, tmp_path, monkeypatch, capsys):
