@@ -10,8 +10,8 @@ from tests.tiers.results import Result, Results
 
 #: Seconds of CPU time. With the first budget, two cores finish `make test` in three minutes,
 #: installation included. The second one stops CI from growing. Two cores need about 45
-#: minutes for a whole run with 75 minutes of CPU time in tests.
-QUICK_BUDGET, CI_BUDGET = 170, 82 * 60
+#: minutes for a whole run with 70 minutes of CPU time in tests.
+QUICK_BUDGET, CI_BUDGET = 170, 70 * 60
 COSTS = manifest.read()
 
 
