@@ -78,7 +78,11 @@ if __name__ == "__main__":
     from grampus.cli.main import main
 
     for module in sys.argv[2].split():
-        importlib.import_module(module)
+        try:
+            importlib.import_module(module)
+        except ModuleNotFoundError as error:
+            if error.name != "grampus_raft":  # `server start --help` works without it.
+                raise
     gc.freeze()
     gc.enable()
     with warnings.catch_warnings():
