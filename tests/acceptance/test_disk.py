@@ -138,6 +138,7 @@ def test_a_task_that_fills_the_disk_ends_and_others_go_on_after_it(
         node.process.terminate()
         assert node.process.wait(20) in (0, 4)
     node.kill()
+    asyncio.run(stop_warden(disk / "data/worker"))  # It may be keeping the result of `hog`.
     until(lambda: not ground.processes())
     for left in (ground.data / "worker" / "attempts").rglob("*.out"):
         left.unlink()
