@@ -108,8 +108,9 @@ class Dashboard(BaseHTTPRequestHandler):
 def dashboard() -> None:
     """Shows the sales of the last days."""
     port = int(os.environ["PORT"])
-    print(f"listening on port {port}")
-    ThreadingHTTPServer(("127.0.0.1", port), Dashboard).serve_forever()
+    server = ThreadingHTTPServer(("127.0.0.1", port), Dashboard)
+    print(f"listening on port {port}", flush=True)
+    server.serve_forever()
 
 
 if __name__ == "__main__":
