@@ -149,3 +149,10 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
                 f"{requirement.advice}",
                 yellow=True,
             )
+
+
+@pytest.fixture(autouse=True)
+def _forget_shared_graphs():
+    """A graph lives until it is collected, and some tests patch what it is computed with."""
+    if graph_cache := sys.modules.get("grampus.ledger.runs.graph_cache"):
+        graph_cache._shared.clear()
