@@ -15,7 +15,7 @@ class Packages:
 
         client.packages.refresh("nightly")
 
-    `name` can be that of a workflow, a service or a job.
+    `name` can refer to a workflow, a service or a job.
     """
 
     def __init__(self, transport: Transport) -> None:
