@@ -18,6 +18,7 @@ import ctypes
 import json
 import os
 import queue
+import select
 import shlex
 import shutil
 import signal
@@ -201,7 +202,8 @@ def run(server: str, out: Path, *options: str) -> int:
     )
     try:
         release()
-        code = process.wait()
+        while (code := process.poll()) is None:
+            time.sleep(0.05)  # Unlike a blocking wait, this notices every signal.
     except KeyboardInterrupt as interrupt:
         # After a Ctrl-C the command says goodbye by itself: the terminal told it, too.
         if isinstance(interrupt, Terminated):
@@ -309,6 +311,9 @@ def wait_for_person(what: str = "the node") -> None:
     print()
     try:
         say(f"{what} runs until you press Enter or Ctrl-C")
+        # A signal that arrives just before a read, or in another thread, doesn't interrupt it.
+        while not select.select([sys.stdin], [], [], 0.2)[0]:
+            pass
         sys.stdin.readline()
     except Terminated:
         raise

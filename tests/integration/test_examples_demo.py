@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.waiting import until
+
 DEMO = Path(__file__).parents[2] / "examples" / "flights" / "demo.py"
 
 #: A node that writes its pid and answers `ready`, and a run that does what `$RUN` says.
@@ -187,7 +189,7 @@ def test_keep_leaves_the_node_and_says_how_to_end_it(stage):
         os.kill(stage.pid(), signal.SIGKILL)
 
 
-@pytest.mark.parametrize("key", ["enter", "ctrl-c"])
+@pytest.mark.parametrize("key", ["enter", "ctrl-c", "ctrl-c that interrupts no read"])
 def test_at_a_terminal_the_node_runs_until_a_key_is_pressed(stage, key):
     master, terminal = pty.openpty()
     process = stage.start(terminal=terminal)
@@ -200,8 +202,12 @@ def test_at_a_terminal_the_node_runs_until_a_key_is_pressed(stage, key):
     assert stage.node_runs()
     if key == "enter":
         os.write(master, b"\n")
-    else:
+    elif key == "ctrl-c":
         process.send_signal(signal.SIGINT)
+    else:
+        until(lambda: ") S " in Path(f"/proc/{process.pid}/stat").read_text())
+        (other_thread,) = set(map(int, os.listdir(f"/proc/{process.pid}/task"))) - {process.pid}
+        os.kill(other_thread, signal.SIGINT)
     process.communicate(timeout=60)
     os.close(master)
     assert process.returncode == 0
