@@ -13,6 +13,7 @@ from pathlib import Path
 from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.checkout.file_rule import FILES_LIMIT, FileRule, is_hidden, listed, patterns
 from grampus.sdk.checkout.git import absent_paths, check_repository, find_repository, version_files
+from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.loading.bundle import PROJECT_LIMIT, is_lfs_pointer, pack
 from grampus.sdk.loading.project.file import read_project_file
 from grampus.system.portable import normal_name
@@ -126,6 +127,8 @@ def select(folder: Path | None, include: Sequence[str], exclude: Sequence[str]) 
     """Returns the files to send. Raises UsageError if they are too many or too large."""
     if folder is None:
         return SentFiles(None)
+    if mistyped := list(mistyped_patterns(folder, exclude)):
+        raise UsageError("\n".join(f"--exclude {text}" for text in mistyped))
     excluded = [(folder, exclude)]
     if root := find_root(folder):
         of_project = [(root, read_project_file(root).exclude)]

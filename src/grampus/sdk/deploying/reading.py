@@ -13,7 +13,7 @@ from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.deploying.airflow.file import read_airflow_file
-from grampus.sdk.loading.dag_files import advice_for, has_airflow_file, is_dag_file
+from grampus.sdk.loading.dag_files import AIRFLOW_FILE, advice_for, has_airflow_file, is_dag_file
 from grampus.sdk.loading.load import DECLARES_NOTHING, finish, load_file
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.project.file import ProjectFile, read_project_file
@@ -42,6 +42,11 @@ def open_project(folder: Path, source: str | None = None) -> Project:
     if (above := find_root(root)) is not None:
         raise UsageError(
             f"{root} is only a part of a project: deploy all of it, with grampus deploy {above}"
+        )
+    if source is None and (root / AIRFLOW_FILE).is_file():
+        raise UsageError(
+            f"{root / AIRFLOW_FILE} needs the line `airflow: 2` or `airflow: 3`: the version that"
+            " your DAGs were written for"
         )
     if source is None and (advice := advice_for(root)):
         raise UsageError(f"{root} {advice}")

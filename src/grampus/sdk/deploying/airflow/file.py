@@ -17,6 +17,7 @@ from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.validation.locations import with_location
 from grampus.errors import InvalidInput, Problem
+from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, head_of
 from grampus.sdk.loading.yaml.nodes import read_documents
 from grampus.sdk.tracing.field_reader import FieldReader
@@ -112,6 +113,8 @@ def _check(file: AirflowFile, root: Path) -> Iterator[Problem]:
             yield Problem(text, field=field, found=repr(name))
         elif not (root / name).is_dir():
             yield Problem("is not a folder", field=field, found=repr(name))
+    for text in mistyped_patterns(root, file.exclude):
+        yield Problem(text, field="exclude")
     for name in file.accepted:
         if name not in DIFFERENCES:
             text = f"unknown difference{did_you_mean(name, DIFFERENCES)}"

@@ -13,6 +13,7 @@ from grampus.domain.definition.origin import SOURCE_FORMAT, SOURCE_NAME
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.errors import InvalidInput, Problem
+from grampus.sdk.checkout.mistyped_patterns import mistyped_patterns
 from grampus.sdk.loading.yaml.nodes import read_documents
 from grampus.system.project_root import PROJECT_FILE
 from grampus.system.text_files import decode_text, display_path
@@ -62,8 +63,11 @@ def read_project_file(root: Path) -> ProjectFile:
     fields = {name: value for name, value in fields.items() if value is not None}
     if "project" in fields:
         fields["project"] = documents[0].written.get("project", fields["project"])
-    if problems := [with_location(each, places) for each in _check(fields)]:
-        raise InvalidInput(problems)
+    if not (problems := list(_check(fields))):
+        mistyped = mistyped_patterns(root, _listed(fields.get("exclude", [])))
+        problems = [Problem(text, field="exclude") for text in mistyped]
+    if problems:
+        raise InvalidInput([with_location(each, places) for each in problems])
     return ProjectFile(
         fields["project"],
         tuple(str(PurePosixPath(each)) for each in _listed(fields.get("workflows", "."))),
