@@ -288,3 +288,10 @@ def test_the_client_starts_and_waits(node: Node, client: Client) -> None:
 def test_a_param_that_is_not_utf8_is_refused(client: Client) -> None:
     with pytest.raises(UsageError, match="not valid UTF-8"):
         client.submit("etl", {"file": "caf\udce9.csv"})
+
+
+def test_an_option_overrides_the_params_file(grampus: Call, tmp_path: Path) -> None:
+    (file := tmp_path / "params.yaml").write_text("year: 2013\ntables: [a, b]\n")
+    _, out, _ = grampus("run", "start", "etl", "-p", "year=2014", "--params-file", str(file))
+    view = json.loads(grampus("run", "show", out.strip(), "-o", "json")[1])
+    assert view["params"] == {"year": 2014, "tables": ["a", "b"]}

@@ -14,6 +14,7 @@ from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, count_text, note, print_data, print_json, print_table
+from grampus.cli.run.params_file import ParamsFiles
 
 if TYPE_CHECKING:
     from grampus.errors import Problem
@@ -74,6 +75,7 @@ def start(
             help="Value of a param, the same for each run; may be repeated.",
         ),
     ] = None,
+    params_file: ParamsFiles = None,
     version: Annotated[
         int | None,
         typer.Option(min=1, metavar="N", help="Version to run (default: the newest)."),
@@ -99,11 +101,11 @@ def start(
       grampus backfill start report --from 2026-01-01 --max-parallel 4 --wait
       grampus backfill start report --from 2026-01-01 --reverse
     """
-    from grampus.cli.run.arguments import definition, parse_pairs, values_for, with_suggestion
+    from grampus.cli.run.arguments import definition, given_params, values_for, with_suggestion
     from grampus.errors import InvalidInput, NotFound
 
     limit = wait_limit(timeout, wait)
-    texts = parse_pairs(param or [])
+    texts = given_params(param, params_file)
     with connect() as client:
         params = values_for(definition(client, workflow, version), texts) if texts else {}
         what: dict[str, Any] = {"params": params, "only": only.value, "version": version}

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from grampus.cli.run.params_file import FileValue, read_params_files
 from grampus.errors import InvalidInput, NotFound, Problem, UsageError
 
 if TYPE_CHECKING:
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 
 #: Types of params for which Python's `None` cannot be meant as a text.
 _NO_TEXTS = ("bool", "int", "float")
+#: By name, the text of `-p` or the value in a file.
+GivenParams = Mapping[str, str | FileValue]
 
 
 def workflow_file(what: str) -> Any:
@@ -60,6 +63,11 @@ def parse_pairs(texts: list[str], flag: str = "-p") -> dict[str, str]:
     return pairs
 
 
+def given_params(pairs: list[str] | None, files: list[str] | None) -> GivenParams:
+    """Combines `-p` and `--params-file`. Raises UsageError and InvalidInput."""
+    return {**read_params_files(files or []), **parse_pairs(pairs or [])}
+
+
 def with_suggestion(client: Client, name: str, error: NotFound) -> NotFound:
     """Returns `error`, extended by a file or a workflow with a similar name."""
     from grampus.domain.scalars.suggestions import did_you_mean
@@ -84,7 +92,7 @@ def definition(client: Client, name: str, version: int | None) -> Workflow:
 
 def values_for_new(
     workflow: Workflow,
-    texts: dict[str, str],
+    texts: GivenParams,
     tick: str | None = None,
     kept: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
@@ -114,14 +122,14 @@ def values_for_new(
     return given
 
 
-def values_for(workflow: Workflow, texts: dict[str, str]) -> dict[str, Any]:
+def values_for(workflow: Workflow, texts: GivenParams) -> dict[str, Any]:
     """Converts the values of `-p` to the types of their params. Raises InvalidInput with all
     problems."""
     return parse_values(workflow.params, texts, f"{workflow.name} has no param", "-p")
 
 
 def parse_values(
-    params: Sequence[Param], texts: dict[str, str], lacks: str, flag: str
+    params: Sequence[Param], texts: GivenParams, lacks: str, flag: str
 ) -> dict[str, Any]:
     """Like `values_for`. `lacks` begins the message about an unknown name."""
     from grampus.domain.params import parse_text
@@ -131,20 +139,29 @@ def parse_values(
     declared: dict[str, Param] = {param.name: param for param in params}
     values: dict[str, Any] = {}
     problems: list[Problem] = []
+
+    def problem(name: str, message: str) -> Problem:
+        if isinstance(given := texts[name], FileValue):
+            return Problem(message, given.file, given.line, field=name)
+        return Problem(message, field=f"{flag} {name}")
+
     for name, text in texts.items():
         if name not in declared:
             hint = did_you_mean(name, declared) if len(problems) < MAX_SUGGESTIONS else ""
             message = f"{lacks} `{name}`{hint}"
-            problems.append(with_allowed(Problem(message, field=f"{flag} {name}"), list(declared)))
+            problems.append(with_allowed(problem(name, message), list(declared)))
             continue
         if text == "None" and declared[name].nullable and declared[name].type in _NO_TEXTS:
             text = "null"
         try:
+            if isinstance(text, FileValue):
+                values[name] = text.for_param(declared[name])
+                continue
             values[name] = parse_text(declared[name], text)
             if isinstance(values[name], dict | list):
                 check_keys(text)
         except ValueError as error:
-            problems.append(Problem(str(error), field=f"{flag} {name}"))
+            problems.append(problem(name, str(error)))
     if problems:
         raise InvalidInput(problems)
     return values

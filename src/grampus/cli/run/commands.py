@@ -18,7 +18,7 @@ from grampus.cli.output import ago, note, print_data, print_json, print_table
 from grampus.cli.run import approvals, control, elements, explain, logs, result, story
 from grampus.cli.run.arguments import (
     definition,
-    parse_pairs,
+    given_params,
     values_for,
     values_for_new,
     with_suggestion,
@@ -27,6 +27,7 @@ from grampus.cli.run.arguments import (
 from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
+from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.parts import check_like, name_reused, start_like
 from grampus.cli.run.summary import (
     brief_reason,
@@ -66,6 +67,7 @@ def start(
             help="Value of a param; may be repeated. `grampus workflow show` lists the params.",
         ),
     ] = None,
+    params_file: ParamsFiles = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the run ends.")] = False,
     timeout: WaitTimeout = None,
     key: Annotated[
@@ -142,7 +144,7 @@ def start(
       grampus run start train.py --trial --like last --from train
     """
     limit = wait_limit(timeout, wait)
-    texts = parse_pairs(param or [])
+    texts = given_params(param, params_file)
     check_like(like, first, tick)
     if keep_results and first is None:
         raise UsageError("--keep-results needs --like RUN and --from TASK")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from grampus.cli.options import find_run
 from grampus.cli.output import note
-from grampus.cli.run.arguments import definition, values_for, values_for_new
+from grampus.cli.run.arguments import GivenParams, definition, values_for, values_for_new
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def start_like(
     loaded: Any,
     like: str,
     first: str | None,
-    texts: dict[str, str],
+    texts: GivenParams,
     *,
     key: str | None,
     version: int | None,
