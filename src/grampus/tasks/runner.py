@@ -19,7 +19,7 @@ import msgspec
 
 from grampus.domain.definition.import_path import import_path
 from grampus.domain.definition.polling import NOT_YET_EXIT, poll_interval
-from grampus.domain.templates.references import STRICT, TemplateError
+from grampus.domain.templates.references import STRICT, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
@@ -29,6 +29,7 @@ from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, hold
 from grampus.tasks.spec import Spec, decode_spec, scope_of
 from grampus.tasks.startup.attempt_host import AttemptHost
@@ -163,6 +164,7 @@ def _scope_with(host: Host, outputs: dict[str, Any]) -> dict[str, Any]:
         tick_start=spec.tick_start,
         states=spec.states,
     )
+    scope[WARN] = warn
     if spec.task.strict:
         scope[STRICT] = "parts"
     return scope

@@ -36,6 +36,8 @@ EVENT_ADVICE = (
 #: Key of a scope whose templates have strict conditions (`expressions.strict_conditions`). Its
 #: value says whether the `whole` template is a condition, or only `parts` of it can be.
 STRICT = "strict conditions"
+#: Key of the function in a scope that adds a warning to the run.
+WARN = "add warning"
 Strictness = Literal["whole", "parts"]
 #: Maximum length of a rendered text, in characters.
 OUTPUT_LIMIT = 1024 * 1024

@@ -35,6 +35,7 @@ from grampus.domain.templates.references import (
     ROOTS,
     SECRET_ROOTS,
     STRICT,
+    WARN,
     References,
     ReferenceSets,
     Strictness,
@@ -405,7 +406,7 @@ def render_placeholders(text: str, scope: Mapping[str, Any]) -> str:
         if node.name.startswith("quote "):
             node.name = "as placeholder"
     try:
-        return ENVIRONMENT.from_string(tree).render(scope)
+        return ENVIRONMENT.from_string(tree).render({**scope, WARN: None})
     except Exception as error:
         raise _as_template_error(error) from error
 

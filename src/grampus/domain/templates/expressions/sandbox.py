@@ -14,6 +14,7 @@ from types import BuiltinFunctionType, GeneratorType, MethodType
 from typing import Any
 
 import jinja2
+from jinja2.filters import do_float, do_int
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from grampus.domain.templates.expressions import date_filters, strict_values
@@ -22,6 +23,7 @@ from grampus.domain.templates.expressions.strict_conditions import strict_name
 from grampus.domain.templates.moment import Moment, without_moment
 from grampus.domain.templates.references import (
     OUTPUT_LIMIT,
+    WARN,
     Raw,
     TemplateError,
     file_of,
@@ -33,6 +35,7 @@ from grampus.domain.templates.value_text import field_names, json_of
 from grampus.domain.templates.zip_lists import ZIP, zip_lists
 
 _REPEAT_LIMIT = 10_000
+_NO_DEFAULT: Any = object()
 FILTERS = frozenset(
     "abs capitalize count d default dictsort file first float floor int items join last length list"
     " lower map max min raw reject rejectattr replace reverse round select selectattr shift sort"
@@ -75,6 +78,28 @@ def _join(values: Iterable[object], separator: str = "", attribute: str | None =
     parts = [to_text(to_native(v if attribute is None else _field(v, attribute))) for v in values]
     check_length(sum(map(len, parts)) + len(parts) * len(separator))
     return separator.join(parts)
+
+
+@jinja2.pass_context
+def _int(scope: Any, value: Any, default: Any = _NO_DEFAULT, base: int = 10) -> Any:
+    return _or_zero(scope, do_int(value, default, base), int)
+
+
+@jinja2.pass_context
+def _float(scope: Any, value: Any, default: Any = _NO_DEFAULT) -> Any:
+    return _or_zero(scope, do_float(value, default), float)
+
+
+def _or_zero(scope: Any, number: Any, kind: type[int | float]) -> Any:
+    """The warning leaves out the value, which may be a part of a secret."""
+    if number is not _NO_DEFAULT:
+        return number
+    if warn := scope.get(WARN):
+        warn(
+            f"`| {kind.__name__}` replaced a value that isn't a number with 0. Correct the value,"
+            f" or write `| {kind.__name__}(0)` if you want that"
+        )
+    return kind(0)
 
 
 def _field(value: Any, name: str) -> Any:
@@ -226,6 +251,8 @@ def _environment() -> _Sandbox:
         **{name: _with_text_argument(filters[name]) for name in _TEXT_FILTERS},
         "raw": lambda value: Raw(to_text(to_native(value))),
         "file": file_of,
+        "int": _int,
+        "float": _float,
         "shift": _shift,
         "floor": _floor,
         "strftime": _strftime,
