@@ -352,6 +352,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "replicas that follow the load",
         lambda workflow: workflow.service is not None and workflow.service.scaling is not None,
     ),
+    Feature(10, "Workflow.warnings", "warnings on its runs", lambda w: bool(w.warnings)),
     Feature(9, "Python.computed", "computed arguments", _has_computed),
     Feature(9, "Param.type=duration", "params of type duration", _has_durations),
     Feature(9, "Param.fields", "params with fields", _has_fields),

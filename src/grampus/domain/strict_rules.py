@@ -60,6 +60,7 @@ def without_marks(workflow: Workflow) -> Workflow:
     return replace(
         workflow,
         tasks=tuple(map(plain_task, workflow.tasks)),
+        warnings=(),
         schedule=workflow.schedule and plain_schedule(workflow.schedule),
         schedules={name: plain_schedule(each) for name, each in workflow.schedules.items()},
     )

@@ -585,6 +585,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     owners: tuple[str, ...] = ()
     #: How many attempts of one run can be active at once; None means no limit.
     max_active_tasks: int | None = None
+    #: How the graph differs from its function as plain Python. Every run shows these warnings.
+    warnings: tuple[str, ...] = ()
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

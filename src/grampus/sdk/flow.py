@@ -275,6 +275,7 @@ class WorkflowFunction(HasTarget):
 
         If the workflow is invalid, the problems are in the result rather than raised.
         """
+        from grampus.domain.run_warnings import within_limits
         from grampus.sdk.dynamic.definition import declare_dynamic
         from grampus.sdk.dynamic.suggestion import (
             could_be_dynamic,
@@ -343,6 +344,7 @@ class WorkflowFunction(HasTarget):
                 [rule.fields() if isinstance(rule, Notify) else rule for rule in rules],
             ),
             returns=returns,
+            warnings=within_limits(trace.run_warnings),
             **trace.reader.read_fields(head, "", HEAD),
         )
         if trace.is_full:

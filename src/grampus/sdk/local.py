@@ -170,6 +170,8 @@ def run_local(
             (secrets or {}, connections or {}), answers or {}, tracking,
             Differences(flow.source, run.warnings),
         )  # fmt: skip
+        for text in workflow.warnings:
+            worker.differences.report(text)
         scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
         LocalFlow(
             msgspec.structs.replace(workflow, tasks=scheduled),

@@ -35,7 +35,11 @@ class Differences:
         if (task.name, kind) in self._kinds:
             return
         self._kinds.add((task.name, kind))
-        self._found.append(text := f"{task.name}: {text}")
+        self.report(f"{task.name}: {text}")
+
+    def report(self, text: str) -> None:
+        """Warns about the whole run."""
+        self._found.append(text)
         try:
             warnings.warn_explicit(text, UserWarning, str(self._source), 0)
         except UserWarning:

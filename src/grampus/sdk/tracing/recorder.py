@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import itertools
 import os
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
+from types import GenericAlias
 from typing import TYPE_CHECKING, Any
 
 from grampus.domain.scalars.json_value import json_fault
@@ -12,6 +13,7 @@ from grampus.domain.templates.template import escape, texts_in
 from grampus.domain.templates.value_text import without_numpy
 from grampus.sdk.tracing.conditions import Group
 from grampus.sdk.tracing.constants import operation, placeholders_in, to_tree, values_in
+from grampus.sdk.tracing.lost_types import changed_types, lost_types
 from grampus.sdk.tracing.param_types import has_model
 from grampus.sdk.tracing.refs import (
     UNKNOWN,
@@ -34,7 +36,6 @@ if TYPE_CHECKING:
 
 #: A loop such as `x = x + x` doubles an expression each time.
 _MAX_PARTS = 100_000
-_JSON_TYPES = (type(None), bool, int, float, str, list, dict)
 
 
 def record(trace: Recording, name: str, *operands: object) -> Reference:
@@ -95,23 +96,27 @@ def needs_expression(
         if isinstance(each, ParamRef) and parts(hint)[0] not in DICTS:
             if each._root in trace.typed_params or (has_model(each._hint) and has_model(hint)):
                 return True
-    changed = next(_changed_types(value), None)
+    changed = next(changed_types(value), None)
     if changed is None:
         return False
     if is_exact:
         items = value if is_list and isinstance(value, list) else [value]
         return not all(_is_restored(function, name, hint, each) for each in items)
-    if hint in (Any, object) and not (is_list and changed == "tuple"):
-        trace.doubt(
-            f"{function.__name__}() gets the {changed} in `{name}` as plain JSON. To keep the type,"
-            f" annotate `{name}` with it, or set `format: 2` in grampus.yaml"
+    if lost := next(lost_types(value, GenericAlias(list, hint) if is_list else hint), None):
+        text = (
+            f"{function.__name__}() gets the {lost} in `{name}` as plain JSON. To keep the type,"
+            f" name it in the annotation of `{name}`, or set `format: 2` in grampus.yaml"
         )
+        trace.run_warnings.append(text)
+        # `--strict` goes on accepting whatever its first release did.
+        is_doubt = hint in (Any, object) and not (is_list and changed == "tuple")
+        (trace.doubt if is_doubt else trace.warn)(text)
     return False
 
 
 def changes_as_json(value: object) -> bool:
     """Returns True if JSON doesn't preserve `value`."""
-    return any(_changed_types(value)) or not all(map(_is_sendable, values_in(value)))
+    return any(changed_types(value)) or not all(map(_is_sendable, values_in(value)))
 
 
 def _is_sendable(value: object) -> bool:
@@ -120,23 +125,6 @@ def _is_sendable(value: object) -> bool:
     if isinstance(value, dict):
         return all(isinstance(key, str) for key in value)
     return isinstance(value, str | list | tuple | Group) or not json_fault(without_numpy(value))
-
-
-def _changed_types(value: object) -> Iterator[str]:
-    """Yields the names of the types in `value` that JSON doesn't preserve."""
-    for each in values_in(value):
-        if isinstance(each, Reference):
-            if _is_converted(each._hint):
-                yield each._hint.__name__ if isinstance(each._hint, type) else str(each._hint)
-        elif type(without_numpy(each)) not in _JSON_TYPES:
-            yield type(each).__name__
-
-
-def _is_converted(hint: Any) -> bool:
-    kind, inner = parts(hint)
-    if kind is float or converter(hint) is None:
-        return False
-    return converter(kind) is not None or any(map(_is_converted, inner))
 
 
 def _is_restored(function: Callable[..., Any], name: str, hint: Any, value: object) -> bool:

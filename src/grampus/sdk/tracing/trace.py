@@ -124,6 +124,8 @@ class Trace:
         self.last_operation: list[Any] = []
         #: The params and outputs that a `+=` may have changed. Their expressions check for that.
         self.updated_roots: set[str] = set()
+        #: Known differences from plain Python, which every run of the workflow shows.
+        self.run_warnings: list[str] = []
         #: Where the user has called the library that is running with a placeholder.
         self.library_call: Place | None = None
         #: The latest call of a library that raised an exception when it got a placeholder.

@@ -10,6 +10,7 @@ from msgspec import UNSET
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
+from grampus.domain.run_warnings import within_limits
 from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
@@ -34,6 +35,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
     set_run_state,
     unstarted_tasks,
 )
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, Refusal, Retain, SubmitRun
 from grampus.ledger.runs.events import RunCancelling, RunDeleted, RunSubmitted
@@ -140,6 +142,9 @@ def create_run(
         source=UNSET if part is None else part.source,
         by=UNSET if tx.actor is None or tx.actor.name == NODE_USER else tx.actor.name,
     )  # fmt: skip
+    if graph.workflow.warnings:
+        for text in within_limits(graph.workflow.warnings):
+            add_warning(tx, command.run, text)
     if part is not None:
         part.take_over()
     if not reason:
