@@ -192,7 +192,7 @@ def test_a_call_fails_with_its_first_future_and_resumes_at_the_earliest_failure(
 
 def test_a_cancellation_reaches_only_the_unfinished_calls():
     cancellation = CallOutcome(CANCELLATION, TaskState.CANCELLED, reason="by ada")
-    driver = Driver(Replay(script := Script(ok(0), cancellation)))
+    driver = Driver(Replay(script := Script(ok(0), cancellation, ok(1), ok(2))))
     *_, held = (driver.add(Pending("a", "", limit=2)) for _ in range(4))
     with pytest.raises(Cancelled, match="by ada"):
         driver.wait(held)

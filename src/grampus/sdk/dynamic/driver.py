@@ -9,10 +9,19 @@ from __future__ import annotations
 import hashlib
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
-from grampus.domain.flow.calls import CANCELLATION, MAX_OPEN_CALLS, Call, CallOutcome, NewCall
+from grampus.domain.flow.calls import (
+    CANCELLATION,
+    MAX_OPEN_CALLS,
+    NOW,
+    TIMER,
+    Call,
+    CallOutcome,
+    NewCall,
+)
 from grampus.domain.run import TaskState
 from grampus.sdk.dynamic.futures import Cancelled, TaskFailed
 from grampus.sdk.dynamic.replay import Halt, Replay
@@ -21,6 +30,10 @@ from grampus.tasks.failure import one_line
 
 _NOT_LOADED = object()
 _ENDINGS = {TaskState.TIMED_OUT: "timed out", TaskState.CANCELLED: "was cancelled"}
+#: The digest of the clock reading from which on a history waits for cancelled calls.
+_WAITS_FOR_CANCELLED = "waits for cancelled calls"
+#: The calls that the current coroutine has cancelled. Its next calls start after their end.
+_cancelled_here: ContextVar[tuple[Pending, ...]] = ContextVar("grampus_cancelled", default=())
 
 
 @dataclass(eq=False)
@@ -50,6 +63,10 @@ class Pending:
     def has_failed(self) -> bool:
         return self.outcome is not None and self.outcome.state != TaskState.SUCCEEDED
 
+    @property
+    def is_timer(self) -> bool:
+        return self.task in (NOW, TIMER)
+
     def __str__(self) -> str:
         return self.task
 
@@ -67,6 +84,9 @@ class Driver:
         self._numbered: dict[int, Pending] = {}
         self._open = Counter[str]()
         self._queues: dict[str, deque[Pending]] = defaultdict(deque)
+        #: Outcomes that are received but not passed on yet, with their positions.
+        self._deferred: deque[tuple[CallOutcome, int]] = deque()
+        self._waits_for_cancelled = False
 
     @property
     def is_idle(self) -> bool:
@@ -84,6 +104,10 @@ class Driver:
             if future.outcome is None:
                 call.missing += 1
                 future.dependents.append(call)
+        for cancelled in _cancelled_here.get():
+            if cancelled in self._unfinished and not call.is_timer:
+                call.missing += 1
+                cancelled.dependents.append(call)
         if not call.missing and self._release(call):
             self._settle(call)
         return call
@@ -126,19 +150,50 @@ class Driver:
             call.position = self.replay.received
             self._settle(call)
 
+    def waits_for_cancelled(self) -> bool:
+        """Returns False only while replaying a history of apply version 9, whose functions went on
+        without waiting. Newer histories record their first cancellation to tell the two apart."""
+        if not self._waits_for_cancelled and self.replay.halted is None:
+            mark = Call(NOW, _WAITS_FOR_CANCELLED, self.replay.received, preview="cancelling calls")
+            if self.replay.next_recorded in (None, mark):
+                self._waits_for_cancelled = True
+                call = Pending(NOW, "", is_handled=True)
+                call.number = self.replay.add(NewCall(mark))
+                self._numbered[call.number], self._unfinished[call] = call, None
+                self._open[NOW] += 1
+        return self._waits_for_cancelled
+
+    def cancel_before_next_calls(self, call: Pending) -> None:
+        """Cancels a call, and holds back the current coroutine's next calls until it has ended."""
+        self.cancel(call)
+        earlier = (each for each in _cancelled_here.get() if each in self._unfinished)
+        _cancelled_here.set((*earlier, call))
+
     def advance(self) -> None:
         """Waits for the next outcome, and passes it on."""
-        outcome = self.replay.next_outcome()
+        outcome, position = self._deferred.popleft() if self._deferred else self._receive()
         if outcome.number == CANCELLATION:
             self.cancellation = outcome.reason
             self.cancel_all()
+            self._wait_for_running()
             self.interrupt()
             return
         call = self._numbered.pop(outcome.number)
-        call.outcome, call.position = outcome, self.replay.received - 1
+        call.outcome, call.position = outcome, position
         self._open[call.task] -= 1
         self._settle(call)
         self._start_queued(call.task)
+
+    def _receive(self) -> tuple[CallOutcome, int]:
+        return self.replay.next_outcome(), self.replay.received - 1
+
+    def _wait_for_running(self) -> None:
+        """Defers the outcomes, so that the function hears of the run's cancellation first."""
+        running = {number for number, call in self._numbered.items() if not call.is_timer}
+        while running and self.waits_for_cancelled():
+            outcome, position = self._receive()
+            self._deferred.append((outcome, position))
+            running.discard(outcome.number)
 
     def cancel_all(self) -> None:
         for call in list(self._unfinished):

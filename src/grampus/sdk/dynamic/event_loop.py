@@ -10,11 +10,12 @@ import asyncio
 import math
 import selectors
 from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import count
 from typing import Any, NoReturn
 
 from grampus.sdk.dynamic.driver import Driver, Pending
+from grampus.sdk.dynamic.futures import Future
 
 Refuse = Callable[[str], NoReturn]
 _NOT_RECORDED = "can't be replayed in a workflow function. Move this into a task"
@@ -47,6 +48,58 @@ class _Task(asyncio.Task[Any]):
 
     def __hash__(self) -> int:
         return self._number
+
+    def cancel(self, msg: Any = None) -> bool:
+        """A wait that is cancelled before it has begun, as by `wait_for(future, 0)`, cancels its
+        call too."""
+        wrapper: Any = self.get_coro()
+        frame = getattr(wrapper, "cr_frame", None) or getattr(wrapper, "gi_frame", None)
+        if frame is not None and frame.f_code.co_name == "_wrap_awaitable":
+            if isinstance(future := frame.f_locals.get("awaitable"), Future):
+                _stop(self.get_loop(), future._call)
+        return super().cancel(msg)
+
+
+class _CallEnded(asyncio.Future[None]):
+    """Completes when a call has ended. Cancelling it cancels the call."""
+
+    def __init__(self, call: Pending) -> None:
+        super().__init__()
+        self._call = call
+        call.callbacks.append(lambda _: None if self.done() else self.set_result(None))
+
+    def cancel(self, msg: Any = None) -> bool:
+        _stop(self.get_loop(), self._call)
+        return super().cancel(msg)
+
+
+def _stop(loop: asyncio.AbstractEventLoop, call: object) -> None:
+    assert isinstance(loop, _Loop)
+    assert isinstance(call, Pending)
+    if call.outcome is None and call.number is not None and loop._driver.waits_for_cancelled():
+        loop._driver.cancel_before_next_calls(call)
+
+
+@contextmanager
+def _patient_gather() -> Iterator[None]:
+    """Makes a cancelled `gather` end with its last child. asyncio ends it with the first."""
+    names = vars(asyncio.tasks)
+    original: Any = names["_GatheringFuture"]
+
+    class Gathering(original):  # type: ignore[misc]
+        first: BaseException | None = None
+
+        def set_exception(self, error: BaseException) -> None:
+            self.first, loop = self.first or error, self.get_loop()
+            is_early = self._cancel_requested and not all(each.done() for each in self._children)
+            if not (is_early and isinstance(loop, _Loop) and loop._driver.waits_for_cancelled()):
+                super().set_exception(self.first)
+
+    names["_GatheringFuture"] = Gathering
+    try:
+        yield
+    finally:
+        names["_GatheringFuture"] = original
 
 
 @contextmanager
@@ -129,6 +182,7 @@ def run_coroutine(
     """Does what `asyncio.run` does. The run's cancellation cancels `main`."""
     with (
         _ordered_as_completed(),
+        _patient_gather(),
         asyncio.Runner(loop_factory=lambda: _Loop(driver, start_timer, refuse)) as runner,
     ):
         loop = runner.get_loop()
@@ -151,15 +205,17 @@ def run_coroutine(
 
 
 def suspend(driver: Driver, call: Pending, refuse: Refuse) -> Generator[Any, None, None]:
-    """Lets other coroutines run until a call has ended. Cancelling the wait cancels the call."""
+    """Lets other coroutines run until a call has ended. Cancelling the wait cancels the call, and
+    takes effect once that has ended."""
     loop = asyncio.get_running_loop()
     if not isinstance(loop, _Loop):
         refuse("declare the workflow with `async def`, and use `await` instead of asyncio.run()")
     if call.outcome is None:
-        ended = loop.create_future()
-        call.callbacks.append(lambda _: None if ended.done() else ended.set_result(None))
         try:
-            yield from ended
+            yield from _CallEnded(call)
         except asyncio.CancelledError:
             driver.cancel(call)
+            while call.outcome is None and driver.waits_for_cancelled():
+                with suppress(asyncio.CancelledError):
+                    yield from _CallEnded(call)
             raise

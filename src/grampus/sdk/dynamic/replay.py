@@ -72,6 +72,11 @@ class Replay:
         if page.is_trial:
             self.kept = []
 
+    @property
+    def next_recorded(self) -> Call | None:
+        """The call that the function has to make next, or None if it has repeated them all."""
+        return self.calls[self.made] if self.made < len(self.calls) else None
+
     def halt(self, halt: Halt) -> NoReturn:
         self.halted = self.halted or halt
         self.history.on_halt(self.halted)
