@@ -77,3 +77,4 @@ ELASTIC_VERSION = 9  # Reusable join tokens, ephemeral workers, and workers that
 AIRFLOW_VERSION = 9  # Airflow DAGs, with their variables and connections.
 
 PACKAGE_VERSION = 10  # The first resolution of `requires` is recorded, and later workers follow it.
+SAMPLES_VERSION = 10  # The cache keeps no result of equal calls that returned different ones.

@@ -15,6 +15,8 @@ MAX_ENTRIES = 4
 MAX_KEY_PARTS, MAX_PART_NAME, MAX_REASON = 32, 100, 600
 #: The stored request of a run begins with this if the run must not use the cache.
 FRESH = "fresh:"
+#: The record of an entry which says that equal calls of one run had different results.
+VARIES = "varies"
 
 _Short = Annotated[str, Meta(max_length=MAX_PART_NAME)]
 #: A digest for each thing that a result depends on, by the name that explanations use for it.

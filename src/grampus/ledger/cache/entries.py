@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import msgspec
 
-from grampus.domain.cache.entries import MAX_ENTRIES, CachedResult, CacheUse
+from grampus.domain.cache.entries import MAX_ENTRIES, VARIES, CachedResult, CacheUse
 from grampus.domain.cache.keys import key_of
+from grampus.ledger.apply_versions import SAMPLES_VERSION
 from grampus.ledger.cache.queries import why_fresh
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 _SAME_KEY = "workflow = ?1 AND key = ?2 AND trial = ?3"
+_INSERT = "INSERT OR REPLACE INTO cache_entry VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"
 
 
 def record_cache_use(
@@ -28,7 +30,8 @@ def record_cache_use(
         (run,),
     )
     key = workflow, key_of(use.key), trial
-    user = run, tx.graph(workflow, version).label(index), token
+    label = tx.graph(workflow, version).label(index)
+    user = run, label, token
     if use.source:
         tx.db.execute(
             "UPDATE cache_entry SET run = ?4, label = ?5, used = ?6"
@@ -37,6 +40,13 @@ def record_cache_use(
         )
         add_blob_refs(tx, run, "cache", [use.record])
         return
+    if tx.version >= SAMPLES_VERSION and _varies(tx, key, run, label, use.record, result):
+        tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY}", key)
+        encoded = msgspec.msgpack.encode(use.key), msgspec.msgpack.encode(CachedResult())
+        tx.db.execute(_INSERT, (*key, VARIES, run, started, token, *user, *encoded))
+        return
+    if tx.version >= SAMPLES_VERSION:
+        tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY} AND record = ?4", (*key, VARIES))
     if why_fresh(tx.db, run):
         # Somebody distrusts the earlier results, even if this attempt has none to replace them.
         tx.db.execute(f"DELETE FROM cache_entry WHERE {_SAME_KEY}", key)
@@ -44,13 +54,29 @@ def record_cache_use(
     if result is None or tx.db.value(newer, (*key, use.record, token)):
         return
     encoded = msgspec.msgpack.encode(use.key), msgspec.msgpack.encode(result)
-    tx.db.execute(
-        "INSERT OR REPLACE INTO cache_entry VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-        (*key, use.record, run, started, token, *user, *encoded),
-    )
+    tx.db.execute(_INSERT, (*key, use.record, run, started, token, *user, *encoded))
     add_blob_refs(tx, run, "cache", [use.record])
     tx.db.execute(
         f"DELETE FROM cache_entry WHERE {_SAME_KEY} AND record NOT IN"
         f" (SELECT record FROM cache_entry WHERE {_SAME_KEY} ORDER BY used DESC, record LIMIT ?4)",
         (*key, MAX_ENTRIES),
     )
+
+
+def _varies(
+    tx: RunTransaction,
+    key: tuple[str, str, bool],
+    run: str,
+    label: str,
+    record: str,
+    result: CachedResult | None,
+) -> bool:
+    """Returns True if an equal call of the same run had another result. Reusing one of them would
+    turn the samples of `simulate.map([100] * 3)` into three copies."""
+    sql = f"SELECT record, label, result FROM cache_entry WHERE {_SAME_KEY} AND source = ?4"
+    for other_record, other_label, encoded in list(tx.db.query(sql, (*key, run))):
+        if other_record == VARIES:
+            return True
+        if result is not None and other_record == record and other_label != label:
+            return msgspec.msgpack.decode(encoded, type=CachedResult).output != result.output
+    return False

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.cache.entries import MAX_KEY_PARTS, CacheOffer
+from grampus.domain.cache.entries import MAX_KEY_PARTS, VARIES, CacheOffer
 from grampus.domain.cache.keys import (
     definition_of,
     first_difference,
@@ -42,6 +42,9 @@ def make_offer(
     if not entries:
         last = read_last_key(db, invocation.workflow, invocation.task, is_trial)
         reason = first_difference(last, offer.key) if last else "it had no cached result"
+        return replace(offer, reason=reason)
+    if any(each.record == VARIES for each in entries):
+        reason = "equal calls returned different results. To cache them, pass each its own seed"
         return replace(offer, reason=reason)
     # Otherwise, how many samples `simulate.map([100] * 3)` draws would depend on the free slots.
     entries = [each for each in entries if each.run != invocation.run]
