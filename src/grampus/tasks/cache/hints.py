@@ -12,6 +12,8 @@ import sys
 #: Set in the environment of a watched task.
 WATCHED = "GRAMPUS_WATCHED"
 HINT = "/dev/null/grampus/"
+#: Where an environment has its copy of the project, from which workspace members are imported.
+INSTALLED_PROJECT = "/project"
 #: The modules that list folders and open source files to import them, or to show a line.
 _IMPORTERS = frozenset({
     "importlib._bootstrap_external", "_frozen_importlib_external", "importlib.metadata",
@@ -32,8 +34,9 @@ def forget_sent() -> None:
 
 
 def watch_imports(folder: str) -> None:
-    """Marks what Python reads in `folder` only to import modules. Without the mark, all names in a
-    listing count, and all bytes of a source file."""
+    """Marks what Python reads only to import modules, in `folder` and in the installed project.
+    Without the mark, all names in a listing count, and all bytes of a source file."""
+    folders = folder, sys.prefix + INSTALLED_PROJECT
 
     class Finder:
         def find_spec(self, name: str, path: object = None, target: object = None) -> None:
@@ -45,7 +48,7 @@ def watch_imports(folder: str) -> None:
         if event != "open" and event != "os.listdir":
             return
         path = arguments[0]
-        if isinstance(path, str) and path.startswith(folder):
+        if isinstance(path, str) and path.startswith(folders):
             caller = sys._getframe().f_back
             if caller is not None and caller.f_globals.get("__name__") in _IMPORTERS:
                 os.access(f"{HINT}importing/", os.F_OK)

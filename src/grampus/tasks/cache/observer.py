@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from grampus.tasks.cache.hints import HINT
+from grampus.tasks.cache.hints import HINT, INSTALLED_PROJECT
 from grampus.tasks.cache.stamps import (
     ABSENT,
     SPECIAL,
@@ -162,6 +162,8 @@ class Observer:
                 if status is not None and (wait := time_to_settle(status)):
                     time.sleep(wait)
                 self._paths[path] = kind, version(status)
+            if is_read and path.endswith(".py") and INSTALLED_PROJECT in path:
+                self.hints.setdefault("read", set()).add(path)
             if is_read and self._paths.get(path, ("",))[0].endswith(SPECIAL):
                 if not is_machine_state(os.path.realpath(path)):
                     self.doubt = f"it opened {path}, which is a pipe or a device"
@@ -208,6 +210,9 @@ class Observer:
     def _add_listing(self, path: str, is_whole: bool) -> None:
         if "/__pycache__" in path or is_machine_state(path):
             return
+        # Before the first hint, Python is still starting, and only imports list folders.
+        if is_whole and "import" in self.hints and INSTALLED_PROJECT in path:
+            self.hints.setdefault("listed", set()).add(path)
         if is_within(path, self._own):
             name = path.removeprefix(self._own)
             self._own_listings[name] = is_whole or self._own_listings.get(name, False)

@@ -206,6 +206,8 @@ def _exposes_modules(path: str, use: Use, scope: Outline, modules: Mapping[str, 
         return True
     root = use.path.partition(".")[0]
     is_imported = root in scope.aliases or root in scope.imports or "*" in scope.aliases
+    if path.endswith((".__file__", ".__version__")):
+        return False
     owner, dunder, _ = path.partition(".__")
     is_value = use.arguments is None or bool(dunder)
     return is_imported and is_value and owner.rpartition(".")[2] in modules

@@ -15,6 +15,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.cache.keys import first_difference
+from grampus.tasks.cache.hints import INSTALLED_PROJECT
 from grampus.tasks.cache.stamps import ABSENT, is_untouched, is_within, listing, stamp, version
 from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse, NotCacheable
 
@@ -22,7 +23,7 @@ from grampus.worker.cache.file_contents import Content, FileContents, ModuleUse,
 MAX_HASHED_BYTES = 1 << 30
 PROJECT, ENVIRONMENT = "{project}", "{environment}"
 #: The copy of a project that its environment has installed in editable mode.
-_INSTALLED_PROJECT = f"{ENVIRONMENT}/project"
+_INSTALLED_PROJECT = ENVIRONMENT + INSTALLED_PROJECT
 
 
 class Observed(Struct, frozen=True):
@@ -92,9 +93,7 @@ class Files:
         home = f"/{module.replace('.', '/')}.py"
         ways = dict.fromkeys(sorted(observed.own_paths), "content")
         for name, is_read in observed.own_paths.items():
-            stem = os.path.basename(name).removesuffix(".py")
-            is_imported = stem in self._record.imports or stem == "__init__"
-            if module and name.endswith(".py") and is_imported and not is_read:
+            if module and self._is_imported(name) and not is_read:
                 ways[name] = "home" if name.endswith(home) else "module"
             self.state(ways[name], PROJECT + name)
         reads_source = any(content.reads_source for content in self.read.values())
@@ -111,22 +110,37 @@ class Files:
         for path in sorted(observed.listings):
             if path.endswith(("/site-packages", "/dist-packages")):
                 self._add("packages", self._name(path))
+        # Nothing tells which modules a child process looked for.
+        knows_imports = self._record.imports and "child" not in observed.hints
+        modules = self._installed_modules(observed) if knows_imports else set()
         total = 0
         for path in sorted(sizes, key=lambda path: (sizes[path], path)):
             total += sizes[path]
-            self._add("content" if total <= MAX_HASHED_BYTES else "version", self._name(path))
+            how = "content" if total <= MAX_HASHED_BYTES else "version"
+            self._add("module" if path in modules else how, self._name(path))
             _unchanged_size(path, observed.paths[path])
-        # Tasks import from their own folder first. If one has read no file of the installed copy,
-        # only imports have searched that. Nothing tells which modules a child process looked for.
-        knows_imports = self._record.imports and "child" not in observed.hints
-        is_searched = knows_imports and not any(
-            is_within(name, _INSTALLED_PROJECT) and ".egg-info/" not in name for name in self.read
-        )
         for path, names in sorted(observed.listings.items()):
+            is_searched = knows_imports and path not in observed.hints.get("listed", ())
             if is_searched and is_within(self._name(path), _INSTALLED_PROJECT):
                 self._add("imports", self._name(path))
             elif self._add("listing", self._name(path)) != _digest(names):
                 raise NotCacheable(f"the list of files in {path} changed while it ran")
+
+    def _is_imported(self, path: str) -> bool:
+        stem, suffix = os.path.splitext(os.path.basename(path))
+        return suffix == ".py" and (stem in self._record.imports or stem == "__init__")
+
+    def _installed_modules(self, observed: Observed) -> set[str]:
+        """Returns the files of workspace members that the attempt has only imported."""
+        installed = [
+            each for each in observed.paths if is_within(self._name(each), _INSTALLED_PROJECT)
+        ]
+        modules = set(filter(self._is_imported, installed))
+        for path in modules:
+            self.state("module", self._name(path))
+        if any(content.reads_source for content in self.read.values()):
+            return set()
+        return modules.difference(observed.hints.get("read", ()))
 
     def _add(self, how: str, name: str) -> str:
         state = self.state(how, name)
