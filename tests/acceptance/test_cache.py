@@ -120,6 +120,21 @@ def test_elements_are_cached_by_their_item(client, define):
     assert next(iter(client.elements(second, "a"))).reason == f"cached from run {first.id}"
 
 
+@pytest.mark.parametrize("fresh", [False, True])
+def test_equal_items_never_become_copies_of_one_sample(client, define, fresh):
+    def run(count, **options):
+        same = {"shell": ": {{ item }}", "map": [1] * count, "cache": True, "max_parallel": 1}
+        flow = define(a=same | {"shell": RANDOM + "; : {{ item }}"}, same=same)
+        return client.start(flow, wait=True, **options)
+
+    run(3, fresh=fresh)
+    again = run(3)
+    assert len({each["n"] for each in client.result(again, "a")}) == 3
+    assert "equal calls returned different results" in reasons(client, again)["a"]
+    assert reasons(client, again)["same"] == "3 of 3 cached"
+    assert client.result(run(1), "a") == client.result(run(1), "a")
+
+
 def test_fresh_runs_and_retries_replace_a_result_but_trials_do_not(ground, client, define):
     flow = define(a={"shell": RANDOM, "cache": True})
 
@@ -465,9 +480,10 @@ build-system = {requires = [], build-backend = "backend", backend-path = ["."]}
 import os, shutil, zipfile
 def build_editable(folder, *args, **kwargs):
     with zipfile.ZipFile(shutil.copy("shop-1.0-py3-none-any.whl", folder), "a") as wheel:
-        wheel.writestr("shop.pth", os.getcwd())
+        wheel.writestr("shop.pth", f"{os.getcwd()}\\n{os.getcwd()}/libs")
     return "shop-1.0-py3-none-any.whl"
 """,
+    "libs/tax.py": "RATE = 7\n",
     "utils.py": "import time\nRATE = 2\ndef stamp(): return time.time()\n",
     "flow.py": """
 from grampus import task, workflow
@@ -482,6 +498,21 @@ def child():
     import subprocess, sys
     return subprocess.call([sys.executable, "-Ic", "import plugin"])
 
+@task(cache=True)
+def member():
+    import tax
+    return tax.RATE
+
+@task(cache=True)
+def source():
+    import tax
+    return open(tax.__file__).read()
+
+@task(cache=True)
+def listing():
+    import os, tax
+    return os.listdir(os.path.dirname(tax.__file__))
+
 @task
 def choose():
     return utils.stamp
@@ -495,6 +526,9 @@ def shop(k: int = 1):
     a(k * 2 + 1)
     apply(choose())
     child()
+    member()
+    source()
+    listing()
 """,
 }
 
@@ -513,8 +547,19 @@ def test_an_installed_project_keeps_its_results_until_the_used_code_changes(
     subprocess.run([find_uv_bin(), "lock", "--offline"], cwd=tmp_path, env=ground.env, check=True)
     assert "utils.py uses time.time" in run_with({})["apply"]
     edited = "# A comment.\n" + SHOP["flow.py"].replace("function()", "1")
+    write_files(tmp_path, {"libs/tax.py": "RATE = 7  # A comment.\n", "libs/NOTES.md": ""})
     after_edit = run_with({"NOTES.md": "", "plugin.py": "", "flow.py": edited})
     assert after_edit["a"].startswith("cached from")
     assert after_edit["child"].startswith("ran because the list of files")
     changed = {"utils.py": SHOP["utils.py"].replace("2", "3")}
-    assert run_with(changed)["a"] == "ran because utils.py changed"
+    assert after_edit["member"].startswith("cached from")
+    assert after_edit["listing"].startswith("ran because the list of files")
+    assert after_edit["source"].endswith("tax.py changed")
+    after_change = run_with(changed | {"libs/tax.py": "RATE = 8\n"})
+    assert after_change["a"] == "ran because utils.py changed"
+    assert after_change["member"].endswith("tax.py changed")
+
+    write_files(tmp_path, {"libs/tax.py": "RATE = 99\n"})
+    run = next(iter(client.runs(workflow="shop")))
+    debugged = ground.cli("run", "debug", run.id, "member", "--code", str(tmp_path), "--yes")
+    assert "member returned 99" in debugged.stdout, debugged.stderr

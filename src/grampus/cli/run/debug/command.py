@@ -74,7 +74,7 @@ def debug(
                 confirm(f"Install the packages of {task}, which can run their own code?", yes)
             script = download.save_case(client, invocation, declared, folder, code)
             pins = session.read_pins(client, view.id, declared) if installs else None
-        python = session.choose_python(declared, folder, installs, pins)
+        python = session.choose_python(declared, folder, installs, pins, code)
         if to is None:
             raise typer.Exit(session.run(python, script, declared))
     note(f"To run the task, open {script} in your debugger, with the interpreter {python}")

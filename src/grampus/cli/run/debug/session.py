@@ -8,11 +8,14 @@ import sys
 from pathlib import Path
 
 from grampus.cli.output import note
+from grampus.cli.run.debug.download import CODE
 from grampus.domain.definition.pins import Pin, Pins, canonical_pins
+from grampus.domain.definition.requirements import local_path
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NotFound, VersionMismatch
 from grampus.sdk.client import Client
 from grampus.sdk.local_run.debugging import ask_for_secrets
+from grampus.system.project_root import format_2_root
 
 
 def read_pins(client: Client, run: str, task: Task) -> Pins | None:
@@ -34,15 +37,25 @@ def read_pins(client: Client, run: str, task: Task) -> Pins | None:
     return None
 
 
-def choose_python(task: Task, folder: Path, installs: bool, pins: Pins | None = None) -> str:
+def choose_python(
+    task: Task, folder: Path, installs: bool, pins: Pins | None = None, code: Path | None = None
+) -> str:
     """Returns the interpreter for the task. If `installs`, it has the task's packages."""
     if other := task.image or task.python:
         note(f"note: the task runs with your Python here, and not with {other}")
     if not installs:
         return sys.executable
     from grampus.cli.run.debug.packages import install
+    from grampus.cli.run.debug.working_copy import redirect_editables, update_sources
 
-    return install(task.requires, folder, pins)
+    if code is None or not any(map(local_path, task.requires)):
+        return install(task.requires, folder, pins)
+    root = format_2_root(code) or code
+    update_sources(folder / CODE, root)
+    python = install(task.requires, folder, pins)
+    if Path(python).is_relative_to(folder):
+        redirect_editables(Path(python).parents[1], root)
+    return python
 
 
 def run(python: str, script: Path, task: Task) -> int:
