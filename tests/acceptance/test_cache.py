@@ -555,9 +555,8 @@ def test_an_installed_project_keeps_its_results_until_the_used_code_changes(
     assert after_edit["member"].startswith("cached from")
     assert after_edit["listing"].startswith("ran because the list of files")
     assert after_edit["source"].endswith("tax.py changed")
-    after_change = run_with(changed | {"libs/tax.py": "RATE = 8\n"})
-    assert after_change["a"] == "ran because utils.py changed"
-    assert after_change["member"].endswith("tax.py changed")
+    assert run_with(changed)["a"] == "ran because utils.py changed"
+    assert run_with({"libs/tax.py": "RATE = 8\n"})["member"].endswith("tax.py changed")
 
     write_files(tmp_path, {"libs/tax.py": "RATE = 99\n"})
     run = next(iter(client.runs(workflow="shop")))

@@ -581,7 +581,9 @@ def test_the_installed_copy_of_a_project_counts_by_its_files(attempt):
     file = attempt.write("env/project/src/a.txt", "")
     folder = os.path.dirname(file)
     observed = Observed(
-        paths=seen(file) | seen(folder), listings={folder: listing(folder)}, hints={"import": ["x"]}
+        paths=seen(file) | seen(folder),
+        listings={folder: listing(folder)},
+        hints={"import": ["x"], "listed": [folder]},
     )
     record = make_record(attempt.contents, attempt.around(python=python), observed, False)
     os.chmod(folder, 0o710)  # Unpacking gives a folder without files of its own another mode.
