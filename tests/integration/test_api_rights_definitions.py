@@ -37,6 +37,22 @@ def naming(prefix: str) -> list[tuple[str, dict[str, Any]]]:
     ]
 
 
+def test_a_trial_cannot_bring_code_for_a_workflow_of_another_team(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        caller = one_task("etl_top", {"type": "workflow", "name": "etl_x", "call": True})
+        for callee, status in (
+            (shell("hr_main"), 403),
+            (one_task("etl_x", {"type": "workflow", "name": "hr_main"}), 403),
+            (shell("etl_x"), 202),
+        ):
+            body = {"definition": caller, "callees": [callee]}
+            assert (await anna.send("POST", "/runs:trial", body)).status_code == status
+
+    play(tmp_path, scenario)
+
+
 def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
     forbidden = [(each, 403, f"needs the role {role} for hr_main") for role, each in naming("hr")]
     query = {"type": "sql", "url": "{{ connections.db.url }}", "statement": "SELECT 1"}

@@ -46,9 +46,9 @@ def test_a_call_of_a_workflow_is_a_task() -> None:
     traced = report.trace()
     assert traced.problems == ()
     first, _, second, last = traced.workflow.tasks
-    assert first.action == StartWorkflow("clean", {"day": "{{ params.day }}"})
+    assert first.action == StartWorkflow("clean", {"day": "{{ params.day }}"}, call=True)
     assert (first.timeout, first.description) == (7_200_000, "Cleans a day.")
-    assert (second.name, second.action) == ("clean_2", first.action)
+    assert (second.name, second.action) == ("clean_2", StartWorkflow("clean", first.action.params))
     assert last.after == ("clean_2",)
     assert clean.trace().workflow.returns == "load_rows"
 
@@ -84,7 +84,7 @@ def test_arguments_are_checked_where_they_are_written() -> None:
 def test_what_is_not_kept_gives_a_warning() -> None:
     @workflow
     def odd() -> Any:
-        return [shell("true")]
+        return [shell("true"), (each for each in "ab")]
 
     traced = odd.trace()
     assert traced.problems == ()
@@ -217,6 +217,8 @@ def test_a_workflow_runs_for_each_element_of_a_list() -> None:
     traced = all_days.trace()
     assert traced.problems == ()
     (each,) = traced.workflow.tasks
-    assert each.action == StartWorkflow("clean", {"day": "{{ item }}", "region": "south"})
+    assert each.action == StartWorkflow(
+        "clean", {"day": "{{ item }}", "region": "south"}, call=True
+    )
     assert (each.map, each.max_parallel) == ("{{ params.days }}", 4)
     assert all_days.local(days=["2026-11-21", "2026-11-22"]).outputs == {"clean": [21, 22]}

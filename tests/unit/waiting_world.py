@@ -73,7 +73,7 @@ class Waiting(Flows):
         for work in found:
             start = None
             if work.started is not None:
-                params = resolve_given({}, {}, work.started.params, work.started.window)
+                params, _ = resolve_given({}, {}, work.started)
                 start = NewRun(work.started.version, msgspec.json.encode(params))
             decisions.append(Decision(work.run, work.index, work.opened, "go", start=start))
         command = DecideTasks(self.now, self.epoch, tuple(decisions))

@@ -2398,11 +2398,15 @@ export interface components {
             workflow: string;
         };
         StartWorkflow: {
+            /** @default false */
+            call: boolean;
             name: string;
             /** @default {} */
             params: Record<string, never>;
             /** @enum {unknown} */
             type: "workflow";
+            /** @default [] */
+            untyped: string[];
         };
         StepwiseUpdate: {
             /** @default 120000 */
@@ -2709,6 +2713,9 @@ export interface components {
             seconds: number;
         };
         TrialRequest: {
+            callees?: {
+                [key: string]: unknown;
+            }[];
             definition: {
                 [key: string]: unknown;
             };
@@ -2953,6 +2960,8 @@ export interface components {
             tasks: components["schemas"]["Task"][];
             /** @default null */
             timeout: number | null;
+            /** @default [] */
+            warnings: string[];
         };
         WorkflowAnswer: {
             active_runs: number;

@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.definition.requirements import canonical_lines
+from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.templates.references import References, ReferenceSets, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import (
@@ -129,6 +130,8 @@ def read_by_servers(workflow: Workflow) -> frozenset[str]:
         text = task.action.text if isinstance(task.action, Approve) else None
         with suppress(TemplateError):
             names.update(references_in([task.when, task.map, params, text]).outputs)
+        if task.dynamic and isinstance(task.action, Python) and task.action.call == RESULT_CALL:
+            names.add(task.name)
     return frozenset(names)
 
 

@@ -106,6 +106,11 @@ def _notifies_of_warnings(workflow: Workflow) -> bool:
     return any("warning" in rule.on for rule in workflow.notify)
 
 
+def _has_calls(workflow: Workflow) -> bool:
+    actions = (task.action for task in workflow.tasks)
+    return any(isinstance(each, StartWorkflow) and (each.call or each.untyped) for each in actions)
+
+
 def _has_computed(workflow: Workflow) -> bool:
     return any(isinstance(task.action, Python) and task.action.computed for task in workflow.tasks)
 
@@ -305,7 +310,9 @@ NEW_FEATURES: tuple[Feature, ...] = (
     Feature(8, f"Template.call={ZIP}", "`zip` in templates", lambda w: _mentions(w, _ZIP)),
     Feature(8, "Template.field=files", "files of other tasks", lambda w: _mentions(w, _FILES)),
     _task("pools", "several pools for one task", lambda task: bool(task.pools), 8),
-    *_kind(5, StartWorkflow, "tasks that start workflows"),
+    *_kind(5, StartWorkflow, "tasks that start workflows", later=("call", "untyped")),
+    Feature(10, "StartWorkflow.call", "calls of workflows", _has_calls),
+    Feature(10, "StartWorkflow.untyped", "calls of workflows", _has_calls),
     *_kind(
         5,
         Wait,

@@ -16,6 +16,7 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
+from grampus.domain.flow.workflow_calls import without_calls
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, is_template, texts_in
@@ -59,7 +60,7 @@ def without_marks(workflow: Workflow) -> Workflow:
 
     return replace(
         workflow,
-        tasks=tuple(map(plain_task, workflow.tasks)),
+        tasks=tuple(map(plain_task, without_calls(workflow).tasks)),
         warnings=(),
         schedule=workflow.schedule and plain_schedule(workflow.schedule),
         schedules={name: plain_schedule(each) for name, each in workflow.schedules.items()},

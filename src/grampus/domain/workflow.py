@@ -221,6 +221,10 @@ class StartWorkflow(
     name: str
     #: Values by name, as in `Python.args`.
     params: dict[str, Any] = field(default_factory=dict)
+    #: It was called as a function, so it runs in the version that was published with its caller.
+    call: bool = False
+    #: The params that the function doesn't annotate. In that version, they take any value.
+    untyped: tuple[str, ...] = ()
 
 
 class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="wait"):

@@ -101,6 +101,7 @@ SUBJECTS: tuple[Subject, ...] = (
     experiments.EXPERIMENTS,
     elastic.LEAVING,
     publishing.PUBLISHING,
+    publishing.TRIAL_CALLEES,
     deployments.DEPLOYMENTS,
     access.LEAVERS,
     access.ACTORS,
@@ -165,7 +166,10 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.airflow", "schema_9.sql"),
         ("grampus.ledger.services", "schema_9.sql"),
     ),
-    10: (("grampus.ledger.packages", "schema_10.sql"),),
+    10: (
+        ("grampus.ledger.packages", "schema_10.sql"),
+        ("grampus.ledger.runs", "schema_10_callees.sql"),
+    ),
 }
 
 

@@ -111,6 +111,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     cache: CacheOffer | None = None
     #: Only for tasks with `requires` or a model, from apply version 10.
     pins: PinScope | None = None
+    #: The workflow's caller raises the task's exception again, so that becomes its partial output.
+    passes_exception: bool = False
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.

@@ -177,10 +177,12 @@ class WorkflowFunction(HasTarget):
 
         return InnerTasks(self.__wrapped__)
 
-    def _to_params(self, arguments: Mapping[str, Any]) -> dict[str, Any]:
+    def _to_params(self, arguments: Mapping[str, Any], exact: bool = False) -> dict[str, Any]:
         from grampus.sdk.dynamic.params import to_params
 
-        return to_params(self.__wrapped__, _params(FieldReader(), self.__wrapped__), arguments)
+        return to_params(
+            self.__wrapped__, _params(FieldReader(), self.__wrapped__), arguments, exact
+        )
 
     def _drive(self, spec: Spec) -> Any:
         """Runs the function as the driver of a dynamic run. `tasks.dynamic.attempt` calls it."""

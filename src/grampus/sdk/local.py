@@ -24,14 +24,14 @@ import msgspec
 from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
 from grampus.domain.definition.until import until_time
-from grampus.domain.flow.elements import ITEM_INPUT
-from grampus.domain.flow.start_params import item_templates, resolve_given
+from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
+from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.graph import read_by_tasks, references_of
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
 from grampus.domain.schedules.window import Window, own_window, passed_window
-from grampus.domain.templates.references import FILES_INPUT, ITEM
+from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
 from grampus.domain.worker_task import for_worker
@@ -59,6 +59,7 @@ from grampus.sdk.local_run.installed import check_installed
 from grampus.sdk.local_run.project_reads import in_project
 from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
+from grampus.sdk.local_run.sub_workflows import SubRun, sub_run_of
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
@@ -66,7 +67,7 @@ from grampus.sdk.training.local import training_variables
 from grampus.system.project_root import format_2_root
 from grampus.tasks import runner
 from grampus.tasks.default_logging import DEFAULT_LOGGING
-from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line
+from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line, raised_by_user
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.spec import Spec
 from grampus.tasks.value import ExecutedNotebook, notebook_result
@@ -128,11 +129,13 @@ def run_local(
     connections: Connections | None = None,
     outputs: dict[str, Any] | None = None,
     answers: Answers | None = None,
+    called: SubRun | None = None,
 ) -> LocalRun:
     """Runs `flow` in this process, and returns the result.
 
     `secrets` and `connections`: those that its tasks use, by name.
     `answers`: the answer to each approval, by task: True, False, or the values of its fields.
+    `called`: for a sub-workflow, its arguments in place of `params`.
     `outputs`: gets the outputs of the tasks, also if the run fails.
     `tick`: the planned time of the run, as in `Client.start`, or in ms since 1970; None is now.
         A sub-workflow gets the `Window` of its parent.
@@ -154,9 +157,8 @@ def run_local(
         at = read_tick(workflow, at)
     window = at if isinstance(at, Window) else own_window(workflow, at)
     given = {name: param_json(value) for name, value in params.items()}
-    run = LocalRun(
-        resolve_params(workflow.params, given, window.scope()), {} if outputs is None else outputs
-    )
+    called = called or SubRun(resolve_params(workflow.params, given, window.scope()), {})
+    run = LocalRun(called.params, {} if outputs is None else outputs)
     folder = Path(os.path.abspath(flow.source)).parent
     root = format_2_root(folder)
     with (
@@ -165,12 +167,13 @@ def run_local(
         LocalTracking(run.metrics) as tracking,
     ):
         decisions = LocalDecisions(workflow, RUN, run.params, window, run.states, run.outputs)
+        decisions.passed = called.inputs
         worker = _Worker(
             run, workflow, traced.functions, window, root or folder, delays, values, decisions,
             (secrets or {}, connections or {}), answers or {}, tracking,
             Differences(flow.source, run.warnings),
         )  # fmt: skip
-        for text in workflow.warnings:
+        for text in warnings_for(workflow, (x.removesuffix(PARAM_INPUT) for x in called.inputs)):
             worker.differences.report(text)
         scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
         LocalFlow(
@@ -296,7 +299,8 @@ class _Worker:
     def _inputs(self, task: Task) -> dict[str, Any]:
         used, outputs = references_of(for_worker(task)), self.decisions.outputs_for(task)
         files = {name + FILES_INPUT: self.tracking.files_of(name) for name in used.folders}
-        return {name: outputs[name] for name in used.outputs if name in outputs} | files
+        passed = self.decisions.passed_for(used)
+        return {name: outputs[name] for name in used.outputs if name in outputs} | files | passed
 
     def _function(self, task: Task, item: Mapping[str, Any]) -> Callable[..., Any] | None:
         def call() -> Any:
@@ -390,10 +394,10 @@ class _Worker:
             calls.on_end(name, TaskState.SUCCEEDED, "", None)
             return calls.outputs[name]
 
+        passed = self.decisions.passed
+        params = self.local.params | {x.removesuffix(PARAM_INPUT): passed[x] for x in passed}
         try:
-            return drive_here(
-                self.functions[driver.name], self.workflow, self.local.params, run_call
-            )
+            return drive_here(self.functions[driver.name], self.workflow, params, run_call)
         finally:
             self.local.outputs |= calls.outputs
             self.local.states |= calls.states
@@ -407,14 +411,16 @@ class _Worker:
         scope: dict[str, Any],
         params: dict[str, Any],
     ) -> Any:
-        """Runs a workflow that a dynamic one calls. Only a dynamic one passes its exception on."""
-        flow: Any = self.functions[task.name]
-        action = StartWorkflow(action.name, item_templates(params))
+        """Runs a workflow that a dynamic one calls."""
+        action = msgspec.structs.replace(
+            action, params={x: f"{{{{ params.{x} }}}}" for x in params}
+        )
         try:
-            return self._run_workflow(task, name, action, {**scope, ITEM: list(params.values())})
+            return self._run_workflow(task, name, action, {**scope, "params": params})
         except Exception as error:
-            if flow._options.get("dynamic") and not isinstance(error, UsageError):
-                raise
+            raised = raised_by_user(error)
+            if raised is not None and not isinstance(raised, UsageError | CommandFailed):
+                raise raised from raised.__cause__
             raise TaskFailure(f"{action.name} failed: {one_line(error)}") from error
 
     def _run_workflow(
@@ -429,12 +435,12 @@ class _Worker:
             )
         other = flow.trace().workflow
         window = passed_window(self.window, other)
-        params = resolve_given(action.params, scope, other.params, window)
+        called = sub_run_of(action, scope, other, window)
         secrets, connections = self.given
         outputs: dict[str, Any] = {}
         try:
             run = run_local(
-                flow, params, tick=window, delays=self.delays, secrets=secrets,
+                flow, {}, called=called, tick=window, delays=self.delays, secrets=secrets,
                 connections=connections, outputs=outputs, answers=self.answers,
             )  # fmt: skip
         except BaseException:

@@ -22,7 +22,7 @@ from typing import Any
 
 from grampus.tasks.arguments import converter
 from grampus.tasks.callables import find
-from grampus.tasks.failure import TaskFailure, class_names, one_line
+from grampus.tasks.failure import ExpressionFailure, TaskFailure, class_names, one_line
 
 Tree = list[Any]
 
@@ -166,7 +166,9 @@ def compute(tree: Tree) -> Any:
             try:
                 return compute(inner)
             except Exception as error:
-                raise TaskFailure(f"{place}: {one_line(error)}", class_names(error)) from error
+                raise ExpressionFailure(
+                    f"{place}: {one_line(error)}", class_names(error)
+                ) from error
         case [str(name), *operands] if name in _OPERATIONS:
             return _OPERATIONS[name](*map(compute, operands))
     raise TaskFailure(f"{str(tree)[:80]} is not a recorded expression")

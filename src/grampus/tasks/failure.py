@@ -16,6 +16,10 @@ class TaskFailure(Exception):
         super().__init__(message)
 
 
+class ExpressionFailure(TaskFailure):
+    """An expression of the workflow function has raised the exception in `__cause__`."""
+
+
 class NotYet(Exception):
     """Raise this in a task with `poll` to check again after the polling interval.
 
@@ -58,3 +62,11 @@ def as_utf8(text: str) -> str:
     r"""Returns `text` with lone surrogates as escapes, such as `\udce9`, which is how tracebacks
     show them. Python makes them of the bytes of a file name that is not UTF-8."""
     return text.encode("utf-8", "backslashreplace").decode()
+
+
+def raised_by_user(error: BaseException) -> Exception | None:
+    """Returns the exception that plain Python would raise, or None if Grampus has caused it."""
+    while isinstance(error, ExpressionFailure) and error.__cause__ is not None:
+        error = error.__cause__
+    is_own = isinstance(error, TaskFailure | NotYet)
+    return error if isinstance(error, Exception) and not is_own else None

@@ -79,6 +79,8 @@ class InvocationFields(Protocol):
     @property
     def outlined(self) -> bool: ...
     @property
+    def passes_exception(self) -> bool: ...
+    @property
     def files_are_read(self) -> bool: ...
     @property
     def inputs(self) -> dict[str, Value]: ...
@@ -410,6 +412,7 @@ def _with_runner(
         states=invocation.states,
         seen=invocation.seen,
         outlined=invocation.outlined,
+        passes_exception=invocation.passes_exception,
         files_are_read=invocation.files_are_read,
         scratch=scratch,
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",

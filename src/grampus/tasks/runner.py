@@ -24,7 +24,16 @@ from grampus.domain.templates.template import evaluate, is_simple, is_template, 
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.default_logging import DEFAULT_LOGGING
-from grampus.tasks.failure import NotYet, TaskFailure, as_utf8, class_names, one_line, text_of
+from grampus.tasks.dynamic.attempt import write_exception
+from grampus.tasks.failure import (
+    NotYet,
+    TaskFailure,
+    as_utf8,
+    class_names,
+    one_line,
+    raised_by_user,
+    text_of,
+)
 from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
 from grampus.tasks.output import write_error, write_value
@@ -89,15 +98,24 @@ def main(
             _failed(output, text_of(error), class_names(error), "")
             code = NOT_YET_EXIT
     except (TaskFailure, TemplateError) as error:
+        if isinstance(error, TaskFailure):
+            _pass_exception(spec, output, error)
         names = error.names if isinstance(error, TaskFailure) else class_names(error)
         notebook = error.notebook if isinstance(error, TaskFailure) else None
         _failed(output, str(error), names, f"{error}\n", notebook)
     except BaseException as error:
+        _pass_exception(spec, output, error)
         _failed(output, one_line(error), class_names(error), user_traceback(error))
     # A warm or reused process doesn't call the functions of `atexit` after each attempt.
     if metrics := sys.modules.get("grampus.tasks.tracking.metric_writer"):
         metrics.flush()
     return code
+
+
+def _pass_exception(spec: Spec, output: str, error: BaseException) -> None:
+    if spec.passes_exception and (raised := raised_by_user(error)) is not None:
+        with suppress(OSError):  # The caller then gets TaskFailed.
+            write_exception(output, raised)
 
 
 def receive_secrets(fd: int) -> None:

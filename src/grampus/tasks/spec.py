@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.flow.elements import ITEM_INPUT
+from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.run import Encoding
 from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.templates.ended_task import EndedTask
@@ -64,6 +64,7 @@ class Spec(Struct, frozen=True, kw_only=True):
     #: See `protocol.Invocation`.
     outlined: bool = False
     files_are_read: bool = False
+    passes_exception: bool = False
     #: A folder for the files of its inputs, which the worker deletes. It may not exist yet.
     scratch: str = ""
     #: The worker's blob store, if an input may refer to other results.
@@ -114,6 +115,8 @@ def scope_of(
     for name, value in outputs.items():
         if name.endswith(FILES_INPUT):
             tasks.setdefault(name.removesuffix(FILES_INPUT), {})["files"] = value
+        elif name.endswith(PARAM_INPUT):
+            params = {**params, name.removesuffix(PARAM_INPUT): value}
         elif name != ITEM_INPUT:
             tasks.setdefault(name, {})["output"] = value
     item = {ITEM: outputs[ITEM_INPUT]} if ITEM_INPUT in outputs else {}

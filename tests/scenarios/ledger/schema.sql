@@ -160,6 +160,8 @@ CREATE TABLE call_history (
     cut INTEGER
 ) WITHOUT ROWID;
 
+CREATE TABLE called_run (run TEXT PRIMARY KEY, passed TEXT NOT NULL) STRICT, WITHOUT ROWID;
+
 CREATE TABLE cluster_result (
     session INTEGER NOT NULL, seq INTEGER NOT NULL, answer BLOB NOT NULL,
     PRIMARY KEY (session, seq)
@@ -507,6 +509,13 @@ CREATE TABLE run_author (
     sender TEXT NOT NULL, PRIMARY KEY (run, who, sender)
 ) WITHOUT ROWID;
 
+CREATE TABLE run_callee (
+    run TEXT NOT NULL, callee TEXT NOT NULL, callee_version INTEGER NOT NULL,
+    is_replaced INTEGER NOT NULL,
+    PRIMARY KEY (run, callee)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX run_callee_by_callee ON run_callee (callee, callee_version);
+
 CREATE TABLE run_deadline (
     run TEXT PRIMARY KEY, due INTEGER, late TEXT NOT NULL
 ) WITHOUT ROWID;
@@ -666,6 +675,14 @@ CREATE TABLE version_author (
     PRIMARY KEY (workflow, version),
     FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
 ) WITHOUT ROWID;
+
+CREATE TABLE version_callee (
+    workflow TEXT NOT NULL, version INTEGER NOT NULL, callee TEXT NOT NULL,
+    callee_version INTEGER NOT NULL, newest INTEGER NOT NULL,
+    PRIMARY KEY (workflow, version, callee),
+    FOREIGN KEY (workflow, version) REFERENCES workflow_version (name, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+CREATE INDEX version_callee_by_callee ON version_callee (callee, callee_version);
 
 CREATE TABLE version_origin (
     workflow TEXT NOT NULL, version INTEGER NOT NULL, source TEXT NOT NULL, file TEXT NOT NULL,

@@ -20,7 +20,7 @@ from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
 from grampus.api.definitions.secrets import hidden_problems, with_passwords
-from grampus.api.definitions.started_workflows import without_unknown_returns
+from grampus.api.definitions.started_workflows import without_unknown_calls, without_unknown_returns
 from grampus.api.notes.note_access import check_named_notes
 from grampus.api.problems import (
     HttpProblem,
@@ -90,6 +90,7 @@ async def receive_definition(
     await check_rights(backend, uploads, workflow)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
+    workflow = await without_unknown_calls(backend, workflow)
     return await with_notebook_folders(backend, workflow)
 
 

@@ -7,6 +7,7 @@ from grampus.api.notes.note_access import check_repeated_notes
 from grampus.api.rights.rights import Rights
 from grampus.domain.access.people import is_group
 from grampus.domain.access.roles import Role, role_on
+from grampus.domain.flow.workflow_calls import approvals_of
 from grampus.domain.workflow import Approve, Workflow
 from grampus.errors import Problem
 from grampus.ledger.access.rows import find_person, grants_of, has_users
@@ -58,13 +59,5 @@ def _find_lacking(queries: RunQueries, name: str, version: int) -> str:
     newest, chosen = queries.workflow(name), queries.workflow(name, version)
     if newest is None or chosen is None:
         return ""
-    lacking = _questions(newest.definition) - _questions(chosen.definition)
+    lacking = approvals_of(newest.definition) - approvals_of(chosen.definition)
     return min((task for task, *_ in lacking), default="")
-
-
-def _questions(workflow: Workflow) -> set[tuple[str, frozenset[str], bool]]:
-    return {
-        (task.name, frozenset(task.action.who), task.action.second)
-        for task in workflow.tasks
-        if isinstance(task.action, Approve)
-    }

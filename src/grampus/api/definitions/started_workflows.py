@@ -6,9 +6,10 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.api.backend import Backend
+from grampus.domain.flow.workflow_calls import called_by, without_calls
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.workflow import StartWorkflow, Wait, Workflow
-from grampus.ledger.apply_versions import SUB_RUN_VERSION
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, SUB_RUN_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of problems in a note.
@@ -24,6 +25,14 @@ async def without_unknown_returns(backend: Backend, workflow: Workflow) -> Workf
     ):
         return workflow
     return replace(workflow, returns=None)
+
+
+async def without_unknown_calls(backend: Backend, workflow: Workflow) -> Workflow:
+    """Until the last server is upgraded, a call starts the newest version, as it used to."""
+    if called_by(workflow):
+        if not await backend.reads.query(RunQueries.has_version, BOUND_CALL_VERSION):
+            return without_calls(workflow)
+    return workflow
 
 
 async def describe_started(backend: Backend, workflow: Workflow) -> str:
@@ -43,12 +52,12 @@ async def describe_started(backend: Backend, workflow: Workflow) -> str:
         if name not in known:
             view = await backend.reads.query(RunQueries.workflow, name)
             known[name] = None if view is None else view.definition
-        if problem := _describe(action, known[name]):
+        if problem := _describe(action, known[name], bool(task.dynamic)):
             lines.append(f"{task.name} will fail: {problem}")
     return "\n".join(lines)
 
 
-def _describe(start: StartWorkflow | Wait, started: Workflow | None) -> str:
+def _describe(start: StartWorkflow | Wait, started: Workflow | None, is_dynamic: bool) -> str:
     if isinstance(start, Wait):
         name, _, task = (start.after or "").partition("/")
         if started is None:
@@ -58,6 +67,8 @@ def _describe(start: StartWorkflow | Wait, started: Workflow | None) -> str:
         return "" if found else f"{name} has no task `{task}`{did_you_mean(task, names)}"
     if started is None:
         return f"there is no workflow {start.name} yet"
+    if is_dynamic:
+        return ""  # Only the run knows the arguments.
     params = {param.name: param for param in started.params}
     for name in start.params:
         if name not in params:

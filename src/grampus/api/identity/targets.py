@@ -8,6 +8,7 @@ from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.keys.join_token_commands import CreateReusableToken
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
+from grampus.ledger.publishing.commands import SubmitTrialGroup
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
@@ -30,7 +31,7 @@ def target_of(command: object) -> str:
             return target_of(command.command)
         case AddLabeledAlertRule():
             return target_of(command.rule)
-        case SubmitRun() | SubmitPart() | SubmitTrial():
+        case SubmitRun() | SubmitPart() | SubmitTrial() | SubmitTrialGroup():
             # Many starts share one row. The story of each run names who started it.
             return command.workflow
         case AnswerTask():

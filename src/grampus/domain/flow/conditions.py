@@ -11,13 +11,13 @@ from typing import Any, Literal
 import msgspec
 from msgspec import Struct
 
-from grampus.domain.flow.elements import MAX_ELEMENTS
+from grampus.domain.flow.elements import ITEM_INPUT, MAX_ELEMENTS, PARAM_INPUT
 from grampus.domain.flow.outline import Opaque, OutlineReader
 from grampus.domain.scalars.database_values import TYPES, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
-from grampus.domain.templates.references import STRICT, TemplateError
+from grampus.domain.templates.references import ITEM, STRICT, TemplateError
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.templates.value_text import json_of, to_plain
 from grampus.errors import InvalidInput
@@ -41,6 +41,7 @@ class Scope(Struct, frozen=True):
     tick: int
     tz: str
     #: States and outputs of the upstream tasks that the templates mention, by name.
+    #: `outputs` also has passed arguments and a pickled item, under the names of their inputs.
     states: dict[str, str]
     outputs: dict[str, Any]
     #: The previous tick of the schedule, if there is one.
@@ -55,12 +56,20 @@ class Scope(Struct, frozen=True):
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
         tasks = {name: EndedTask(name, state) for name, state in self.states.items()}
+        params, item = self.params, {}
         for name, output in self.outputs.items():
             if name in self.outlined:
                 output = (reader or OutlineReader()).read(output)
-            tasks[name]["output"] = read_tags(output) if name in self.tagged else output
+            output = read_tags(output) if name in self.tagged else output
+            if name.endswith(PARAM_INPUT):
+                params = {**params, name.removesuffix(PARAM_INPUT): output}
+            elif name == ITEM_INPUT:
+                item[ITEM] = output
+            else:
+                tasks[name]["output"] = output
         return {
-            "params": self.params,
+            **item,
+            "params": params,
             "tasks": tasks,
             "tick": tick_scope(self.tick, self.tz, self.tick_start),
             "run": {"id": self.run, "workflow": self.workflow, "version": self.version},
@@ -132,10 +141,13 @@ class ItemList(Struct, frozen=True):
     pickled: bool = False
 
 
-def evaluate_list(value: Any, scope: Scope, typed: bool = False) -> ItemList:
+def evaluate_list(
+    value: Any, scope: Scope, typed: bool = False, outlined: bool = False
+) -> ItemList:
     """Returns the elements of `map`, which is a list or an expression for one. With `typed`, parts
-    of pickled outputs keep their types; otherwise they become JSON."""
-    reader = OutlineReader(restores=typed)
+    of pickled outputs keep their types; otherwise they become JSON. With `outlined`, each
+    pickled element gets its own outline."""
+    reader = OutlineReader(restores=typed, outlines=outlined)
     try:
         return _list_of(evaluate(value, scope.values(reader)), scope, reader if typed else None)
     except (TemplateError, InvalidInput, ValueError) as error:

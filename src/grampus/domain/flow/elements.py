@@ -22,6 +22,8 @@ MAX_PLACES = 1_000
 MAX_STARTED, MAX_STARTS = 100, 10_000
 #: Name of the input that contains the element of the list. No task has this name.
 ITEM_INPUT = "map.item"
+#: Ends the name of an input that replaces a param (`workflow_calls`).
+PARAM_INPUT = ".param"
 
 
 def element_index(task: int, element: int) -> int:

@@ -34,6 +34,7 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.flow.elements import MAX_ITEM_BYTES
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.values.references import Reference, pickle_references
 from grampus.domain.values.trailer import Description, encode_trailer
@@ -105,9 +106,11 @@ def _record_type(names: tuple[str, ...]) -> Any:
 class OutlineReader:
     """Converts outlines to values for expressions, and results of expressions to pickles."""
 
-    def __init__(self, restores: bool = False) -> None:
-        """`restores`: `pickle_of` will be called."""
-        self._restores = restores
+    def __init__(self, restores: bool = False, outlines: bool = False) -> None:
+        """`restores`: `pickle_of` will be called. `outlines`: its pickles need outlines."""
+        self._restores, self._outlines = restores, outlines
+        #: The values that were read from objects in the outline, each with its node, by their id.
+        self._nodes: dict[int, tuple[object, Any]] = {}
         #: The values that stand for others, each with the pickle of the other one, by their id.
         self._origins: dict[int, tuple[object, str | Reference | None]] = {}
         #: The blob whose outline is being read.
@@ -125,6 +128,12 @@ class OutlineReader:
             return [self._read(item) for item in node]
         if not isinstance(node, dict):
             return node
+        value = self._read_object(node)
+        if self._outlines and value is not None and type(value) not in (bool, int, str):
+            self._nodes[id(value)] = value, {"in": self._blob, "of": node} if self._blob else node
+        return value
+
+    def _read_object(self, node: dict[str, Any]) -> Any:
         if "in" in node:
             outer, self._blob = self._blob, msgspec.convert(node["in"], Reference)
             value, self._blob = self._read(node["of"]), outer
@@ -167,7 +176,27 @@ class OutlineReader:
         """Returns the pickle of a result of an expression, with the types that the task has
         returned. Raises TemplateError if a part is too large."""
         data, description = pickle_references(self._restored(value), Description())
-        return data + encode_trailer(description) if description.references else data
+        if not self._outlines:
+            return data + encode_trailer(description) if description.references else data
+        trailer = encode_trailer(description, msgspec.json.encode(self._node_of(value)))
+        if len(data) + len(trailer) > MAX_ITEM_BYTES * 2 // 3:  # Elements are stored in base64.
+            trailer = encode_trailer(description, b'{"opaque":"large element"}')
+        return data + trailer
+
+    def _node_of(self, value: Any) -> Any:
+        """Returns the outline of a result of an expression."""
+        if id(value) in self._nodes:
+            return self._nodes[id(value)][1]
+        match value:
+            case list():
+                return [self._node_of(item) for item in value]
+            case tuple():
+                return {"tuple": self._node_of(list(value))}
+            case dict():
+                return {"dict": [self._node_of(list(pair)) for pair in value.items()]}
+            case str():
+                return str.__str__(value)
+        return value if self.is_json(value) else {"opaque": type(value).__name__}
 
     def _restored(self, value: Any) -> Any:
         if (origin := self._origins.get(id(value))) is not None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from itertools import repeat
 from typing import Any
 
 import msgspec
@@ -20,8 +21,11 @@ from grampus.domain.schedules.window import Window
 from grampus.domain.templates.references import ITEM, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, texts_in
 from grampus.domain.templates.value_text import json_of
-from grampus.domain.workflow import Param
+from grampus.domain.workflow import Param, Schema
 from grampus.errors import InvalidInput
+
+#: Stands in the params for a passed argument that has no short JSON form.
+NOT_SHOWN = "<passed by the caller>"
 
 
 class StartedWorkflow(Struct, frozen=True):
@@ -34,6 +38,9 @@ class StartedWorkflow(Struct, frozen=True):
     #: has to store it.
     window: Window
     is_passed: bool
+    #: Only in a bound call: the arguments that are passed, and those that take any value.
+    passed: tuple[str, ...] = ()
+    untyped: tuple[str, ...] = ()
 
 
 class StartParams(Struct, frozen=True):
@@ -42,6 +49,8 @@ class StartParams(Struct, frozen=True):
     #: All params of the run; None if they cannot be computed.
     params: dict[str, Any] | None
     reason: str = ""
+    #: The arguments that have changed on their way through JSON.
+    changed: tuple[str, ...] = ()
 
 
 def evaluate_start(
@@ -51,35 +60,54 @@ def evaluate_start(
     element of the list for which the run starts, or nothing."""
     try:
         values = scope.values()
-        for name in scope.tagged:  # Params are plain JSON.
+        for name in values["tasks"].keys() & scope.tagged:  # Params are plain JSON.
             values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:
             values[ITEM] = item[0]
-        found = resolve_given(given, values, started.params, started.window)
+        found, changed = resolve_given(given, values, started)
     except (InvalidInput, TemplateError, ValueError) as error:
         return StartParams(None, storable_reason(f"{started.name}: {error}"))
-    return StartParams(found)
+    return StartParams(found, changed=changed)
 
 
 def resolve_given(
-    given: Mapping[str, Any],
-    values: Mapping[str, Any],
-    declared: Sequence[Param],
-    window: Window,
-) -> dict[str, Any]:
-    """Returns all params of a run. `given` has JSON values with templates over `values`. Raises
-    InvalidInput, TemplateError or ValueError."""
-    by_name = {param.name: param for param in declared}
-    found = {}
+    given: Mapping[str, Any], values: Mapping[str, Any], started: StartedWorkflow
+) -> tuple[dict[str, Any], tuple[str, ...]]:
+    """Returns all params of a run, and the names of those that JSON has changed. `given` has JSON
+    values with templates over `values`. Raises InvalidInput, TemplateError or ValueError."""
+    declared = {param.name: param for param in started.params}
+    for name in declared.keys() & given.keys() & {*started.passed, *started.untyped}:
+        declared[name] = Param(name, "json")
+    found, changed = {}, []
     for name, template in given.items():
         try:
-            value = evaluate(template, values)
+            value = original = evaluate(template, values)
             if json_fault(value):  # It is part of a pickled output, such as a date.
                 value = json.loads(json_of(value, strict=True))
-            found[name] = convert_value(by_name[name], value) if name in by_name else value
+            found[name] = convert_value(declared[name], value) if name in declared else value
         except (TemplateError, ValueError) as error:
-            raise ValueError(f"params.{name}: {error}") from None
-    return resolve_params(declared, found, window.scope())
+            if name not in started.passed:
+                raise ValueError(f"params.{name}: {error}") from None
+            found[name] = NOT_SHOWN
+        if name in declared and name not in started.passed:
+            if _is_changed(declared[name], original):
+                changed.append(name)
+    return resolve_params(list(declared.values()), found, started.window.scope()), tuple(changed)
+
+
+def _is_changed(declared: Param | Schema, value: Any) -> bool:
+    """Returns True if the type of a param can't restore a value from its JSON."""
+    if declared.any_of or declared.choices or declared.fields:
+        return False
+    items = declared.items or Schema("json")
+    if declared.type == "list" and isinstance(value, list | tuple):
+        schemas = items if isinstance(items, tuple) else repeat(items)
+        return any(map(_is_changed, schemas, value))
+    if isinstance(value, dict) and isinstance(items, Schema):
+        return any(not isinstance(key, str) or _is_changed(items, value[key]) for key in value)
+    if declared.type == "str":
+        return isinstance(value, int | float) or hasattr(value, "toordinal")
+    return declared.type == "json" and (isinstance(value, tuple) or bool(json_fault(value)))
 
 
 def item_templates(params: Mapping[str, Any]) -> dict[str, str]:

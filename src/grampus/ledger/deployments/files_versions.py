@@ -6,6 +6,7 @@ In format 2, every edit gives each workflow a version, which would keep its bund
 from __future__ import annotations
 
 from grampus.domain.definition.file_changes import differs_beyond_files
+from grampus.ledger.runs.apply.rows.callee_rows import is_callee
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 #: Number of the newest published versions that always stay.
@@ -32,5 +33,7 @@ def on_new_version(tx: RunTransaction, name: str, before: int, version: int) -> 
             (name, version),
         )
     for (unused,) in tx.db.query(_UNUSED, (name, KEPT_VERSIONS)):
+        if is_callee(tx, name, unused):
+            continue
         tx.db.execute("DELETE FROM workflow_version WHERE name = ? AND version = ?", (name, unused))
         tx.forget_graph(name, unused)

@@ -7,6 +7,7 @@ from typing import Any
 from grampus.domain.definition.origin import Checkout
 from grampus.ledger.commands import Refusal
 from grampus.ledger.deployments.commands import RecordOrigin, RollBackWorkflow
+from grampus.ledger.runs.apply.rows.callee_rows import restore_callees
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Handlers
 
@@ -42,6 +43,7 @@ def roll_back_workflow(handlers: Handlers, tx: RunTransaction, command: RollBack
         unknown = f"{_INSERT} VALUES (?, ?, '', '', '', '', '', '', NULL, 0, ?)"
         tx.db.execute(unknown, (name, answer[0], restored))
     if not isinstance(answer, Refusal):
+        restore_callees(tx, name, answer[0], restored)
         # A pruned workflow rejoins its source, or no deployment would ever remove it again.
         tx.db.execute(
             "INSERT OR IGNORE INTO source_member (workflow, source, file, paused)"

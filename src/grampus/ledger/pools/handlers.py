@@ -12,6 +12,7 @@ from grampus.ledger.apply_versions import MISSING_POOLS_VERSION, POOL_VERSION
 from grampus.ledger.pools.commands import DeletePool, SetPool
 from grampus.ledger.pools.events import PoolChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows.trials import stored_version
 from grampus.ledger.runs.apply.workflows.workflows import check_needed_version
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -82,7 +83,7 @@ def check_pools(
     answer = handler(tx, command)
     if pools and not isinstance(answer, Refusal):
         if isinstance(command, SubmitTrial):
-            version = tx.db.value("SELECT version FROM run WHERE id = ?", (command.run,))
+            version = stored_version(tx, command)
         else:
             version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (command.name,))
         tx.db.executemany(

@@ -11,7 +11,14 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
-from grampus.ledger.runs.commands import COMMAND_LIMIT, ApplyWorkflow, ApplyWorkflow2
+from grampus.ledger.runs.commands import (
+    COMMAND_LIMIT,
+    ApplyWorkflow,
+    ApplyWorkflow2,
+    StoreCallee,
+    SubmitTrial,
+    SubmitTrialPart,
+)
 from grampus.ledger.services.commands import ApplyService
 
 #: Maximum size of the data in one command, in bytes.
@@ -48,7 +55,32 @@ class PublishAll(
     dry_run: bool
 
 
-PublishingCommand = StagePart | PublishAll
+class SubmitTrialGroup(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="submit-trial-group"
+):
+    """Creates a trial together with the workflows that it calls. Answers like SubmitRun."""
+
+    at: int
+    workflow: str
+    #: As in `PublishAll`, for an encoded `TrialGroup`.
+    id: str
+    staged: int
+    data: bytes
+
+
+class TrialGroup(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    trial: SubmitTrial | SubmitTrialPart
+    callees: tuple[StoreCallee, ...]
+
+
+PublishingCommand = StagePart | PublishAll | SubmitTrialGroup
+
+
+def trial_commands(id: str, group: TrialGroup) -> list[PublishingCommand]:
+    """Returns the commands that start a trial with its callees, in order."""
+    trial = group.trial
+    staged, last = split_into_parts(trial.at, id, msgspec.msgpack.encode(group))
+    return [*staged, SubmitTrialGroup(trial.at, trial.workflow, id, len(staged), last)]
 
 
 def publish_commands(

@@ -11,9 +11,17 @@ from typing import Any
 
 import msgspec
 
-from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, PUBLISHING_VERSION
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, EDIT_LOOP_VERSION, PUBLISHING_VERSION
 from grampus.ledger.commands import Refusal
-from grampus.ledger.publishing.commands import Member, PublishAll, StagePart
+from grampus.ledger.publishing.commands import (
+    Member,
+    PublishAll,
+    StagePart,
+    SubmitTrialGroup,
+    TrialGroup,
+)
+from grampus.ledger.runs.apply.rows.callee_rows import bind_versions
+from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH, check_starts
 from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
@@ -79,6 +87,8 @@ def apply_members(handlers: Handlers, tx: RunTransaction, members: Sequence[Memb
     for index, member in enumerate(members):
         if not isinstance(answer := answers[index], Refusal):
             answers[index] = check_starts(tx, tx.graph(member.name, answer[0]).workflow) or answer
+    if tx.version >= BOUND_CALL_VERSION and not any(isinstance(x, Refusal) for x in answers):
+        bind_versions(tx, {m.name: a[0] for m, a in zip(members, answers, strict=True)})
     return answers
 
 
@@ -97,3 +107,21 @@ def apply_as_trial(handlers: Handlers, tx: RunTransaction, command: SubmitTrialP
 
 
 TRIAL_PARTS = Subject(EDIT_LOOP_VERSION, contains={SubmitTrialPart: apply_as_trial})
+
+
+def submit_trial_group(handlers: Handlers, tx: RunTransaction, command: SubmitTrialGroup) -> object:
+    data = take_parts(tx, command.at, command.id, command.staged, command.data)
+    if isinstance(data, Refusal):
+        return data
+    group = msgspec.msgpack.decode(data, type=TrialGroup)
+    if (known := find_repeated(tx, group.trial.run, group.trial.request)) is not None:
+        return known
+    with tx.savepoint() as undo:
+        for each in (*group.callees, group.trial):
+            if isinstance(answer := handlers[SubmitTrial](tx, each), Refusal):
+                undo()
+                break
+    return answer
+
+
+TRIAL_CALLEES = Subject(BOUND_CALL_VERSION, contains={SubmitTrialGroup: submit_trial_group})

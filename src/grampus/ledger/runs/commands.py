@@ -127,6 +127,11 @@ class SubmitTrialPart(SubmitTrial, frozen=True, tag="submit-trial-part"):
     task: str
 
 
+class StoreCallee(SubmitTrial, frozen=True, tag="store-callee"):
+    """Stores a workflow that the trial `run` calls, with a trial's checks but without a run. It
+    only occurs within `SubmitTrialGroup`. Answer: "stored"."""
+
+
 class StartAttempts(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="start"):
     """Starts one attempt for each (task index, attempt number) of one run, or none of them.
 

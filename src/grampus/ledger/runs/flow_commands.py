@@ -44,7 +44,8 @@ class NewRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The version and params of the run that a task starts, which the leader computes."""
 
     version: int
-    #: All params of that version as one JSON object, validated and with defaults.
+    #: All params of that version as one JSON object, validated and with defaults. Those of a bound
+    #: call also have the key `workflow_calls.PASSED`.
     params: bytes
 
 

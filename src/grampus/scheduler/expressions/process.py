@@ -69,9 +69,10 @@ class ListQuestion(Struct, frozen=True, tag="list"):
     scope: Scope
     #: See `evaluate_list`.
     typed: bool = False
+    outlined: bool = False
 
     def answer(self) -> ItemList:
-        found = evaluate_list(self.value, self.scope, self.typed)
+        found = evaluate_list(self.value, self.scope, self.typed, self.outlined)
         if self.scope.tagged and found.items and not found.pickled:
             return ItemList([msgspec.Raw(encode_marked(item)) for item in found.items])
         return found

@@ -32,7 +32,7 @@ from grampus.domain.templates.template import is_template
 from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, StartWorkflow
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, LARGE_VALUE_VERSION
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command, Refusal
 from grampus.ledger.runs.events import TaskWork
@@ -54,7 +54,13 @@ from grampus.scheduler.work.background_work import (
 )
 from grampus.scheduler.work.map_work import ItemTooLarge, LargeLists, add_items, do_map_work
 from grampus.scheduler.work.outputs import Blobs, OutputLost, TaskOutputs
-from grampus.scheduler.work.start_work import decide_start, in_commands, with_sub_run_windows
+from grampus.scheduler.work.start_work import (
+    advice_on_json,
+    decide_start,
+    in_commands,
+    prepare_start,
+    with_sub_run_windows,
+)
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import MAX_OUTLINED_BYTES, readable_part, required_outline
 
@@ -102,6 +108,7 @@ class WorkDriver:
         `delays` gets the reasons for which pieces of work could not be done yet. `workers_know`
         returns True if all workers support an apply version."""
         self._large_lists = LargeLists(proposer, partial(workers_know, LARGE_VALUE_VERSION))
+        self._workers_know = workers_know
         self._proposer = proposer
         self._reads = reads
         self._queries = queries
@@ -269,6 +276,11 @@ class WorkDriver:
         starts = task.action if isinstance(task.action, StartWorkflow) else None
         has_list = task.map is not None and not is_element
         scope: Scope | None = None
+        if starts is not None and not has_list:
+            try:
+                work = prepare_start(work, self._workers_know(BOUND_CALL_VERSION))
+            except (ValueError, RecursionError) as error:
+                return Decision(*key, "fail", f"the params of the call are invalid: {error}")
         try:
             if task.when is not None and not is_element:
                 scope = await self._scope(work, MAX_INPUT_BYTES)
@@ -281,7 +293,7 @@ class WorkDriver:
             if starts is not None and not has_list:
                 # Another read of slow outputs could alternate with that for `when` without end.
                 scope = scope or await self._scope(work, MAX_INPUT_BYTES)
-                return await decide_start(self._evaluator, work, starts, scope)
+                return await decide_start(self._evaluator, work, scope)
             if isinstance(task.action, Approve):
                 asked = Condition("go", task.action.text.strip())
                 if is_template(task.action.text):
@@ -293,8 +305,9 @@ class WorkDriver:
             if not has_list:
                 return Decision(*key, "go")
             scope = await self._scope(work, MAX_LIST_BYTES)
+            is_call = starts is not None and starts.call
             found = await self._evaluator.ask(
-                ListQuestion(task.map, scope, runs_on_worker(task)), _Items
+                ListQuestion(task.map, scope, runs_on_worker(task) or is_call, is_call), _Items
             )
             if found.items is None:
                 return Decision(*key, "fail", found.reason)
@@ -313,7 +326,7 @@ class WorkDriver:
             # accept an output that this process cannot decode.
             is_deep = isinstance(error, RecursionError)
             why = "a value is nested too deeply" if is_deep else error
-            return Decision(*key, "fail", f"{where}: {why}")
+            return Decision(*key, "fail", f"{where}: {why}{advice_on_json(work)}")
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:
         """Returns the values that the expressions of a task can use. Raises InputFailed if the

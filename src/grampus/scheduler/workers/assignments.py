@@ -50,6 +50,7 @@ from grampus.ledger.notes.rights_queries import refuse_note
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_window
+from grampus.ledger.runs.queries.work.arguments import passed_inputs, passed_names
 from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.looks import read_look
 from grampus.ledger.runs.queries.work.task_inputs import input_value
@@ -94,7 +95,9 @@ class UsedTasks(NamedTuple):
     #: Tasks that may have ended without success.
     unsure: tuple[int, ...]
     #: Names of the tasks whose files the templates use.
-    folders: tuple[str, ...] = ()
+    folders: tuple[str, ...]
+    #: Says which params the attempt needs.
+    references: References
 
 
 def _used_tasks(graph: Graph, index: int, used: References) -> UsedTasks:
@@ -105,6 +108,7 @@ def _used_tasks(graph: Graph, index: int, used: References) -> UsedTasks:
         tuple(graph.index[name] for name in used.outputs),
         tuple(graph.index[name] for name in unsure),
         used.folders,
+        References(all_params=True) if task.dynamic == "driver" else used,
     )
 
 
@@ -117,6 +121,8 @@ class RunContext(NamedTuple):
     window: Window
     graph: Graph
     is_trial: bool
+    #: A bound call has started it.
+    is_called: bool
 
 
 class AssignmentBuilder:
@@ -191,6 +197,10 @@ class AssignmentBuilder:
             if arguments is None:
                 return None
             inputs = self._inputs_of_call(arguments)
+        elif run.is_called and (
+            passed := passed_inputs(self._queries, order.run, named.references)
+        ):
+            inputs = self._within_limit(inputs | passed)
         if isinstance(task.action, Notebook) and task.action.path is not None:
             note = run_note(self._queries, order.run, task_index(order.index))
             inputs |= {} if note is None else {NOTE_INPUT: note}
@@ -235,6 +245,7 @@ class AssignmentBuilder:
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
                 holds_leftovers=run.is_trial,
+                passes_exception=run.is_called and run.graph.passes_exception(order.index),
             ),
         )  # fmt: skip
         if task.requires or model is not None:
@@ -350,7 +361,13 @@ class AssignmentBuilder:
                 return None
             window = read_window(self._queries, run, graph.workflow, tick)
             known = self._runs[run] = RunContext(
-                workflow, version, params, window, graph, self._is_trial(workflow, version)
+                workflow,
+                version,
+                params,
+                window,
+                graph,
+                self._is_trial(workflow, version),
+                passed_names(self._queries, run) is not None,
             )
             if len(self._runs) > _MAX_CACHED:
                 self._runs.popitem(last=False)
@@ -425,6 +442,10 @@ class AssignmentBuilder:
         own = Value(encoding, None, blob, size) if blob else Value(encoding, data, None, len(data))
         inputs = {ITEM_INPUT: own}
         inputs |= {input_name(at): value for at, value in enumerate(results) if value is not None}
+        return self._within_limit(inputs)
+
+    def _within_limit(self, inputs: dict[str, Value]) -> dict[str, Value]:
+        """Turns the inputs that don't fit into an assignment into blobs."""
         room = MAX_INLINE_INPUT_BYTES
         for name, value in inputs.items():
             if value.data is not None and value.size > min(room, INLINE_LIMIT):

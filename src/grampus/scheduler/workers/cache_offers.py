@@ -17,7 +17,7 @@ from grampus.domain.cache.keys import (
     referenced_values,
     requirement_parts,
 )
-from grampus.domain.flow.elements import ITEM_INPUT
+from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Task
@@ -78,7 +78,10 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
         given["its arguments"] = invocation.inputs
     else:
         for name, value in invocation.inputs.items():
-            given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
+            if name.endswith(PARAM_INPUT):
+                given[f"the argument {name.removesuffix(PARAM_INPUT)}"] = value
+            else:
+                given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
     given |= {f"the files of {name}": hash for name, hash in invocation.files.items()}
     given |= {f"the state of {name}": state for name, state in invocation.states.items()}
     given |= invocation.secrets

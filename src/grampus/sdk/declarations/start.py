@@ -11,8 +11,9 @@ from grampus.domain.workflow import StartWorkflow
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration, bind_arguments, first_line
 from grampus.sdk.dynamic.current import refuse_graph_task
+from grampus.sdk.tracing.param_types import untyped_params
 from grampus.sdk.tracing.param_values import param_json
-from grampus.sdk.tracing.refs import Computed, Output, owner_of, task_of
+from grampus.sdk.tracing.refs import Computed, Item, Output, owner_of, task_of
 from grampus.sdk.tracing.trace import Trace, current_trace
 
 
@@ -37,7 +38,12 @@ class Start:
                 "start() declares a task: call it inside a function with @workflow. A program"
                 " starts a run with Client().start()"
             )
-        return add_start(trace, str(workflow), params, self._options, templates=True)
+        node, options = _claim(trace, str(workflow), self._options)
+        values = {
+            key: trace.encode(param_json(value), f"tasks.{node}.workflow.params.{key}", True)
+            for key, value in params.items()
+        }
+        return trace.add_task(node, StartWorkflow(str(workflow), values), options)
 
     def options(
         self,
@@ -67,26 +73,11 @@ class Start:
 start = Start({})
 
 
-def add_start(
-    trace: Trace,
-    workflow: str,
-    params: Mapping[str, Any],
-    options: Mapping[str, Any],
-    *,
-    templates: bool,
-    function: Callable[..., Any] | None = None,
-) -> Any:
-    """Adds the task to the graph, and returns the reference to its output. `templates`: texts of
-    the user are templates."""
-    given = dict(options)
-    name = given.pop("name", None)
-    node = trace.claim_name(name or workflow, explicit=name is not None)
-    field = f"tasks.{node}.workflow.params"
-    values = {
-        key: trace.encode(param_json(value), f"{field}.{key}", templates)
-        for key, value in params.items()
-    }
-    return trace.add_task(node, StartWorkflow(workflow, values), given, function)
+def _claim(trace: Trace, workflow: str, options: Mapping[str, Any]) -> tuple[str, dict[str, Any]]:
+    """Returns the name of the new task, and its other options."""
+    others = dict(options)
+    name = others.pop("name", None)
+    return trace.claim_name(name or workflow, explicit=name is not None), others
 
 
 def call_workflow(
@@ -98,27 +89,37 @@ def call_workflow(
     kwargs: Mapping[str, object],
 ) -> Any:
     """Adds a call of the function of another workflow to the graph."""
+    from grampus.sdk.tracing.workflow_arguments import encode_argument, encode_items
+
     function = inspect.unwrap(flow)
-    given = dict(options)
+    node, given = _claim(trace, workflow, options)
     if "description" not in given and (text := first_line(function)):
         given["description"] = text
-    node = given.get("name") or workflow
-    params = bind_arguments(trace, node, function, args, kwargs)
-    return add_start(trace, workflow, params, given, templates=False, function=flow)
+    params, is_cleanup = {}, given.get("cleanup") is not None
+    for name, value in bind_arguments(trace, node, function, args, kwargs).items():
+        field = f"tasks.{node}.workflow.params.{name}"
+        params[name] = encode_argument(trace, flow, name, value, field, is_cleanup=is_cleanup)
+        if isinstance(value, Item) and not is_cleanup:
+            given["map"] = encode_items(trace, flow, name, given["map"])
+    action = StartWorkflow(workflow, params, call=True, untyped=untyped_params(function))
+    return trace.add_task(node, action, given, flow)
 
 
 def returned_task(trace: Trace, value: object) -> str | None:
-    """Returns the task whose output a workflow function has returned, or None. Any other value is
-    not kept, and causes a warning instead of an error, because earlier releases have ignored it."""
-    if isinstance(value, Output) and owner_of(value) is trace and not value._path:
-        return task_of(value)
-    if isinstance(value, Computed):
-        from grampus.sdk.tracing.recorder import located
+    """Returns the task whose output is what a workflow function has returned, or None."""
+    from grampus.sdk.tracing.constants import to_tree
+    from grampus.sdk.tracing.recorder import located
 
-        return trace.added.add_result(located(trace, value, "returns"))
-    if value is not None:
-        trace.add_note(
-            "what this function returns is not kept: a workflow returns the output of one task, as"
-            " in `return total(parts)`"
-        )
-    return None
+    if value is None or trace.unsure:
+        return None
+    if type(value) is Output and owner_of(value) is trace and not value._path:
+        return task_of(value)
+    try:
+        to_tree(value)
+    except ValueError as error:  # Earlier releases accepted any value.
+        trace.add_note(f"what this function returns is not kept: {error}. Create it in a task")
+        return None
+    tree = located(trace, value, "returns")
+    return trace.added.add_result(
+        tree if isinstance(value, Computed) else ["at", "return", tree[2]]
+    )

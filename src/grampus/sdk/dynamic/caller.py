@@ -20,11 +20,13 @@ from grampus.domain.flow.calls import (
     TIMER,
 )
 from grampus.domain.flow.elements import MAX_PLACES, MAX_STARTED
+from grampus.domain.flow.workflow_calls import PASSED
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.validation.dynamic import INSTEAD
 from grampus.sdk.dynamic.current import Given, Target
 from grampus.sdk.dynamic.driver import Driver, Pending
 from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.dynamic.params import ARGUMENT, plain_params
 from grampus.sdk.dynamic.previews import calling_line, preview_of
 from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
@@ -147,7 +149,9 @@ class Caller:
                 f"{name} was not found when this workflow was published. Define or import it at"
                 f" the top level of the module, and add it: @workflow(dynamic=True, tasks=[{name}])"
             )
-        arguments = self._params(target, given) if target.workflow else self._encode(name, given)
+        arguments = (
+            self._params(target, given, line) if target.workflow else self._encode(name, given)
+        )
         call = Pending(name, line, preview_of(given), arguments, self._limit(target))
         return self._driver.add(call)
 
@@ -163,8 +167,18 @@ class Caller:
             self.refuse(f"{text}. Create them in a task, and pass the future from its submit()")
         return arguments
 
-    def _params(self, target: Target, given: Given) -> Arguments:
+    def _params(self, target: Target, given: Given, line: str) -> Arguments:
         bound = inspect.signature(target.function).bind(*given[0], **given[1]).arguments
+        if key_of(ARGUMENT) not in self._names:
+            return self._json_params(target, bound)
+        params = plain_params(target, bound)
+        passed = [name for name in bound if name not in params]
+        stored = tuple(self._add(ARGUMENT, ((bound[name],), {}), line) for name in passed)
+        data = json.dumps(params | ({PASSED: passed} if passed else {}), ensure_ascii=False)
+        return Arguments("json", data.encode(), stored)
+
+    def _json_params(self, target: Target, bound: Mapping[str, Any]) -> Arguments:
+        """Versions from before apply version 10 can't pass anything else."""
         values = {
             name: value.result() if isinstance(value, Future) else value
             for name, value in bound.items()

@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.flow.calls import REPLAY_EXIT, WAIT_S, CallOutcome, Exchange, HistoryPage
+from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.workflow import Python
 from grampus.errors import (
     GrampusError,
@@ -46,9 +47,9 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
             "grampus: replaying the workflow function; finished calls don't run again",
             file=sys.stderr,
         )
-    return execute(
-        function, spec.params, spec.task.action.args["tasks"], ClusterHistory(spec), warn
-    )
+    passed = load_inputs(replace(spec, scratch=os.path.join(spec.scratch, "arguments")))
+    params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
+    return execute(function, params, spec.task.action.args["tasks"], ClusterHistory(spec), warn)
 
 
 class ClusterHistory:

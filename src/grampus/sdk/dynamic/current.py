@@ -25,7 +25,7 @@ class Target(NamedTuple):
     #: The name of the workflow, or "" for a task.
     workflow: str = ""
     #: For a workflow: converts arguments to its params, or raises ValueError.
-    to_params: Callable[[Mapping[str, Any]], dict[str, Any]] = dict
+    to_params: Callable[..., dict[str, Any]] = dict
 
 
 class HasTarget:

@@ -7,9 +7,12 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from grampus.domain.flow.calls import REPLAY_EXIT
+from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.workflow import Action, Python, StartWorkflow
 from grampus.sdk.dynamic.current import HasTarget, Target
+from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
+from grampus.sdk.tracing.param_types import untyped_params
 from grampus.sdk.tracing.trace import Trace, display_path
 
 _DRIVER = {
@@ -56,10 +59,17 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
         explicit = target.options.get("name")
         base = explicit or target.options.get("base") or target.workflow or each.__name__
         names[key] = _claim(trace, str(base), target.function, explicit=explicit is not None)
-    action = Python(_call_of(function), {"tasks": names})
+    added = {}
+    if any(each._target.workflow for each in reachable.values()):
+        added[key_of(ARGUMENT)] = _claim(trace, "argument", function, explicit=False)
+    action = Python(_call_of(function), {"tasks": names | added})
     trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
     for key, name in names.items():
         _add_called(trace, name, reachable[key])
+    for name in added.values():
+        text = "Stores an argument for a called workflow"
+        options = {"dynamic": "called", "group": group, "description": text}
+        trace.add_task(name, Python(RESULT_CALL), options, ARGUMENT.function)
     return driver
 
 
@@ -71,7 +81,9 @@ def _claim(trace: Trace, base: str, function: Callable[..., Any], explicit: bool
 
 def _add_called(trace: Trace, name: str, called: Any) -> None:
     target: Target = called._target
-    action: Action = StartWorkflow(target.workflow)
+    action: Action = StartWorkflow(
+        target.workflow, call=True, untyped=untyped_params(target.function)
+    )
     if not target.workflow:
         action, called = Python(_call_of(target.function)), target.function
         if "<" in target.function.__qualname__:

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from grampus.clock import SystemClock
 from grampus.domain.flow.calls import MAX_CALLS, CallOutcome, Exchange, HistoryPage, NewCall
+from grampus.domain.flow.workflow_calls import PASSED
 from grampus.domain.run import TaskState, Value
 from grampus.domain.workflow import Python, Task, Workflow
 from grampus.errors import UsageError
@@ -109,7 +110,10 @@ class LocalHistory:
 
     def _given(self, task: Task, new: NewCall) -> Given:
         if not isinstance(task.action, Python):
-            return (), json.loads(new.data)
+            params = json.loads(new.data)
+            for name, number in zip(params.pop(PASSED, ()), new.inputs, strict=True):
+                params[name] = self.load(self._outcomes[number])
+            return (), params
         data = self._blobs[new.blob] if new.blob else new.data
         inputs = [self.load(self._outcomes[number]) for number in new.inputs]
         return decode_arguments(partial(decode, new.encoding, data), inputs)

@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 import inspect
+import json
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import PurePath
 from typing import Any
 
+from grampus.domain.flow.workflow_calls import MAX_SHOWN_BYTES
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.workflow import Param
 from grampus.errors import UsageError
+from grampus.sdk.dynamic.current import Target
 from grampus.sdk.tracing.param_values import param_json
 from grampus.tasks.annotations import annotations_of
 from grampus.tasks.arguments import as_declared, converter
+from grampus.tasks.expressions import result
+from grampus.tasks.model_classes import fields_of, is_model
+from grampus.tasks.value import is_json
+
+#: The task that turns an argument into a result, which a bound call can pass.
+ARGUMENT = Target(result, {})
 
 
 def to_arguments(function: Callable[..., Any], params: Mapping[str, Any]) -> dict[str, Any]:
@@ -26,9 +37,13 @@ def to_arguments(function: Callable[..., Any], params: Mapping[str, Any]) -> dic
 
 
 def to_params(
-    function: Callable[..., Any], declared: Sequence[Param], arguments: Mapping[str, Any]
+    function: Callable[..., Any],
+    declared: Sequence[Param],
+    arguments: Mapping[str, Any],
+    exact: bool,
 ) -> dict[str, Any]:
-    """Raises ValueError if the function would get other values than `arguments`."""
+    """Raises ValueError if the function would get other values than `arguments`. With `exact`,
+    their types count too."""
     params = {}
     for param in (each for each in declared if each.name in arguments):
         name, given = param.name, arguments[param.name]
@@ -37,7 +52,7 @@ def to_params(
             if fault := json_fault(params[name]):
                 raise ValueError(fault)
             arrives = to_arguments(function, {name: convert_value(param, params[name])})[name]
-            if arrives != given:
+            if not (_is_same(arrives, given) if exact else arrives == given):
                 raise ValueError(f"it would arrive as {arrives!r:.60}")
         except (ValueError, UsageError) as error:
             raise ValueError(
@@ -46,3 +61,41 @@ def to_params(
                 f" {function.__name__} to make it a plain helper function"
             ) from None
     return params
+
+
+def plain_params(target: Target, arguments: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the params for those arguments that fit into them, and that JSON doesn't change."""
+    params, room = {}, MAX_SHOWN_BYTES
+    for name, value in arguments.items():
+        with suppress(ValueError, TypeError, RecursionError):
+            if is_json(value) and name not in annotations_of(target.function):
+                found = value
+            else:
+                found = target.to_params({name: value}, exact=True)[name]
+            if (size := len(json.dumps(found))) <= room and not _has_path(value):
+                params[name], room = found, room - size
+    return params
+
+
+def _parts(value: Any) -> list[Any]:
+    if is_model(type(value)):
+        return [getattr(value, field.attribute) for field in fields_of(type(value))]
+    if isinstance(value, dict):
+        return list(value.values())
+    if isinstance(value, set | frozenset):
+        return sorted(value, key=repr)
+    return list(value) if isinstance(value, list | tuple) else []
+
+
+def _has_path(value: Any) -> bool:
+    """A path may have to bring its content."""
+    return isinstance(value, PurePath) or any(map(_has_path, _parts(value)))
+
+
+def _is_same(first: Any, second: Any) -> bool:
+    """`==` alone would take a NamedTuple for a tuple, and a Counter for a dict."""
+    if type(first) is not type(second) and not (type(first) is float and type(second) is int):
+        return False
+    if getattr(first, "tzinfo", None) != getattr(second, "tzinfo", None):
+        return False
+    return bool(first == second) and all(map(_is_same, _parts(first), _parts(second)))

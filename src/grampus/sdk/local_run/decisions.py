@@ -11,12 +11,14 @@ from grampus.domain.flow.conditions import (
     evaluate_condition,
     evaluate_list,
 )
+from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.flow.rules import runs_on_worker
 from grampus.domain.run import TaskState
 from grampus.domain.scalars.database_values import decode_marked
 from grampus.domain.schedules.window import Window
+from grampus.domain.templates.references import References
 from grampus.domain.templates.template import references_in
-from grampus.domain.workflow import Task, Workflow
+from grampus.domain.workflow import StartWorkflow, Task, Workflow
 from grampus.sdk.local_run.results import LocalParts
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import encode_plain, readable_part, without_view
@@ -43,6 +45,12 @@ class LocalDecisions:
         self._outputs = outputs
         #: What tasks and elements have made although they did not succeed, by name.
         self.partials: dict[str, Any] = {}
+        #: The arguments that the run's caller has passed, by the names of their inputs.
+        self.passed: dict[str, Any] = {}
+
+    def passed_for(self, used: References) -> dict[str, Any]:
+        names = {name + PARAM_INPUT for name in used.params}
+        return {name: x for name, x in self.passed.items() if used.all_params or name in names}
 
     def outputs_for(self, task: Task) -> dict[str, Any]:
         """Returns the outputs that the templates of a task see: a cleanup gets the partial one."""
@@ -61,15 +69,19 @@ class LocalDecisions:
     def list_items(self, task: Task) -> list[Any]:
         """Returns the elements for which a task runs. Raises TaskFailure."""
         parts = LocalParts()
-        found = evaluate_list(task.map, self._scope(task, task.map, parts), runs_on_worker(task))
+        typed = runs_on_worker(task) or (
+            isinstance(task.action, StartWorkflow) and task.action.call
+        )
+        found = evaluate_list(task.map, self._scope(task, task.map, parts), typed)
         if found.items is None:
             raise TaskFailure(f"{task.name}: {found.reason}")
         return [parts.load(item) for item in found.items] if found.pickled else found.items
 
     def _scope(self, task: Task, value: object, parts: LocalParts) -> Scope:
         """Returns the values that the expressions in `value` can use. Raises TaskFailure."""
-        outputs, outlined, known = {}, [], self.outputs_for(task)
-        for name in references_in(value).outputs:
+        outputs, outlined, known = {}, [], self.outputs_for(task) | self.passed
+        used = references_in(value)
+        for name in (*used.outputs, *self.passed_for(used)):
             if name in known:
                 output = without_view(known[name])
                 plain = encode_plain(output)

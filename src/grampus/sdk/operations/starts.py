@@ -217,19 +217,23 @@ class StartOperations(WorkflowOperations, RunOperations):
         """Runs a workflow that `grampus.sdk.loading.load` has returned, without applying it.
         Uploads its files first. `like` is an earlier run: see `start_like`.
 
-        Raises Refused if a sub-workflow in the same code differs from its published version, and
+        The workflows that it calls as functions are tried with it. Raises
         VersionMismatch while a server of the cluster has a version without trials."""
         from grampus.sdk.publishing.notebook_params import with_written_params
 
+        callees = []
         # After an upgrade, a running task may still have the `Loaded` of an earlier release.
         if loaded.starts or getattr(loaded, "declared_in", None):
-            from grampus.sdk.publishing.sub_workflows import check_sub_workflows
+            from grampus.sdk.publishing.sub_workflows import find_callees
 
-            check_sub_workflows(self._transport, loaded)
+            for each in find_callees(loaded):
+                self._store_bundle(each)
+                callees.append(with_written_params(self._transport, each).workflow.content())
         self._store_bundle(loaded)
         definition = with_written_params(self._transport, loaded).workflow.content()
         body: dict[str, Any] = {
             "definition": msgspec.Raw(definition),
+            "callees": [msgspec.Raw(each) for each in callees] or None,
             "params": param_json(dict(params or {})),
             "priority": priority,
             "tick": _text(tick),
@@ -242,7 +246,9 @@ class StartOperations(WorkflowOperations, RunOperations):
             from grampus.sdk.publishing.server import needing_features
 
             with needing_features(self._api, loaded.workflow):
-                return self._submit("/runs:trial", body, key, time_to_check(definition))
+                return self._submit(
+                    "/runs:trial", body, key, time_to_check(b"".join([definition, *callees]))
+                )
         except NotFound as error:
             if like is not None:
                 raise

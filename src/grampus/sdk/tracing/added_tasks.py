@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
+from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Python, Task
@@ -20,7 +21,6 @@ from grampus.tasks.expressions import Tree, result
 if TYPE_CHECKING:
     from grampus.sdk.tracing.recording import Recording
 
-CALL = f"{result.__module__}:{result.__name__}"
 _ENVIRONMENT = ("requires", "python", "image")
 
 
@@ -108,7 +108,7 @@ class AddedTasks:
     def _new(self, base: str, tree: Tree, description: str) -> Task:
         name = self._trace.claim_name(base, explicit=False)
         self._trace.functions[name] = result
-        return Task(name, Python(CALL, {"value": tree}, ("value",)), description=description)
+        return Task(name, Python(RESULT_CALL, {"value": tree}, ("value",)), description=description)
 
     def _placed(self, task: Task, fallback: Task) -> Task:
         """Returns `task` with the workers and the environment of the task whose result it reads."""

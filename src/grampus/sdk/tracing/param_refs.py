@@ -32,6 +32,8 @@ def param_refs(
             hint = hint | None
         ref = refs[name] = ParamRef(trace, f"params.{name}")
         ref._hint = hint
+        if name not in annotations_of(function):
+            trace.untyped_params.add(ref._root)
         if not param.required and json_fault(as_json(default)):
             trace.typed_params.add(ref._root)
         if converter(hint) is None:

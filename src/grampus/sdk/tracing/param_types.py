@@ -11,10 +11,12 @@ import dataclasses
 import datetime
 import decimal
 import enum
+import inspect
 import pathlib
 import types
 import typing
 import uuid
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -23,7 +25,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.workflow import Param, ParamType, Schema
 from grampus.errors import UsageError
 from grampus.sdk.tracing.param_values import param_json
-from grampus.tasks.annotations import DICTS, LISTS, MADE_OF_LISTS, UNIONS, parts
+from grampus.tasks.annotations import DICTS, LISTS, MADE_OF_LISTS, UNIONS, annotations_of, parts
 from grampus.tasks.arguments import as_json
 from grampus.tasks.model_classes import fields_of, is_model, is_pydantic
 
@@ -60,6 +62,12 @@ def param_of(name: str, found: Schema, default: Any, required: bool) -> Param:
         any_of=found.any_of,
         fields=found.fields,
     )
+
+
+def untyped_params(function: Callable[..., Any]) -> tuple[str, ...]:
+    """Returns the params of a workflow function that have no annotation."""
+    hints = annotations_of(function)
+    return tuple(name for name in inspect.signature(function).parameters if name not in hints)
 
 
 def has_model(hint: Any) -> bool:

@@ -107,7 +107,7 @@ def needs_expression(
             f"{function.__name__}() gets the {lost} in `{name}` as plain JSON. To keep the type,"
             f" name it in the annotation of `{name}`, or set `format: 2` in grampus.yaml"
         )
-        trace.run_warnings.append(text)
+        trace.run_warnings.append(f"{value._root}: {text}" if isinstance(value, ParamRef) else text)
         # `--strict` goes on accepting whatever its first release did.
         is_doubt = hint in (Any, object) and not (is_list and changed == "tuple")
         (trace.doubt if is_doubt else trace.warn)(text)

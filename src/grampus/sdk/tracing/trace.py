@@ -116,6 +116,8 @@ class Trace:
         self.reprs: set[str] = set()
         #: Params that earlier releases refused, and that therefore always keep their types.
         self.typed_params: set[str] = set()
+        #: Params without an annotation, to which a calling workflow can pass anything.
+        self.untyped_params: set[str] = set()
         #: True if a param's type has answered `is` or `isinstance`, so that `when` may get a bool.
         self.has_settled_test = False
         #: The templates of conditions that an added task evaluates, by task. Only for validation.

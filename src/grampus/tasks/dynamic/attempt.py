@@ -34,11 +34,16 @@ def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None) -> Any:
     except (NotYet, TaskFailure):
         raise
     except Exception as error:
-        from grampus.tasks.dynamic.exceptions import describe_exception
-
-        with open(output, "w") as file:
-            json.dump(describe_exception(error, held().values), file)
+        write_exception(output, error)
         raise
+
+
+def write_exception(output: str, error: Exception) -> None:
+    """Makes an exception the attempt's partial output."""
+    from grampus.tasks.dynamic.exceptions import describe_exception
+
+    with open(output, "w") as file:
+        json.dump(describe_exception(error, held().values), file)
 
 
 def _load_arguments(spec: Spec) -> tuple[list[Any], dict[str, Any]]:

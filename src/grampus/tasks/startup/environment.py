@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 
 from msgspec.structs import replace
 
-from grampus.domain.flow.elements import ITEM_INPUT
+from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.templates.references import ITEM
 from grampus.domain.templates.template import is_template, references, render
 from grampus.domain.workflow import Shell
@@ -82,14 +82,18 @@ def _render(
 def _uses_any(text: str, inputs: set[str]) -> bool:
     if not inputs or not is_template(text):
         return False
-    return (ITEM in text and ITEM_INPUT in inputs) or not inputs.isdisjoint(
-        references(text).outputs
-    )
+    used = references(text)
+    if used.all_params and any(name.endswith(PARAM_INPUT) for name in inputs):
+        return True
+    names = [*used.outputs, *(name + PARAM_INPUT for name in used.params)]
+    return (ITEM in text and ITEM_INPUT in inputs) or not inputs.isdisjoint(names)
 
 
 def _plain_inputs(spec: Spec, texts: Mapping[str, str]) -> Values:
     """Loads the inputs that aren't pickled, if a template may need one."""
-    if spec.task.dynamic or not any("tasks" in text or ITEM in text for text in texts.values()):
+    has_params = any(name.endswith(PARAM_INPUT) for name in spec.inputs)
+    is_used = has_params or any("tasks" in text or ITEM in text for text in texts.values())
+    if spec.task.dynamic or not is_used:
         return {}
     plain = {name: each for name, each in spec.inputs.items() if each.encoding != "pickle"}
     return load_inputs(replace(spec, inputs=plain))

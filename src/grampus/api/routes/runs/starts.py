@@ -46,6 +46,7 @@ from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window
+from grampus.ledger.runs.queries.work.arguments import passed_names
 from grampus.ledger.runs.views import RunView, WorkflowView
 from grampus.ledger.windows.commands import WithWindows, with_window
 
@@ -172,6 +173,12 @@ async def window_and_params(
         given = await with_param_passwords(backend, workflow, body.params)
         if source is not None and earlier is not None:
             known = {param.name for param in declared}
+            passed = await backend.reads.query(passed_names, source.id) or []
+            if missing := [name for name in passed if name in known and name not in given]:
+                raise Refused(
+                    f"run {source.id} got {', '.join(missing)} from its caller, not as JSON. Give"
+                    f" -p {missing[0]}=VALUE, or start the calling workflow again"
+                )
             kept = (
                 source.params
                 if body.first is not None

@@ -7,18 +7,19 @@ from __future__ import annotations
 
 import asyncio
 import json
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from fastapi import Response
 
+from grampus.api.backend import Backend
 from grampus.api.definitions.admission import admit
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
-from grampus.api.rights.uploads import TheUploads
+from grampus.api.rights.uploads import TheUploads, Uploads
 from grampus.api.routes.runs.starts import (
     IdempotencyKey,
     chosen_id,
@@ -27,13 +28,15 @@ from grampus.api.routes.runs.starts import (
     window_and_params,
 )
 from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
+from grampus.domain.access.roles import Role
 from grampus.domain.cache.entries import FRESH
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound
 from grampus.ids import content_hash, run_id
-from grampus.ledger.apply_versions import EDIT_LOOP_VERSION
-from grampus.ledger.runs.commands import SubmitTrial, SubmitTrialPart
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION, EDIT_LOOP_VERSION
+from grampus.ledger.publishing.commands import TrialGroup, trial_commands
+from grampus.ledger.runs.commands import StoreCallee, SubmitTrial, SubmitTrialPart
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -45,6 +48,8 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
         asked = (*asked, body.tick)
     if body.like is not None:
         asked = (*asked, body.like, body.first)
+    if body.callees:
+        asked = (*asked, body.callees)
     mark = FRESH if body.fresh else ""
     return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
@@ -90,7 +95,30 @@ async def start_trial(
         fields = msgspec.structs.asdict(command)
         command = SubmitTrialPart(**fields, source=source.id, task=body.first)
         needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
-    answer = await propose_newer(backend, command, lambda known: needs)
+    if body.callees:
+        answer = await _submit_with_callees(backend, uploads, command, body.callees)
+    else:
+        answer = await propose_newer(backend, command, lambda known: needs)
     return respond(
         RunAccepted(id=id, created=answer == "created"), 202, {"Location": f"/api/v1/runs/{id}"}
     )
+
+
+async def _submit_with_callees(
+    backend: Backend, uploads: Uploads, trial: SubmitTrial, definitions: list[dict[str, Any]]
+) -> object:
+    """Each callee runs under its own name, with its secrets, so it is checked like a trial."""
+    callees = []
+    for definition in definitions:
+        if isinstance(name := definition.get("name"), str):
+            why = f'the trial would run your copy of {name}, which start("{name}") avoids'
+            uploads.rights.require(name, Role.AUTHOR, why=why)
+        workflow, packed = await admit(backend, uploads, definition)
+        needs = max(required_apply_version(workflow), 2)
+        callees.append(
+            StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)
+        )
+    text = f"a trial that calls workflows needs apply version {BOUND_CALL_VERSION}"
+    for command in trial_commands(backend.entropy(8).hex(), TrialGroup(trial, tuple(callees))):
+        answer = await propose_newer(backend, command, lambda known: text)
+    return answer

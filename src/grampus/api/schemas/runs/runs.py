@@ -86,6 +86,12 @@ class TrialRequest(LikeOptions):
     definition: dict[str, Any] = Field(
         description="As in `WorkflowRequest`. If it has a bundle, store the bundle first."
     )
+    callees: list[dict[str, Any]] = Field(
+        default_factory=list,
+        max_length=1_000,
+        description="Definitions of the workflows that it calls as functions, to try with it. You"
+        " need the author role on each.",
+    )
     params: dict[str, Any] = Field(
         default_factory=dict,
         description="Values of params by name. Other params get their default.",

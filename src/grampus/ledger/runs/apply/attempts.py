@@ -29,6 +29,7 @@ from grampus.ledger.runs.apply.progress import end_task
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.partial_rows import (
     delete_partials,
+    keeps_exception,
     keeps_partial,
     store_partial,
 )
@@ -209,7 +210,7 @@ def start_attempt(
     lease = lease_of(declared_lease(task)) if room.leased else KEEP
     if graph.is_looking(index):
         delete_last_look(tx, command.run, index, attempt - 1)
-    if (graph.is_dynamic or graph.is_airflow) and attempt > 1:
+    if attempt > 1 and (graph.is_airflow or keeps_exception(tx, command.run, graph, index)):
         delete_partials(tx, command.run, [index])  # What the attempt before has left.
     if not is_member:
         tx.db.execute(
@@ -333,7 +334,8 @@ def _finish(
     )  # fmt: skip
     value = command.output
     if state != AttemptState.SUCCEEDED and value is not None and value.encoding == "json":
-        if (graph.is_airflow or keeps_partial(tx, graph, index)) and not is_member:
+        is_kept = graph.is_airflow or keeps_partial(tx, graph, index)
+        if (is_kept or keeps_exception(tx, row.id, graph, index)) and not is_member:
             store_partial(tx, row.id, index, value)
     for claim in graph.claims_of(index):
         release_places(tx, claim)

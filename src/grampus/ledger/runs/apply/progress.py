@@ -14,13 +14,24 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Shell, Wait
-from grampus.ledger.apply_versions import FLOW_VERSION, LARGE_VALUE_VERSION, LENDING_VERSION
+from grampus.ledger.apply_versions import (
+    BOUND_CALL_VERSION,
+    FLOW_VERSION,
+    LARGE_VALUE_VERSION,
+    LENDING_VERSION,
+)
 from grampus.ledger.runs.apply.airflow import explain_success
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
-from grampus.ledger.runs.apply.rows.partial_rows import copy_exception, copy_partial, keeps_partial
+from grampus.ledger.runs.apply.rows.partial_rows import (
+    copy_exception,
+    copy_partial,
+    delete_partials,
+    keeps_exception,
+    keeps_partial,
+)
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     finish_tasks,
@@ -232,7 +243,9 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
         why = f"timed out after {limit}: run {row.id} was cancelled"
     else:
         why = f"run {row.id} {_why_not(tx, row, state, reason)}"
-    if state != RunState.SUCCEEDED and graph.is_dynamic:
+    if state != RunState.SUCCEEDED and keeps_exception(tx, owner, graph, index):
+        if tx.version >= BOUND_CALL_VERSION:
+            delete_partials(tx, owner, [index])
         copy_exception(tx, row, owner, index)
     elif state != RunState.SUCCEEDED and keeps_partial(tx, graph, index):
         copy_partial(tx, row, owner, index)

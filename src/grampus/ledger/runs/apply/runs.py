@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.access.caller import NODE_USER
+from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.run_warnings import within_limits
@@ -15,6 +16,7 @@ from grampus.domain.schedules.schedule_names import is_named
 from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
     AIRFLOW_VERSION,
+    BOUND_CALL_VERSION,
     DYNAMIC_VERSION,
     FLOW_VERSION,
     FREE_ID_VERSION,
@@ -27,6 +29,7 @@ from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
+from grampus.ledger.runs.apply.rows.callee_rows import bind_run
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     finish_tasks,
@@ -124,6 +127,8 @@ def create_run(
     _insert(tx, command, graph, reason, alone)
     if graph.package_lists and tx.version >= PACKAGE_VERSION:
         keep_package_lists(tx, command.workflow, command.version)
+    if graph.callees and tx.version >= BOUND_CALL_VERSION:
+        bind_run(tx, command.run, command.workflow, command.version)
     if backfill or is_named(schedule):
         tx.db.execute(
             "INSERT INTO origin (run, schedule, owner) VALUES (?, ?, ?)",
@@ -143,7 +148,8 @@ def create_run(
         by=UNSET if tx.actor is None or tx.actor.name == NODE_USER else tx.actor.name,
     )  # fmt: skip
     if graph.workflow.warnings:
-        for text in within_limits(graph.workflow.warnings):
+        passed = tx.db.value("SELECT passed FROM called_run WHERE run = ?", (command.run,)) or ""
+        for text in within_limits(warnings_for(graph.workflow, passed.split())):
             add_warning(tx, command.run, text)
     if part is not None:
         part.take_over()
@@ -320,6 +326,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "call", "call_history")
     if tx.version >= AIRFLOW_VERSION:
         newer = (*newer, "airflow_ending", "airflow_skip")
+    if tx.version >= BOUND_CALL_VERSION:
+        newer = (*newer, "run_callee", "called_run")
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

@@ -50,17 +50,21 @@ def find_window(queries: RunQueries, run: str) -> Window | None:
     return read_window(queries, run, graph.workflow, row[3])
 
 
-def read_started_workflow(queries: RunQueries, name: str, window: Window) -> StartedWorkflow | None:
-    """Returns the newest version of a workflow that a run with this window starts, or None."""
-    view = queries.workflow(name)
-    if view is None:
+def read_started_workflow(
+    queries: RunQueries, name: str, window: Window, version: int | None = None
+) -> StartedWorkflow | None:
+    """Returns a workflow that a run with this window starts, by default in its newest version."""
+    if version is None:
+        sql = "SELECT version FROM workflow WHERE name = ? AND deleted = 0"
+        version = queries.database.value(sql, (name,))
+    if version is None or (graph := queries.graph(name, version)) is None:
         return None
-    workflow, is_passed = view.definition, queries.has_version(WINDOW_VERSION)
+    workflow, is_passed = graph.workflow, queries.has_version(WINDOW_VERSION)
     if is_passed:
         window = passed_window(window, workflow)
     else:
         window = own_window(workflow, window.end, "", partial(newest_version, queries))
-    return StartedWorkflow(name, view.version, workflow.params, window, is_passed)
+    return StartedWorkflow(name, version, workflow.params, window, is_passed)
 
 
 def read_tick_sources(queries: RunQueries, workflow: Workflow, like: str = "") -> list[TickSource]:

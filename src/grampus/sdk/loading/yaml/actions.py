@@ -22,6 +22,7 @@ from grampus.sdk.loading.defined_names import may_take_kwargs
 from grampus.sdk.tracing.field_reader import (
     Convert,
     FieldReader,
+    boolean,
     duration,
     json_object,
     names,
@@ -47,7 +48,12 @@ _PYTHON: dict[str, Convert] = {
     "interpreter": text,
     "computed": names,
 }
-_WORKFLOW: dict[str, Convert] = {"name": text, "params": json_object}
+_WORKFLOW: dict[str, Convert] = {
+    "name": text,
+    "params": json_object,
+    "call": boolean,
+    "untyped": names,
+}
 #: The fields of actions that can be written as objects, for the JSON Schema.
 ACTION_FIELDS = {
     "python": _PYTHON,
@@ -122,7 +128,7 @@ def read_action(
             known = ", ".join(_WORKFLOW)
             made = reader.read_fields(reader.read_mapping(raw, field, known), field, _WORKFLOW)
             _require(reader, made, raw, field, "name")
-            return StartWorkflow(made.get("name", "x"), made.get("params", {})), None
+            return StartWorkflow(**{"name": "x", **made}), None
     return Shell(":"), None
 
 

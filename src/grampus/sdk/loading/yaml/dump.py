@@ -296,7 +296,11 @@ def _action(task: Task) -> dict[str, Any]:
             others = _changed(score, Score("", (), ""), ("model", "source", "target"))
             return {"score": shown | others}
         case StartWorkflow() as start:
-            return {"workflow": _changed(start, StartWorkflow("")) if start.params else start.name}
+            return {
+                "workflow": _changed(start, StartWorkflow(""))
+                if start != StartWorkflow(start.name)
+                else start.name
+            }
         case Wait() as wait:
             return {"wait": _changed(wait, Wait())}
         case Approve() as approve:

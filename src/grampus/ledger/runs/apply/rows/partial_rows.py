@@ -2,7 +2,8 @@
 
 Only its cleanup tasks get it, so it is stored only for tasks that have one. The partial output of a
 task with `map` is a list of the results and partial outputs of its elements, without gaps.
-In a dynamic run, the partial output of a failed call or driver is its exception.
+In a dynamic run, the partial output of a failed call or driver is its exception. So is that of a
+Python task in a graph that a bound call has started.
 """
 
 from __future__ import annotations
@@ -10,9 +11,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from grampus.domain.flow.calls import DRIVER
-from grampus.domain.flow.elements import partial_index, task_index
+from grampus.domain.flow.elements import element_index, partial_index, task_index
 from grampus.domain.run import Value
 from grampus.ledger.apply_versions import PARTIAL_VERSION
+from grampus.ledger.runs.apply.rows.callee_rows import is_called
 from grampus.ledger.runs.apply.rows.run_rows import RunRow
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
@@ -23,6 +25,10 @@ def keeps_partial(tx: RunTransaction, graph: Graph, index: int) -> bool:
     if graph.is_dynamic:
         return True
     return tx.version >= PARTIAL_VERSION and task_index(index) in graph.cleaned
+
+
+def keeps_exception(tx: RunTransaction, run: str, graph: Graph, index: int) -> bool:
+    return graph.is_dynamic or (is_called(tx, run) and graph.passes_exception(index))
 
 
 def store_partial(tx: RunTransaction, run: str, index: int, value: Value) -> None:
@@ -57,10 +63,26 @@ def copy_partial(tx: RunTransaction, row: RunRow, owner: str, index: int) -> Non
 
 
 def copy_exception(tx: RunTransaction, row: RunRow, owner: str, index: int) -> None:
-    """Passes the exception of a dynamic run to the call that has waited for it."""
+    """Passes the exception of a run to the call that has waited for it."""
+    graph = tx.graph(row.workflow, row.version)
+    failed = DRIVER if graph.is_dynamic else _first_failure(tx, row.id, graph)
+    if failed is None or row.expired or not keeps_exception(tx, row.id, graph, failed):
+        return
     found = tx.db.one(
         "SELECT encoding, data, blob, size FROM output WHERE run = ? AND task = ?",
-        (row.id, partial_index(DRIVER)),
+        (row.id, partial_index(failed)),
     )
-    if found is not None and not row.expired and tx.graph(row.workflow, row.version).is_dynamic:
+    if found is not None:
         store_partial(tx, owner, index, Value(*found))
+
+
+def _first_failure(tx: RunTransaction, run: str, graph: Graph) -> int | None:
+    """Returns the task or element that has made a graph fail."""
+    sql = "SELECT idx FROM task_run WHERE run = ? AND state IN ('FAILED', 'TIMED_OUT')"
+    failed = tx.db.query(f"{sql} ORDER BY ended, idx", (run,))
+    first: int | None = next((i for (i,) in failed if not graph.tasks[i].optional), None)
+    if first is not None and first in graph.maps:
+        sql = "SELECT min(idx) FROM element WHERE run = ? AND idx >= ? AND idx < ?"
+        bounds = element_index(first, 0), element_index(first + 1, 0)
+        first = tx.db.value(f"{sql} AND state = 'FAILED'", (run, *bounds))
+    return first

@@ -6,10 +6,12 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Approve, StartWorkflow
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.flow import BY_RULE, Flow
 from grampus.ledger.runs.apply.maps import begin_map
 from grampus.ledger.runs.apply.progress import end_map, end_task, finish_run_if_done
 from grampus.ledger.runs.apply.rows.run_rows import begin_task, read_run
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.rows.work_rows import close_work, open_question, open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.work.sub_runs import begin_sub_run
@@ -56,6 +58,8 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
                 "INSERT INTO work (run, idx, opened, kind, reason) VALUES (?, ?, ?, 'decide', ?)",
                 (row.id, index, decision.opened, because),
             )
+        elif decision.reason and tx.version >= BOUND_CALL_VERSION:
+            add_warning(tx, row.id, decision.reason, index=index)
         return done
     if is_element:
         end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), decision.reason)

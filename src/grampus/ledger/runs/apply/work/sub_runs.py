@@ -13,11 +13,15 @@ from __future__ import annotations
 
 import hashlib
 
+import msgspec
+
 from grampus.domain.flow.elements import task_index
+from grampus.domain.flow.workflow_calls import PASSED
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import StartWorkflow
 from grampus.ids import run_id
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply.control import pause_run, resume_run, retry_run
 from grampus.ledger.runs.apply.flow import may_start
 from grampus.ledger.runs.apply.maps import CANCELLED, is_halted
@@ -37,6 +41,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
 from grampus.ledger.runs.apply.runs import cancel_run, create_run, end_cleanup
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH
+from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import (
     CancelRun,
     PauseRun,
@@ -79,7 +84,9 @@ def begin_sub_run(
         _mark_running(tx, at, row, graph, index, child, again=True)
         if child.state == RunState.FAILED:
             retry = RetryRun(at, child.id, "", f"run {row.id}")
-            answer = retry_run(tx, retry, owned=True)
+            answer = retry_run(
+                tx, retry, owned=True, trial=_is_tried(tx, child.workflow, child.version)
+            )
             if isinstance(answer, Refusal):
                 _fail(tx, at, row.id, index, answer.reason)
         else:
@@ -96,7 +103,8 @@ def begin_sub_run(
 
 def _refuse(tx: RunTransaction, row: RunRow, name: str, version: int) -> str:
     """Returns why a run must not start a run of this workflow, or ""."""
-    if tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (name,)) != 0:
+    is_deleted = tx.db.value("SELECT deleted FROM workflow WHERE name = ?", (name,)) != 0
+    if is_deleted and not _is_tried(tx, name, version):
         return f"there is no workflow {name}: apply it first"
     if tx.graph(name, version).endpoints:
         return f"{name} is a service, and not started by a task"
@@ -133,11 +141,31 @@ def _create(
     )
     child = RunRow(id, name, start.version, RunState.QUEUED, priority, 0, False, False)
     _mark_running(tx, at, row, graph, index, child, again=False)
-    submit = SubmitRun(at, id, name, start.version, start.params, request, priority, tick)
+    params = _record_call(tx, row.id, id, start.params) if graph.callees else start.params
+    submit = SubmitRun(at, id, name, start.version, params, request, priority, tick)
     create_run(
         tx, submit, tx.graph(name, start.version), check_queue(tx, name).reason,
-        owner=(row.id, graph.label(index)),
+        owner=(row.id, graph.label(index)), trial=_is_tried(tx, name, start.version),
     )  # fmt: skip
+
+
+def _record_call(tx: RunTransaction, caller: str, run: str, given: bytes) -> bytes:
+    """Returns the params of a sub-run. If its call is bound, it gets the callees of its caller."""
+    params = msgspec.json.decode(given, type=dict[str, msgspec.Raw])
+    if PASSED not in params:
+        return given
+    passed = " ".join(msgspec.json.decode(params.pop(PASSED)))
+    tx.db.execute("INSERT INTO called_run VALUES (?, ?)", (run, passed))
+    tx.db.execute(
+        "INSERT INTO run_callee SELECT ?, callee, callee_version, is_replaced FROM run_callee"
+        " WHERE run = ?",
+        (run, caller),
+    )
+    return msgspec.json.encode(params)
+
+
+def _is_tried(tx: RunTransaction, name: str, version: int) -> bool:
+    return tx.version >= BOUND_CALL_VERSION and is_trial(tx, name, version)
 
 
 def _new_id(tx: RunTransaction, run: str, index: int) -> str:

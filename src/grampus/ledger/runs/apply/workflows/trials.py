@@ -2,7 +2,8 @@
 
 A trial has its own version of the workflow, with a number that is never used again. The version is
 deleted together with the run. The newest version of the workflow and its schedule do not change,
-and no other run can use the version of a trial.
+and no other run can use the version of a trial. The workflows that it calls
+get such versions too.
 
 A trial waits like any run of its workflow because of `max_active_runs` and while the workflow is
 paused. But it cancels no run, and no tick is skipped because of it. A trial of an unpublished
@@ -14,10 +15,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from grampus.domain.workflow import read_workflow
+from grampus.ledger.apply_versions import BOUND_CALL_VERSION
 from grampus.ledger.runs.apply import control, runs
 from grampus.ledger.runs.apply.overlap import overlapping
 from grampus.ledger.runs.apply.progress import check_queue
-from grampus.ledger.runs.apply.rows.run_rows import RunRow, read_run
+from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
+from grampus.ledger.runs.apply.rows.callee_rows import is_callee
+from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows import schedules
 from grampus.ledger.runs.apply.workflows.workflows import check_needed_version
@@ -27,6 +31,7 @@ from grampus.ledger.runs.commands import (
     Refusal,
     Retain,
     RetryRun,
+    StoreCallee,
     SubmitRun,
     SubmitTrial,
     unpack_definition,
@@ -54,6 +59,11 @@ def submit_trial(
     if isinstance(part, Refusal):
         return part
     version = _store_trial_version(tx, command, content, workflow.bundle)
+    if isinstance(command, StoreCallee):
+        row = command.run, command.workflow, version
+        tx.db.execute("INSERT OR REPLACE INTO run_callee VALUES (?, ?, ?, 0)", row)
+        add_blob_refs(tx, command.run, "callees", filter(None, [workflow.bundle]))
+        return "stored"
     submit = SubmitRun(
         command.at, command.run, command.workflow, version, command.params, command.request,
         command.priority, command.tick,
@@ -101,20 +111,18 @@ def retry_run(tx: RunTransaction, command: RetryRun) -> tuple[int, list[str]] | 
 
 def delete_run(tx: RunTransaction, command: DeleteRun) -> str | Refusal:
     """Deletes a run. If the run is a trial, also deletes its version."""
-    row = read_run(tx, command.run)
+    versions = _versions_of(tx, command.run)
     answer = runs.delete_run(tx, command)
-    if row is not None and answer == "deleted":
-        _delete_trial_version(tx, row)
+    if answer == "deleted":
+        _delete_trial_versions(tx, versions)
     return answer
 
 
 def retain(tx: RunTransaction, command: Retain) -> list[str]:
     """Deletes old runs. Also deletes the versions of those that are trials."""
-    rows = [read_run(tx, run) for run in runs.old_runs(tx, command)]
+    versions = [each for run in runs.old_runs(tx, command) for each in _versions_of(tx, run)]
     deleted = runs.retain(tx, command)
-    for row in rows:
-        if row is not None:
-            _delete_trial_version(tx, row)
+    _delete_trial_versions(tx, versions)
     return deleted
 
 
@@ -131,11 +139,29 @@ def is_trial(tx: RunTransaction, workflow: str, version: int) -> bool:
     return bool(found)
 
 
-def _delete_trial_version(tx: RunTransaction, row: RunRow) -> None:
-    """Deletes the version of a deleted run, if it was a trial."""
-    gone = tx.db.one(
-        "DELETE FROM workflow_version WHERE name = ? AND version = ? AND trial = 1 RETURNING 1",
-        (row.workflow, row.version),
-    )
-    if gone is not None:
-        tx.forget_graph(row.workflow, row.version)
+def stored_version(tx: RunTransaction, command: SubmitTrial) -> int | None:
+    """Returns the version that a command has stored."""
+    version: int | None
+    if isinstance(command, StoreCallee):
+        sql = "SELECT callee_version FROM run_callee WHERE run = ? AND callee = ?"
+        version = tx.db.value(sql, (command.run, command.workflow))
+    else:
+        version = tx.db.value("SELECT version FROM run WHERE id = ?", (command.run,))
+    return version
+
+
+def _versions_of(tx: RunTransaction, run: str) -> list[tuple[str, int]]:
+    """Returns the version of a run, and those that it can call."""
+    sql = "SELECT workflow, version FROM run WHERE id = ?1"
+    if tx.version >= BOUND_CALL_VERSION:
+        sql += " UNION ALL SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    return list(tx.db.query(sql, (run,)))
+
+
+def _delete_trial_versions(tx: RunTransaction, versions: list[tuple[str, int]]) -> None:
+    """Deletes those that belong to a trial, once no run needs them. A called run is among its own
+    callees."""
+    for key in dict.fromkeys(versions):
+        if is_trial(tx, *key) and not is_callee(tx, *key):
+            tx.db.execute("DELETE FROM workflow_version WHERE name = ? AND version = ?", key)
+            tx.forget_graph(*key)

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
-from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT
 from grampus.domain.flow.start_params import StartedWorkflow
 from grampus.domain.run import Value
 from grampus.domain.templates.references import References, TemplateError
@@ -17,7 +17,8 @@ from grampus.ledger.apply_versions import WORK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.sub_runs import has_sub_run
 from grampus.ledger.runs.queries.windows import read_started_workflow, read_window
-from grampus.ledger.runs.queries.work.elements import map_item
+from grampus.ledger.runs.queries.work.arguments import passed_inputs, stored_arguments
+from grampus.ledger.runs.queries.work.elements import encoded_item
 from grampus.ledger.runs.queries.work.task_inputs import input_value
 
 
@@ -44,8 +45,13 @@ class OpenWork(Struct, frozen=True):
     #: `has_sub_run` is true, the earlier run of the task continues.
     started: StartedWorkflow | None = None
     has_sub_run: bool = False
-    #: The value of an element of a `map`, as JSON; None for a task.
+    #: The value of an element of a `map`, as JSON; None for a task. A pickle is in `outputs`.
     item: bytes | None = None
+    #: For a call: the version that came with the caller, and `run_callee.is_replaced`.
+    bound: StartedWorkflow | None = None
+    is_replaced: bool = False
+    #: The arguments that a bound call can pass.
+    arguments: dict[str, Value] = {}
 
 
 def open_work(queries: RunQueries, limit: int) -> list[tuple[str, int, int]]:
@@ -76,15 +82,23 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         return None
     task, window = graph.task(index), read_window(queries, run, graph.workflow, row[3])
     is_element = index >= FIRST_ELEMENT
-    item = map_item(queries, run, index) if is_element else None
+    encoding, item = (is_element and encoded_item(queries, run, index)) or ("json", None)
     if graph.is_dynamic:
         item = db.value("SELECT data FROM call WHERE run = ? AND idx = ?", (run, index))
     action, started, goes_on = task.action, None, False
     expressions: list[Any] = [] if is_element else [task.when, task.map]
+    bound, is_replaced, arguments = None, False, {}
+    if isinstance(action, StartWorkflow) and action.call:
+        sql = "SELECT callee_version, is_replaced FROM run_callee WHERE run = ? AND callee = ?"
+        if callee := db.one(sql, (run, action.name)):
+            bound = read_started_workflow(queries, action.name, window, callee[0])
+            is_replaced = bool(callee[1])
     if isinstance(action, StartWorkflow) and (is_element or task.map is None):
         started = read_started_workflow(queries, action.name, window)
         goes_on = has_sub_run(db, run, index)
         expressions += [] if goes_on else [action.params]
+        if (action.call or graph.is_dynamic) and not goes_on:
+            arguments = stored_arguments(queries, run, graph, index)
     if isinstance(action, Approve):
         expressions.append(action.text)
     states, outputs = {}, {}
@@ -100,6 +114,9 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         value = input_value(queries, run, graph, index, graph.index[name], states[name])
         if value is not None:
             outputs[name] = value
+    outputs |= passed_inputs(queries, run, used)
+    if encoding == "pickle" and item is not None:
+        outputs[ITEM_INPUT] = Value("pickle", item, None, len(item))
     return OpenWork(
         run,
         index,
@@ -114,4 +131,7 @@ def _read(queries: RunQueries, run: str, index: int, opened: int) -> OpenWork | 
         started,
         goes_on,
         item,
+        bound,
+        is_replaced,
+        arguments,
     )

@@ -1,0 +1,162 @@
+"""Workflows that are called as functions, on a real node."""
+
+import runpy
+from pathlib import Path
+
+import pytest
+
+import grampus
+from grampus.errors import Refused
+from grampus.sdk.loading.load import load
+from tests.acceptance import called_workflows
+from tests.acceptance.node import Ground
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("calls"))
+    with ground.up(slots=2):
+        yield ground
+
+
+@pytest.fixture
+def client(ground):
+    with ground.client(timeout=60) as client:
+        yield client
+
+
+def loaded(path):
+    return {each.workflow.name: each for each in load(path)}
+
+
+def succeeded(client, run):
+    run = client.wait(run)
+    assert run.state == "SUCCEEDED", [task.reason for task in client.tasks(run)]
+    return run
+
+
+def plain(function=None, **_):
+    if function is None:
+        return plain
+    function.map = lambda items: list(map(function, items))
+    return function
+
+
+@pytest.mark.parametrize("name", ["from_graph", "from_function", "catches"])
+def test_an_unpublished_trial_and_local_give_what_python_gives(client, tmp_path, monkeypatch, name):
+    path = tmp_path / "code/calling.py"
+    path.parent.mkdir()
+    path.write_text(Path(called_workflows.__file__).read_text())
+    monkeypatch.chdir(tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(grampus, "task", plain)
+        patch.setattr(grampus, "workflow", plain)
+        expected = runpy.run_path(str(path))[name]()
+    flow = loaded(path)[name]
+    run = succeeded(client, client.submit_trial(flow))
+    assert client.result(run, flow.workflow.returns) == expected
+    assert not run.warnings
+    local = getattr(called_workflows, name).local()
+    assert (local.outputs[flow.workflow.returns], local.warnings) == (expected, [])
+
+
+CACHED = """
+import os
+from pathlib import Path
+from grampus import task, workflow
+
+@task
+def make(text):
+    Path("file").write_text(text)
+    return Path("file")
+
+@task(cache=True)
+def read(file):
+    return [file.read_text(), os.urandom(8).hex()]
+
+@task
+def fragile(file, found, flag):
+    assert os.path.exists(flag) and file.read_text() == found[0]
+    return found
+
+@workflow
+def reader(file: Path, flag: str):
+    return fragile(file, read(file), flag)
+
+@workflow(dynamic=True)
+def writer(text: str, flag: str):
+    return reader(make(text), flag)
+"""
+
+
+def test_a_passed_file_survives_a_retry_and_keys_the_cache(client, tmp_path):
+    path, flag = tmp_path / "cached.py", tmp_path / "flag"
+    path.write_text(CACHED)
+    assert not any(each.note for each in client.apply_all(load(path)))
+
+    def start(text):
+        return client.start("writer", {"text": text, "flag": str(flag)}, wait=True)
+
+    first = start("a")
+    assert first.state == "FAILED"
+    flag.touch()
+    client.retry(first)
+    runs = first, start("a"), start("b")
+    a, again, b = (client.result(succeeded(client, run), "writer") for run in runs)
+    assert (a[0], again, b[0]) == ("a", a, "b")
+
+    [child] = client.runs(parent=first.id)
+    assert child.params == {"file": "<passed by the caller>", "flag": str(flag)}
+    with pytest.raises(Refused, match="got file from its caller"):
+        client.start_like(child)
+    client.delete(first)
+    client.retry(child, "fragile")
+    assert client.wait(child).state == "FAILED"
+    assert "the argument `file` is gone" in client.task(child, "fragile").reason
+
+
+APART = """
+from grampus import task, workflow
+
+@task
+def make(kind):
+    return {"json": {"a": 1}, "keys": {1: 1}, "opaque": {"a": object()}}[kind]
+
+@task
+def keys(value):
+    return ["old", *value]
+
+@workflow
+def callee(value: dict):
+    return keys(value)
+
+@workflow
+def caller(kind: str):
+    return callee(make(kind))
+"""
+
+
+def test_only_json_reaches_a_workflow_that_was_published_on_its_own(client, tmp_path):
+    def outcome(kind):
+        run = succeeded(client, client.start("caller", {"kind": kind}))
+        return client.result(run, "callee"), " ".join(each.text for each in run.warnings)
+
+    path = tmp_path / "apart.py"
+    path.write_text(APART)
+    for each in load(path):
+        client.apply_all([each])
+    result, warning = outcome("keys")
+    assert result == ["old", "1"]
+    assert "gets `value` as JSON" in warning
+    refused = client.start("caller", {"kind": "opaque"}, wait=True)
+    assert "Publish caller and callee together" in client.task(refused, "callee").reason
+
+    client.apply_all(load(path))
+    assert outcome("keys") == (["old", 1], "")
+
+    path.write_text(APART.replace('"old"', '"newer"'))
+    client.apply_all([loaded(path)["callee"]])
+    assert outcome("json") == (["newer", "a"], "")
+    result, warning = outcome("keys")
+    assert result == ["old", 1]
+    assert "calls v1 of callee" in warning
