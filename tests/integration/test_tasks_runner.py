@@ -209,7 +209,7 @@ def test_an_exit_is_an_exit(bench: Bench, statement: str, code: int, error: str 
 
 
 def test_what_cannot_be_handed_on_says_so(bench: Bench) -> None:
-    bench.module("m", "def f():\n    return lambda: 1\n")
+    bench.module("m", "def f():\n    return (n for n in [1])\n")
     done = bench.run(Python("m:f"))
     assert done.exit == 1
     assert "cannot be pickled" in done.error.error

@@ -106,5 +106,5 @@ def test_depth_and_cycles_have_an_end() -> None:
 
 
 def test_what_cannot_be_pickled_is_named() -> None:
-    with pytest.raises(TaskFailure, match="a generator, cannot be passed on"):
+    with pytest.raises(TaskFailure, match="result is a generator"):
         encode(x for x in "a")

@@ -78,7 +78,7 @@ def test_dynamic_is_not_suggested_where_it_would_fail(tmp_path, other):
         ("show.options(max_parallel=0).map([1])", "from 1 to 1,000"),
         ("from grampus import shell; shell('ls')", "plain @workflow"),
         ("globals()['make'](1)", r"tasks=\[make\]"),
-        ("show(lambda: 1)", "plain data"),
+        ("show(n for n in [1])", "plain data"),
         ("show(f'{make.submit(1)}')", r"result\(\)"),
         ("nested(1, day, text=5)", "param `text`"),
         ("await asyncio.to_thread(print)", "into a task"),

@@ -6,7 +6,6 @@ from __future__ import annotations
 import base64
 import datetime
 import math
-import pickle
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
 from decimal import Decimal
@@ -25,7 +24,7 @@ from grampus.domain.templates.value_text import (
     is_missing,
     to_plain,
 )
-from grampus.tasks.ordered_sets import write_sets
+from grampus.tasks.values.pickler import ResultPickler
 
 #: Parts that are nested deeper are opaque. Each level takes up to four levels of JSON.
 _MAX_DEPTH = 24
@@ -68,13 +67,13 @@ class Parts(Protocol):
         ...
 
 
-class _PartPickler(pickle.Pickler):
-    parts: Parts | None
+class _PartPickler(ResultPickler):
+    whole: Parts | None
 
     def reducer_override(self, value: Any) -> Any:
-        if self.parts is not None and self.parts.carries(value):
+        if self.whole is not None and self.whole.carries(value):
             raise _TooLarge
-        return NotImplemented
+        return super().reducer_override(value)
 
 
 def outline_of(value: Any, parts: Parts | None = None) -> bytes:
@@ -180,11 +179,9 @@ class _Writer:
 
     def _pickle(self, value: Any) -> str | None:
         file = _Limited()
-        pickler = _PartPickler(file, protocol=5)
-        pickler.parts = self._parts
+        pickler = _PartPickler(file, None, outlined=False)
+        pickler.whole = self._parts
         try:
-            if isinstance(value, Set):
-                write_sets(value, pickler, file)
             pickler.dump(value)
         except _TooLarge:
             return None

@@ -17,6 +17,7 @@ from grampus.domain.run import Encoding
 from grampus.domain.scalars.database_values import encode_marked, has_types
 from grampus.domain.values.trailer import OUTLINE, Trailer, read_trailer, section
 from grampus.tasks.failure import TaskFailure, class_names, one_line
+from grampus.tasks.values.pickler import ResultPickler
 
 _TO_JSON = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
@@ -45,7 +46,10 @@ def encode(value: Any, outlined: bool = False) -> tuple[Encoding, bytes]:
     if plain := encode_plain(value):
         return plain
     try:
-        pickled = pickle.dumps(value, protocol=5)
+        ResultPickler(file := io.BytesIO(), None, outlined=False).dump(value)
+        pickled = file.getvalue()
+    except TaskFailure:
+        raise
     except Exception as error:
         raise not_picklable(value, error) from error
     if not outlined or len(pickled) > MAX_OUTLINED_BYTES:
@@ -72,10 +76,12 @@ def encode_plain(value: Any) -> tuple[Encoding, bytes] | None:
 
 
 def not_picklable(value: object, error: Exception) -> TaskFailure:
-    kind = type(value).__qualname__
+    from grampus.tasks.values.culprit import find_culprit
+
+    culprit = find_culprit(value, "result") or f"it is a {type(value).__qualname__}"
     return TaskFailure(
-        f"the result, a {kind}, cannot be passed on: it is not a JSON value and cannot be "
-        f"pickled ({one_line(error)}); return plain data, or keep a file with `files`"
+        f"the result cannot be passed on: {culprit}, which cannot be pickled ({one_line(error)})."
+        " Return plain data or a Path instead, or create that object in the task that uses it"
     )
 
 

@@ -21,7 +21,7 @@ from grampus.tasks.outline import outline_of
 from grampus.tasks.value import not_picklable, without_view
 from grampus.tasks.values.carried_files import OWN, CarriedFiles, walk
 from grampus.tasks.values.memory import map_file
-from grampus.tasks.values.pickler import ResultPickler, refuse_lazy
+from grampus.tasks.values.pickler import ResultPickler, refuse_lazy, refuse_scan
 from grampus.tasks.values.reading import load_with, visit_objects
 
 _PATH = type(Path())
@@ -81,6 +81,7 @@ def passed_on(
         nonlocal latest
         latest = value
         refuse_lazy(type(value))
+        refuse_scan(value, files)
         if type(value) is _PATH:
             files.add(value)
             inspection.paths.append(Path(os.path.abspath(value)))

@@ -14,9 +14,10 @@ from contextvars import ContextVar
 from pathlib import Path, PosixPath
 from typing import Any, NamedTuple
 
+from grampus.domain.flow.calls import MAX_ARGUMENTS
 from grampus.domain.run import Encoding
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
-from grampus.tasks.failure import one_line
+from grampus.tasks.failure import TaskFailure, one_line
 from grampus.tasks.value import encode_plain, without_view
 from grampus.tasks.values.carried_files import OWN, RECEIVED, CarriedFiles, walk
 from grampus.tasks.values.pickler import ResultPickler
@@ -74,16 +75,50 @@ class _WithBuffers:
         return load_with_buffers, self._parts
 
 
+class TooLarge(Exception):
+    pass
+
+
+class LimitedFile(io.BytesIO):
+    """Raises TooLarge before it takes more than `room` bytes."""
+
+    def __init__(self, room: int) -> None:
+        super().__init__()
+        self._room = room
+
+    def reserve(self, size: int) -> None:
+        self._room -= size
+        if self._room < 0:
+            raise TooLarge
+
+    def write(self, data: Any) -> int:
+        view = pickle.PickleBuffer(data).raw()
+        self.reserve(len(view))
+        return super().write(view)
+
+
 def encode_arguments(
-    args: Sequence[Any], kwargs: Mapping[str, Any], folders: OwnFolders
+    args: Sequence[Any], kwargs: Mapping[str, Any], folders: OwnFolders, is_legacy: bool = False
 ) -> Arguments:
-    """Raises ValueError, with the rest of a sentence that begins with "an argument"."""
+    """Raises ValueError, with the rest of a sentence that begins with "an argument". `is_legacy`
+    is that of `ResultPickler`."""
     value, futures = [list(map(without_view, args)), dict(kwargs)], dict[Any, int]()
     token = _referenced.set(futures)
     try:
-        encoding, data = encode_plain(value) or ("pickle", _pickle(value, folders))
+        encoding, data = encode_plain(value) or ("pickle", _pickle(value, folders, is_legacy))
+    except TooLarge:
+        raise ValueError(
+            f"makes the call larger than {MAX_ARGUMENTS >> 30} GiB. Create it in a task, and pass"
+            " that task's whole result unchanged, or the future from its submit()"
+        ) from None
+    except TaskFailure as error:
+        raise ValueError(f"can't be sent to a worker: {error}") from error
     except Exception as error:
-        text = f"can't be sent to a worker ({one_line(error)})"
+        from grampus.tasks.values.culprit import find_culprit
+
+        named = {**{f"args[{number}]": each for number, each in enumerate(args)}, **kwargs}
+        culprit = next(filter(None, map(find_culprit, named.values(), named)), "it is unreadable")
+        text = f"can't be sent to a worker: {culprit} ({one_line(error)})"
         raise ValueError(f"{text}. Pass plain data, or create it inside the task") from error
     finally:
         _referenced.reset(token)
@@ -94,12 +129,19 @@ def encode_arguments(
     return Arguments(encoding, data, tuple(futures))
 
 
-def _pickle(value: object, folders: OwnFolders) -> bytes:
-    pickler = _Pickler(inner := io.BytesIO(), folders)
+def _pickle(value: object, folders: OwnFolders, is_legacy: bool) -> bytes:
+    pickler = _Pickler(inner := LimitedFile(MAX_ARGUMENTS), folders)
+    pickler.is_legacy = is_legacy
     pickler.dump(value)
+    return with_buffers(inner, pickler, pickler.files)
+
+
+def with_buffers(inner: LimitedFile, pickler: ResultPickler, files: CarriedFiles) -> bytes:
+    """Joins a pickle with its buffers and files. Raises TooLarge before it reads any of them."""
     if not pickler.buffers:
         return inner.getvalue()
-    files = pickler.files
+    for each in pickler.buffers:
+        inner.reserve(files.archive()[0] if each is files.placeholder else len(each.raw()))
     buffers = [
         bytearray().join(files.archive()[1] if each is files.placeholder else [each.raw()])
         for each in pickler.buffers

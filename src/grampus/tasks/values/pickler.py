@@ -5,7 +5,8 @@ from __future__ import annotations
 import os
 import pickle
 import sys
-from pathlib import PosixPath, WindowsPath
+from pathlib import Path, PosixPath, WindowsPath
+from types import SimpleNamespace
 from typing import Any
 
 from grampus.domain.definition.import_path import IMPORT_PATH
@@ -14,6 +15,7 @@ from grampus.tasks.failure import TaskFailure
 from grampus.tasks.ordered_sets import write_sets
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.values.carried_files import CarriedFiles, restore_path
+from grampus.tasks.values.value_pickler import ValuePickler
 
 #: Smaller buffers stay inside the pickle.
 MIN_BUFFER_BYTES = 64 * 1024
@@ -45,20 +47,43 @@ def refuse_lazy(kind: type) -> None:
     warn(text)
 
 
-class ResultPickler(pickle.Pickler):
+def refuse_scan(value: Any, files: CarriedFiles) -> None:
+    """Raises TaskFailure for the part of an Arrow dataset that reads one of the task's files."""
+    dataset = sys.modules.get("pyarrow._dataset")
+    if dataset is None or not issubclass(type(value), dataset.FileFragment):
+        return
+    if getattr(value.filesystem, "type_name", "") == "local" and files.add(Path(value.path)):
+        raise TaskFailure(
+            f"a pyarrow dataset only points to {os.path.basename(value.path)}, which other tasks"
+            " don't have: pass on its .to_table(), or the Path of its files",
+            (OUTPUT_NOT_KEPT,),
+        )
+
+
+class ResultPickler(ValuePickler):
     """Also implements `tasks.outline.Parts`, if `outlined` is set."""
 
-    def __init__(self, file: Any, files: CarriedFiles, outlined: bool) -> None:
+    #: Keeps the bytes of earlier releases, with which recorded calls are compared.
+    is_legacy = False
+
+    def __init__(self, file: Any, files: CarriedFiles | None, outlined: bool) -> None:
+        """Without `files`, paths carry no content, and all buffers stay inside the pickle."""
         buffers: list[pickle.PickleBuffer] = []
 
         def stays_inside(buffer: pickle.PickleBuffer) -> bool:
+            if files is None:
+                return True
             if buffer is not files.placeholder and buffer.raw().nbytes < MIN_BUFFER_BYTES:
                 return True
             buffers.append(buffer)
             return False
 
         super().__init__(file, protocol=5, buffer_callback=stays_inside)
-        self.buffers, self._files, self._outlined = buffers, files, outlined
+        self.buffers, self._files, self._outlined = (
+            buffers,
+            files or CarriedFiles({}, bool),
+            outlined,
+        )
         self.parts: list[object] = []
         self._libraries: dict[type, str] = {}
         #: The pickler's memo keeps these objects alive, so their ids stay unique.
@@ -81,8 +106,11 @@ class ResultPickler(pickle.Pickler):
         if kind in (PosixPath, WindowsPath) and (name := self._files.add(value)):
             return restore_path, (self._files, name)
         if self._libraries[kind] == "pyarrow":
+            refuse_scan(value, self._files)
             return _without_other_rows(value)
-        return NotImplemented
+        if (reduce := _ARRAYS.get(self._libraries[kind])) and not self.is_legacy:
+            return reduce(value)
+        return super().reducer_override(value)
 
     def carries(self, value: Any) -> bool:
         return type(value) in (PosixPath, WindowsPath) and bool(self._files.names.get(value))
@@ -113,3 +141,36 @@ def _without_other_rows(value: Any) -> Any:
     except arrow.ArrowException:
         return NotImplemented  # Not all types can be measured or copied.
     return NotImplemented
+
+
+def _as_writable(value: Any) -> Any:
+    """A read-only array would arrive read-only, although the reader has its own copy."""
+    numpy: Any = sys.modules["numpy"]
+    if type(value) is not numpy.ndarray or value.flags.writeable:
+        return NotImplemented
+    reduced = value.__reduce_ex__(5)
+    buffer, *others = reduced[1]
+    if type(buffer) is not pickle.PickleBuffer:
+        return reduced
+    # This is the same memory without the flag. Nothing writes to it.
+    interface = {"data": (value.ctypes.data, False), "shape": (value.nbytes,), "typestr": "|u1"}
+    memory = numpy.asarray(SimpleNamespace(__array_interface__=interface, owner=value))
+    return reduced[0], (pickle.PickleBuffer(memory), *others)
+
+
+def _without_other_elements(value: Any) -> Any:
+    """PyTorch would pickle a slice with the whole tensor that it was cut from."""
+    torch: Any = sys.modules["torch"]
+    if type(value) is not torch.Tensor or value.layout != torch.strided:
+        return NotImplemented
+    try:
+        if value.untyped_storage().nbytes() <= 1.1 * value.numel() * value.element_size():
+            return NotImplemented
+    except (AttributeError, RuntimeError):
+        return NotImplemented  # Not all versions and devices expose their storage.
+    trimmed = value.detach().clone().requires_grad_(value.requires_grad)
+    vars(trimmed).update(vars(value))
+    return trimmed.__reduce_ex__(5)
+
+
+_ARRAYS = {"numpy": _as_writable, "torch": _without_other_elements}

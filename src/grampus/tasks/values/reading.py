@@ -22,6 +22,7 @@ from grampus.tasks.value import missing_module
 from grampus.tasks.values.carried_files import DESTINATION, TEMPORARY, Destination
 from grampus.tasks.values.memory import as_file, map_file
 from grampus.tasks.values.pickler import version_of
+from grampus.tasks.values.value_pickler import ValuePickler
 
 
 class ResultReader:
@@ -127,10 +128,10 @@ def visit_objects(
     """Visits all that a pickle of `value` contains, except built-in scalars and containers.
     `write` gets the pieces of that pickle."""
 
-    class Visitor(pickle.Pickler):
+    class Visitor(ValuePickler):
         def reducer_override(self, each: Any) -> Any:
             visit(each)
-            return NotImplemented
+            return super().reducer_override(each)
 
     Visitor(SimpleNamespace(write=write), protocol=5).dump(value)
 
