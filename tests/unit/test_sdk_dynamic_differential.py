@@ -137,6 +137,7 @@ def test_an_exception_travels_without_secrets():
     error = PermissionError(13, f"bad token {secret}")
     error.headers, error.status = {"token": secret}, 403
     copy = restore_exception(describe_exception(error, {"secrets.token": secret}), "load.0")
-    assert (type(copy), copy.errno, copy.status) == (PermissionError, 13, 403)
+    assert isinstance(copy, PermissionError)
+    assert (copy.errno, copy.status) == (13, 403)
     assert "bad token" in str(copy)
     assert secret not in f"{copy} {copy.args} {vars(copy)}"

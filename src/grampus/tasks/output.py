@@ -31,6 +31,9 @@ from grampus.tasks.failure import TaskFailure, as_utf8
 
 #: Size limit of what a shell task writes, in bytes.
 SHELL_LIMIT = 1024 * 1024
+#: Size limit of the exception that a call leaves for its caller, and how that JSON begins. Masking
+#: would drop the middle of a file above 64 MiB.
+EXCEPTION_LIMIT, _EXCEPTION = 60 * 1024 * 1024, b'{"exception": "gA'
 #: Length limit of an error, in characters.
 ERROR_LIMIT = 4_000
 _MAGIC = b"\0grampus "
@@ -105,9 +108,14 @@ def _written_by_task(path: str) -> bytes:
     try:
         with open(path, "rb") as file:
             data = file.read(SHELL_LIMIT + 1)
+            data += file.read(_partial_limit(data) - SHELL_LIMIT)
     except OSError:
         return b""
     return b"\n" + data if data and not data.startswith((_MAGIC, MAPPED)) else b""
+
+
+def _partial_limit(start: bytes) -> int:
+    return EXCEPTION_LIMIT if start.startswith(_EXCEPTION) else SHELL_LIMIT
 
 
 def report_failure(reason: str, shown: str, exception: tuple[str, ...]) -> int:
@@ -214,7 +222,9 @@ def read_partial(file: BinaryIO, may_keep: Callable[[bytes], bool] = bool) -> Ta
     data = file.read(SHELL_LIMIT + 1)
     if data.startswith((_MAGIC, MAPPED)):
         return None
-    if len(data) > SHELL_LIMIT:
+    limit = _partial_limit(data)
+    data += file.read(limit - SHELL_LIMIT)
+    if len(data) > limit:
         data = data.rpartition(b"\n")[0]
     fields = _fields(data)
     if fields is None:

@@ -115,7 +115,7 @@ def main(
 def _pass_exception(spec: Spec, output: str, error: BaseException) -> None:
     if spec.passes_exception and (raised := raised_by_user(error)) is not None:
         with suppress(OSError):  # The caller then gets TaskFailed.
-            write_exception(output, raised)
+            write_exception(output, raised, spec)
 
 
 def receive_secrets(fd: int) -> None:

@@ -250,6 +250,6 @@ class Driver:
         if isinstance(value, dict) and "exception" in value:
             from grampus.tasks.dynamic.exceptions import restore_exception
 
-            return restore_exception(value, outcome.name)
+            return restore_exception(value, outcome.name, self.replay.history.folders.received)
         ending = _ENDINGS.get(outcome.state, "failed")
         return TaskFailed(f"{outcome.name} {ending}: {outcome.reason}".removesuffix(": "))

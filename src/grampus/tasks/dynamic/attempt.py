@@ -12,7 +12,7 @@ from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.workflow import Python
 from grampus.tasks.callables import find
-from grampus.tasks.dynamic.arguments import decode_arguments
+from grampus.tasks.dynamic.arguments import OwnFolders, decode_arguments
 from grampus.tasks.failure import NotYet, TaskFailure
 from grampus.tasks.kinds.python import Hooks, awaited
 from grampus.tasks.secret_values import held
@@ -34,16 +34,17 @@ def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None) -> Any:
     except (NotYet, TaskFailure):
         raise
     except Exception as error:
-        write_exception(output, error)
+        write_exception(output, error, spec)
         raise
 
 
-def write_exception(output: str, error: Exception) -> None:
+def write_exception(output: str, error: Exception, spec: Spec) -> None:
     """Makes an exception the attempt's partial output."""
     from grampus.tasks.dynamic.exceptions import describe_exception
 
+    folders = OwnFolders(spec.bundle or "", spec.scratch)
     with open(output, "w") as file:
-        json.dump(describe_exception(error, held().values), file)
+        json.dump(describe_exception(error, held().values, folders), file)
 
 
 def _load_arguments(spec: Spec) -> tuple[list[Any], dict[str, Any]]:

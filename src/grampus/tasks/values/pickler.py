@@ -110,6 +110,10 @@ class ResultPickler(ValuePickler):
             return _without_other_rows(value)
         if (reduce := _ARRAYS.get(self._libraries[kind])) and not self.is_legacy:
             return reduce(value)
+        if issubclass(kind, BaseException) and not self.is_legacy:
+            from grampus.tasks.values.exception_parts import reduce_exception
+
+            return reduce_exception(value)
         return super().reducer_override(value)
 
     def carries(self, value: Any) -> bool:
