@@ -79,3 +79,4 @@ AIRFLOW_VERSION = 9  # Airflow DAGs, with their variables and connections.
 PACKAGE_VERSION = 10  # The first resolution of `requires` is recorded, and later workers follow it.
 SAMPLES_VERSION = 10  # The cache keeps no result of equal calls that returned different ones.
 BOUND_CALL_VERSION = 10  # A called workflow runs in the version that came with its caller.
+LATER_USES_VERSION = 10  # A dynamic call says which of its arguments are used afterward.

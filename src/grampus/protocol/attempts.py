@@ -113,6 +113,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     pins: PinScope | None = None
     #: The workflow's caller raises the task's exception again, so that becomes its partial output.
     passes_exception: bool = False
+    #: Which of its arguments other code uses afterward (`domain.values.later_use`).
+    later_uses: bytes = b""
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.

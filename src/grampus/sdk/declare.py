@@ -414,6 +414,9 @@ def _add(
         given["description"] = first_line(function)
     node = trace.claim_name(str(name or base or function.__name__), explicit=name is not None)
     arguments = bind_arguments(trace, node, function, args, kwargs)
+    if trace.shared_state is not None:
+        trace.shared_state.on_call(function, given)
+        trace.shared_state.on_constants(function, arguments)
     values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))

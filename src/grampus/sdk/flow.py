@@ -9,6 +9,7 @@ from __future__ import annotations
 import copy
 import functools
 import inspect
+import os
 import traceback
 import typing
 from collections.abc import Callable, Mapping, Sequence
@@ -40,6 +41,7 @@ from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
+from grampus.system.project_root import find_root
 from grampus.tasks.annotations import annotations_of, resolved
 from grampus.tasks.arguments import as_json
 from grampus.tasks.cache.hints import watch_function
@@ -248,8 +250,15 @@ class WorkflowFunction(HasTarget):
 
     def _record_graph(self, trace: Trace, params: list[Param]) -> str | None:
         """Calls the function with placeholders. Returns the task whose output it has returned."""
+        from grampus.sdk.changes.shared_state import SharedState
         from grampus.sdk.tracing.param_refs import param_refs
 
+        def warn(text: str) -> None:
+            trace.add_note(text)
+            trace.run_warnings.append(text)
+
+        folder = Path(os.path.abspath(self.source)).parent
+        trace.shared_state = SharedState(self.__wrapped__, find_root(folder) or folder, warn)
         problems = trace.reader.problems
         returns: str | None = None
         with trace, self._loop.restored(), trace.observer:
@@ -268,6 +277,7 @@ class WorkflowFunction(HasTarget):
                     problems.append(exception_problem(error, self.source.parent))
                     if trace.failed_call is not None:
                         trace.reader.add(trace.failed_call)
+        trace.shared_state.close()
         trace.added.finish()
         return returns
 

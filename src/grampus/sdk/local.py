@@ -27,6 +27,7 @@ from grampus.domain.definition.until import until_time
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.graph import read_by_tasks, references_of
+from grampus.domain.later_uses import find_later_uses
 from grampus.domain.params import resolve_params
 from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
@@ -34,6 +35,7 @@ from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
+from grampus.domain.values.later_use import MAX_CHECKED_CALLS, decode_uses
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
@@ -46,6 +48,7 @@ from grampus.domain.workflow import (
     Workflow,
 )
 from grampus.errors import InvalidInput, UsageError
+from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.context import LOCAL, Context, Secrets, at_tick
 from grampus.sdk.dynamic.local_history import drive_here
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
@@ -64,10 +67,12 @@ from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
-from grampus.system.project_root import format_2_root
+from grampus.system.project_root import find_root, format_2_root
 from grampus.tasks import runner
+from grampus.tasks.changes.checks import Checks
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.failure import NotYet, TaskFailure, class_names, one_line, raised_by_user
+from grampus.tasks.kinds.python import awaited
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.spec import Spec
 from grampus.tasks.value import ExecutedNotebook, notebook_result
@@ -129,6 +134,7 @@ def run_local(
     connections: Connections | None = None,
     outputs: dict[str, Any] | None = None,
     answers: Answers | None = None,
+    later_uses: bytes = b"",
     called: SubRun | None = None,
 ) -> LocalRun:
     """Runs `flow` in this process, and returns the result.
@@ -136,6 +142,7 @@ def run_local(
     `secrets` and `connections`: those that its tasks use, by name.
     `answers`: the answer to each approval, by task: True, False, or the values of its fields.
     `called`: for a sub-workflow, its arguments in place of `params`.
+    `later_uses`: for a sub-workflow, what its caller does with the params afterward.
     `outputs`: gets the outputs of the tasks, also if the run fails.
     `tick`: the planned time of the run, as in `Client.start`, or in ms since 1970; None is now.
         A sub-workflow gets the `Window` of its parent.
@@ -173,6 +180,7 @@ def run_local(
             (secrets or {}, connections or {}), answers or {}, tracking,
             Differences(flow.source, run.warnings),
         )  # fmt: skip
+        worker.later_uses = find_later_uses(workflow, decode_uses(later_uses))
         for text in warnings_for(workflow, (x.removesuffix(PARAM_INPUT) for x in called.inputs)):
             worker.differences.report(text)
         scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
@@ -205,6 +213,8 @@ class _Worker:
     differences: Differences
     #: The latest message of each task that waits for something, by name of the task.
     seen: dict[str, str] = field(default_factory=dict)
+    #: `Spec.later_uses` by the name of the task. In a dynamic run, those of its latest call.
+    later_uses: dict[str, bytes] = field(default_factory=dict)
 
     def run(self, task: Task) -> None:
         """Runs a task, or all elements of one with `map`. Raises the exception of the last attempt
@@ -263,10 +273,12 @@ class _Worker:
             number += 1
 
     def _run_attempt(self, task: Task, name: str, number: int, item: Mapping[str, Any]) -> Any:
+        checks = Checks(self._uses(task, name), partial(self.differences.warn_of_change, task))
         host = CallerHost(
             self._spec(task, name, number),
             folder=self.folder,
-            function=self._function(task, item),
+            function=self._function(task, item, checks),
+            checks=checks,
             inputs={**self._inputs(task), **item},
             secrets=self.secrets.of_task(task),
         )
@@ -277,6 +289,10 @@ class _Worker:
             case StartWorkflow() | Approve() | Sleep() | Wait(file=None):
                 return self._run_as_server(task, name, runner.template_scope(host))
         return self._run_as_worker(task, name, host)
+
+    def _uses(self, task: Task, name: str) -> bytes:
+        element = 0 if task.map is None else int(name.rpartition(".")[2])
+        return self.later_uses.get(task.name, b"") if element < MAX_CHECKED_CALLS else b""
 
     def _spec(self, task: Task, name: str, number: int) -> Spec:
         return Spec(
@@ -302,10 +318,14 @@ class _Worker:
         passed = self.decisions.passed_for(used)
         return {name: outputs[name] for name in used.outputs if name in outputs} | files | passed
 
-    def _function(self, task: Task, item: Mapping[str, Any]) -> Callable[..., Any] | None:
+    def _function(
+        self, task: Task, item: Mapping[str, Any], checks: Checks
+    ) -> Callable[..., Any] | None:
         def call() -> Any:
             args, kwargs = item[ITEM_INPUT]()
-            return self.functions[task.name](*args, **kwargs)
+            return checks.call(
+                self.functions[task.name], args, kwargs, partial(awaited, hooks=None)
+            )
 
         if task.dynamic == "driver":
             return partial(self._drive, task)
@@ -385,7 +405,8 @@ class _Worker:
         # These are added at the end, because each attempt copies all outputs into its scope.
         calls = LocalRun({})
 
-        def run_call(task: Task, name: str, load_arguments: object) -> Any:
+        def run_call(task: Task, name: str, load_arguments: object, later_uses: bytes) -> Any:
+            self.later_uses[task.name] = later_uses
             try:
                 calls.outputs[name] = self._try(task, name, {ITEM_INPUT: load_arguments})
             except Exception as error:
@@ -396,8 +417,14 @@ class _Worker:
 
         passed = self.decisions.passed
         params = self.local.params | {x.removesuffix(PARAM_INPUT): passed[x] for x in passed}
+        checks = DynamicChecks(
+            self.functions[driver.name],
+            find_root(self.folder) or self.folder,
+            self._uses(driver, driver.name),
+            partial(self.differences.warn_of_change, driver),
+        )
         try:
-            return drive_here(self.functions[driver.name], self.workflow, params, run_call)
+            return drive_here(self.functions[driver.name], self.workflow, params, run_call, checks)
         finally:
             self.local.outputs |= calls.outputs
             self.local.states |= calls.states
@@ -442,6 +469,7 @@ class _Worker:
             run = run_local(
                 flow, {}, called=called, tick=window, delays=self.delays, secrets=secrets,
                 connections=connections, outputs=outputs, answers=self.answers,
+                later_uses=self._uses(task, name),
             )  # fmt: skip
         except BaseException:
             if other.returns in outputs:

@@ -14,10 +14,13 @@ from typing import Any
 
 from grampus.domain.templates.template import is_template
 from grampus.domain.workflow import Python, Score, Shell
+from grampus.tasks.cache.hints import WATCHED
+from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.attempt import run_dynamic
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.kinds import python
 from grampus.tasks.rendered_env import showing
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, held
 from grampus.tasks.spec import Spec, load_inputs
 
@@ -34,6 +37,9 @@ class Host:
 
     def __init__(self, spec: Spec, hooks: python.Hooks | None = None) -> None:
         self.spec, self.hooks = spec, hooks
+
+    def checks(self) -> Checks:
+        return Checks(self.spec.later_uses, warn, WATCHED in os.environ)
 
     def secrets(self) -> SecretValues:
         return held()
@@ -71,7 +77,7 @@ class Host:
         return python.load(action.call, self.hooks)
 
     def run_dynamic(self, action: Python) -> Any:
-        return run_dynamic(self.spec, action, self.hooks)
+        return run_dynamic(self.spec, action, self.hooks, self.checks())
 
     def run_score(self, action: Score, scope: Mapping[str, Any]) -> Any:
         from grampus.tasks.kinds import score

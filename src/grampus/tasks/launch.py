@@ -83,6 +83,8 @@ class InvocationFields(Protocol):
     @property
     def files_are_read(self) -> bool: ...
     @property
+    def later_uses(self) -> bytes: ...
+    @property
     def inputs(self) -> dict[str, Value]: ...
     @property
     def refusal(self) -> str: ...
@@ -414,6 +416,7 @@ def _with_runner(
         outlined=invocation.outlined,
         passes_exception=invocation.passes_exception,
         files_are_read=invocation.files_are_read,
+        later_uses=invocation.later_uses,
         scratch=scratch,
         blobs=os.path.dirname(os.path.dirname(blob_path("0" * 64))) if has_pickles else "",
         # A shared process has the folder of its first attempt, and gets that from its shim.

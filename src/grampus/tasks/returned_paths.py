@@ -10,7 +10,6 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
-import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path, PurePath
@@ -18,12 +17,10 @@ from pathlib import Path, PurePath
 from grampus.domain.tracking.metric_lines import RETURNED_FIELD
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.secret_values import held
-from grampus.tasks.values.carried_files import UNPACKED
+from grampus.tasks.values.carried_files import UNPACKED, original_name
 
 _MAX_PATHS = 100
 _LIST_SUFFIX = ".names"
-#: What comes before the name that a received file had in the task that wrote it.
-_INPUT_FOLDER = re.compile(r".*/input\.\d+/own/")
 
 
 def record_returned_paths(
@@ -60,7 +57,7 @@ def check_input_folders(result: object, scratch: str, carried: set[str]) -> None
     if lost := [path for path in new if path not in carried]:
         warn(f"{_describe_lost(_name(lost))}, or return their Path")
     below = (text for text in _texts_in(result) if text.startswith(f"{scratch}/"))
-    if dangling := [text for text in below if _INPUT_FOLDER.match(text)]:
+    if dangling := [text for text in below if original_name(text)]:
         warn(
             f"it returned the path of {_name(dangling)} as a string, but other tasks can't see its"
             " copy of that input. Return a Path, which brings its content"
@@ -103,7 +100,7 @@ def _name(paths: list[str], mask: Callable[[str], str] | None = None) -> str:
     from grampus.tasks.masking.masks import Masks
     from grampus.tasks.tracking.file_archive import name_files
 
-    names = sorted({_INPUT_FOLDER.sub("", path) for path in paths})
+    names = sorted({original_name(path) or path for path in paths})
     return name_files(names, mask or (Masks(held().values).mask_text if held().values else str))
 
 

@@ -23,6 +23,7 @@ from grampus.domain.templates.references import STRICT, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, is_template, may_contain
 from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, Wait
 from grampus.tasks.cache.hints import WATCHED, watch_imports
+from grampus.tasks.changes.objects import SCALARS
 from grampus.tasks.default_logging import DEFAULT_LOGGING
 from grampus.tasks.dynamic.attempt import write_exception
 from grampus.tasks.failure import (
@@ -201,7 +202,8 @@ def execute(host: Host, arguments: Mapping[str, Any] | None = None) -> Any:
     if arguments is not None:
         assert isinstance(spec.task.action, Python)
         host.import_module(spec.task.action)
-        return python.call(host.function(spec.task.action), arguments, host.hooks)
+        checks = None if SCALARS.issuperset(map(type, arguments.values())) else host.checks()
+        return python.call(host.function(spec.task.action), arguments, host.hooks, checks)
     is_reported = isinstance(spec.task.action, Notebook) and spec.task.action.report
     start = os.getcwd() if is_reported else ""  # The worker collects files from here.
     outputs = cache(partial(_load_outputs, host))
@@ -220,8 +222,9 @@ def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
         case Python() as action if spec.task.dynamic:
             return host.run_dynamic(action)
         case Python() as action:
-            arguments = python.arguments_of(action, scope)
-            return python.call(host.function(action), arguments, host.hooks)
+            with (checks := host.checks()).joins():
+                arguments = python.arguments_of(action, scope)
+            return python.call(host.function(action), arguments, host.hooks, checks)
         case Http() as action:
             from grampus.tasks.kinds import http
 

@@ -23,6 +23,7 @@ from grampus.domain.templates.template import tick_scope
 from grampus.domain.workflow import Shell, Sql, Task
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.value import decode
+from grampus.tasks.values.equal_paths import equal_paths
 from grampus.tasks.values.reading import ResultReader
 
 
@@ -64,6 +65,7 @@ class Spec(Struct, frozen=True, kw_only=True):
     #: See `protocol.Invocation`.
     outlined: bool = False
     files_are_read: bool = False
+    later_uses: bytes = b""
     passes_exception: bool = False
     #: A folder for the files of its inputs, which the worker deletes. It may not exist yet.
     scratch: str = ""
@@ -78,10 +80,10 @@ decode_spec = msgspec.json.Decoder(Spec).decode
 def load_inputs(spec: Spec) -> dict[str, Any]:
     """Returns the outputs of upstream tasks, by name of the task. It unpickles: call it only in the
     process of the task, when the modules of its bundle can be imported."""
-    values, reader = {}, ResultReader(spec.scratch, spec.blobs)
+    pickles = [name for name, item in spec.inputs.items() if item.encoding == "pickle"]
+    values = _load_pickles(spec, pickles) if pickles else {}
     for name, item in spec.inputs.items():
         if item.encoding == "pickle":
-            values[name] = reader.read_input(item.data, item.path)
             continue
         data = item.data if item.path is None else Path(item.path).read_bytes()
         assert data is not None
@@ -90,6 +92,17 @@ def load_inputs(spec: Spec) -> dict[str, Any]:
             values[name] = decode_marked(data)
         else:
             values[name] = decode(item.encoding, data)
+    return values
+
+
+def _load_pickles(spec: Spec, names: list[str]) -> dict[str, Any]:
+    """Goes in program order, so that a file is unpacked before the results that pass it on."""
+    values, reader = {}, ResultReader(spec.scratch, spec.blobs)
+    order = {name: at for at, name in enumerate((*spec.task.after, ITEM_INPUT))}
+    with equal_paths() as known:
+        for name in sorted(names, key=lambda name: order.get(name, -1)):
+            known.is_item = name == ITEM_INPUT
+            values[name] = reader.read_input(spec.inputs[name].data, spec.inputs[name].path)
     return values
 
 

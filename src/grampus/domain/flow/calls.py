@@ -12,6 +12,7 @@ from msgspec import Meta, Struct
 
 from grampus.domain.run import Encoding, TaskState, Value
 from grampus.domain.scalars.integers import Count
+from grampus.domain.values.later_use import MAX_ENCODED_BYTES
 
 #: The index of the task that runs the workflow function.
 DRIVER = 0
@@ -68,6 +69,8 @@ class NewCall(Struct, frozen=True, array_like=True):
     inputs: Annotated[tuple[Count, ...], Meta(max_length=MAX_INPUTS)] = ()
     #: The duration of a timer, in ms.
     delay: Annotated[int, Meta(ge=0, le=MAX_DELAY_MS)] = 0
+    #: Which arguments the function uses afterward. Servers before apply version 10 ignore it.
+    later_uses: Annotated[bytes, Meta(max_length=MAX_ENCODED_BYTES)] = b""
 
 
 class Changes(Struct, frozen=True, array_like=True):

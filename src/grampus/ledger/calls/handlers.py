@@ -10,7 +10,7 @@ import msgspec
 from grampus.domain.flow.calls import DRIVER, MAX_CALLS, MAX_OPEN_CALLS, NOW, TIMER, NewCall
 from grampus.domain.flow.elements import MAX_ELEMENTS, element_index
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
-from grampus.ledger.apply_versions import DYNAMIC_VERSION
+from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION
 from grampus.ledger.calls.commands import AddCalls
 from grampus.ledger.calls.queries import is_live_driver
 from grampus.ledger.runs.apply.calls.open_maps import HistoryRow, OpenMaps, mark_cut, read_history
@@ -87,6 +87,9 @@ def _insert(
             msgspec.json.encode(new.inputs), new.encoding, new.blob, new.size, new.data,
         ),
     )  # fmt: skip
+    if new.later_uses and tx.version >= LATER_USES_VERSION:
+        sql = "UPDATE call SET later_uses = ? WHERE run = ? AND number = ?"
+        tx.db.execute(sql, (new.later_uses, command.run, number))
     if new.blob is not None:
         add_blob_refs(tx, command.run, "calls", [new.blob])
 

@@ -17,7 +17,7 @@ from grampus.domain.flow.calls import (
 )
 from grampus.domain.flow.elements import element_name, partial_index
 from grampus.domain.run import Encoding, TaskState, Value
-from grampus.ledger.apply_versions import DYNAMIC_VERSION
+from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -136,6 +136,13 @@ def read_arguments(queries: RunQueries, run: str, element: int) -> CallArguments
     encoding, data, blob, size, inputs = row
     values = [read_call_value(queries, run, number) for number in msgspec.json.decode(inputs)]
     return CallArguments(encoding, data, blob, size, values)
+
+
+def read_later_uses(queries: RunQueries, run: str, element: int) -> bytes:
+    if not queries.has_version(LATER_USES_VERSION):
+        return b""
+    sql = "SELECT later_uses FROM call WHERE run = ? AND idx = ?"
+    return queries.database.value(sql, (run, element)) or b""
 
 
 def list_calls(

@@ -60,6 +60,7 @@ from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
+from grampus.scheduler.workers.later_uses import LaterUses
 from grampus.scheduler.workers.package_pins import read_scope
 
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
@@ -148,6 +149,7 @@ class AssignmentBuilder:
         self._runs: OrderedDict[str, RunContext] = OrderedDict()
         self._specs: OrderedDict[tuple[str, int, int], tuple[bytes, UsedTasks]]
         self._specs = OrderedDict()
+        self._later_uses = LaterUses(queries)
         self._outlined: dict[tuple[str, int], frozenset[str]] = {}
         self._read: dict[tuple[str, int], tuple[frozenset[str], frozenset[str]]] = {}
         #: Values that were read since the last change of the vault, by workflow and names.
@@ -222,6 +224,9 @@ class AssignmentBuilder:
                 self._has_users = has_users(self._queries)
             api = self._contexts.make_access(order.run, order.token, self._has_users)
         read_results, read_files = self._readers(run)
+        later_uses = b""
+        if isinstance(task.action, Python) and (task.action.args or task.dynamic):
+            later_uses = self._later_uses.find(order.run, run.version, run.graph, order.index)
         assign = Assign(
             order.session,
             order.n,
@@ -245,6 +250,7 @@ class AssignmentBuilder:
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
                 holds_leftovers=run.is_trial,
+                later_uses=later_uses,
                 passes_exception=run.is_called and run.graph.passes_exception(order.index),
             ),
         )  # fmt: skip

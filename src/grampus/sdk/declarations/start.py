@@ -96,7 +96,11 @@ def call_workflow(
     if "description" not in given and (text := first_line(function)):
         given["description"] = text
     params, is_cleanup = {}, given.get("cleanup") is not None
-    for name, value in bind_arguments(trace, node, function, args, kwargs).items():
+    arguments = bind_arguments(trace, node, function, args, kwargs)
+    if trace.shared_state is not None:
+        trace.shared_state.on_call(function, given)
+        trace.shared_state.on_constants(function, arguments)
+    for name, value in arguments.items():
         field = f"tasks.{node}.workflow.params.{name}"
         params[name] = encode_argument(trace, flow, name, value, field, is_cleanup=is_cleanup)
         if isinstance(value, Item) and not is_cleanup:

@@ -6,7 +6,7 @@ import inspect
 import json
 import os
 import threading
-from collections.abc import Callable, Generator, Iterable, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import count
 from typing import Any, NoReturn
@@ -23,6 +23,7 @@ from grampus.domain.flow.elements import MAX_PLACES, MAX_STARTED
 from grampus.domain.flow.workflow_calls import PASSED
 from grampus.domain.scalars.duration import format_duration
 from grampus.domain.validation.dynamic import INSTEAD
+from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.dynamic.current import Given, Target
 from grampus.sdk.dynamic.driver import Driver, Pending
 from grampus.sdk.dynamic.futures import Future
@@ -34,10 +35,18 @@ from grampus.sdk.tracing.lists import strictly
 from grampus.tasks.dynamic.arguments import Arguments, encode_arguments
 
 
+def _items_after(items: Iterable[Any], position: int) -> Sequence[Any]:
+    """Returns the next item, if there is one. None stands in for that of an iterator."""
+    return items[position + 1 : position + 2] if isinstance(items, list | tuple | range) else [None]
+
+
 class Caller:
-    def __init__(self, driver: Driver, names: Mapping[str, str]) -> None:
+    def __init__(
+        self, driver: Driver, names: Mapping[str, str], checks: DynamicChecks | None = None
+    ) -> None:
         """`names` maps the keys of the targets to the names of their tasks."""
         self._driver, self._names = driver, names
+        self._checks = checks
         self._submitted = count()
         self._thread = os.getpid(), threading.get_ident()
 
@@ -49,17 +58,19 @@ class Caller:
     def call(self, target: Target, given: Given) -> Any:
         """Returns the result, or a coroutine for it if the target is `async`."""
         line = calling_line()
+        uses = self._check(target, given, line)
 
         async def awaited() -> Any:
-            return await Future(self, self._add(target, given, line))
+            return await Future(self, self._add(target, given, line, uses))
 
         if inspect.iscoroutinefunction(target.function):
             awaited.__qualname__ = target.function.__qualname__
             return awaited()
-        return self.result_of(self._add(target, given, line))
+        return self.result_of(self._add(target, given, line, uses))
 
     def submit(self, target: Target, given: Given) -> Future[Any]:
-        call = self._add(target, given, calling_line())
+        line = calling_line()
+        call = self._add(target, given, line, self._check(target, given, line))
         self._driver.replay.flush()
         return Future(self, call, next(self._submitted))
 
@@ -75,12 +86,15 @@ class Caller:
             if call.has_failed:
                 failed.append(call)
 
-        for item in strictly(items.result() if isinstance(items, Future) else items):
+        items = items.result() if isinstance(items, Future) else items
+        for item in strictly(items):
             while len(running) >= limit:
                 self._driver.advance()
             if failed:
                 break
-            calls.append(call := self._add(target, call_with(item), line))
+            given, next_items = call_with(item), _items_after(items, len(calls))
+            uses = self._check(target, given, line, next_items and call_with(next_items))
+            calls.append(call := self._add(target, given, line, uses))
             running.add(call)
             if call.outcome is None:
                 call.callbacks.append(on_end)
@@ -91,7 +105,10 @@ class Caller:
         self._driver.replay.flush()
         for call in failed:  # A retry repeats them all.
             call.is_handled, call.position = True, min(call.position, failed[0].position)
-        return [self.result_of(call) for call in calls]
+        results = [self.result_of(call) for call in calls]
+        if self._checks is not None:
+            self._checks.on_mapped(results)
+        return results
 
     def check_options(self, name: str, options: Iterable[str]) -> None:
         """Refuses options that the function sets, because they were fixed when it was published."""
@@ -139,7 +156,14 @@ class Caller:
             self.refuse(f"`max_parallel` takes a number from 1 to {most:,}, not {limit!r}")
         return limit
 
-    def _add(self, target: Target, given: Given, line: str) -> Pending:
+    def _check(self, target: Target, given: Given, line: str, next_given: object = None) -> bytes:
+        """Checks a call for lost changes, and returns its `later_uses`."""
+        if self._checks is None:
+            return b""
+        self._checks.on_call(target.function, target.options)
+        return self._checks.later_uses(target.function, given, line, next_given)
+
+    def _add(self, target: Target, given: Given, line: str, uses: bytes = b"") -> Pending:
         self._check_thread()
         # A script that has published its own workflow is imported as a module here.
         name = self._names.get(key_of(target)) or self._names.get(key_of(target, "__main__"))
@@ -152,7 +176,9 @@ class Caller:
         arguments = (
             self._params(target, given, line) if target.workflow else self._encode(name, given)
         )
-        call = Pending(name, line, preview_of(given), arguments, self._limit(target))
+        call = Pending(
+            name, line, preview_of(given), arguments, self._limit(target), later_uses=uses
+        )
         return self._driver.add(call)
 
     def _encode(self, name: str, given: Given) -> Arguments:

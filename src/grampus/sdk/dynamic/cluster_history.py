@@ -25,12 +25,14 @@ from grampus.errors import (
 )
 from grampus.http_client.attempt_client import AttemptClient, attempt_addresses, is_outage
 from grampus.ids import content_hash
+from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
 from grampus.tasks.dynamic.arguments import OwnFolders
 from grampus.tasks.output import report_failure
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.spec import Input, Spec, load_inputs
+from grampus.tasks.values.equal_paths import equal_paths
 
 T = TypeVar("T")
 
@@ -39,6 +41,7 @@ _MANY_BYTES = 100_000_000
 _BINARY = {"Content-Type": "application/octet-stream"}
 
 
+@equal_paths()
 def drive(function: Callable[..., Any], spec: Spec) -> Any:
     """Runs the attempt of a driver, and returns the function's result."""
     assert isinstance(spec.task.action, Python)
@@ -49,7 +52,10 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
         )
     passed = load_inputs(replace(spec, scratch=os.path.join(spec.scratch, "arguments")))
     params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
-    return execute(function, params, spec.task.action.args["tasks"], ClusterHistory(spec), warn)
+    checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn)
+    return execute(
+        function, params, spec.task.action.args["tasks"], ClusterHistory(spec), warn, checks
+    )
 
 
 class ClusterHistory:

@@ -47,6 +47,7 @@ class Pending:
     #: It waits while this many calls of its task are open.
     limit: int = MAX_OPEN_CALLS
     delay: int = 0
+    later_uses: bytes = b""
     number: int | None = None
     outcome: CallOutcome | None = None
     #: Where a retry resumes if this call's failure ends the function.
@@ -135,7 +136,7 @@ class Driver:
                 task, digest.hexdigest()[:32], self.replay.received, call.line, call.preview
             )
             call.number = self.replay.add(
-                NewCall(made, encoding, data, None, 0, inputs, call.delay)
+                NewCall(made, encoding, data, None, 0, inputs, call.delay, call.later_uses)
             )
             call.arguments = Arguments()
             self._numbered[call.number] = call

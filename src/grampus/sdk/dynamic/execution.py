@@ -7,9 +7,10 @@ import inspect
 import logging
 import os
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import redirect_stderr, redirect_stdout, suppress
+from contextlib import nullcontext, redirect_stderr, redirect_stdout, suppress
 from typing import Any
 
+from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.dynamic.caller import Caller
 from grampus.sdk.dynamic.current import calling_through
 from grampus.sdk.dynamic.driver import Driver
@@ -25,11 +26,12 @@ def execute(
     names: Mapping[str, str],
     history: History,
     warn: Callable[[str], object],
+    checks: DynamicChecks | None = None,
 ) -> Any:
     """Returns what the function returns, or raises what it raises, or Halt. `names` are those of
     `Caller`. A trial that succeeds is replayed, and `warn` is told if that goes wrong."""
     replay = Replay(history)
-    result = _run(function, params, names, replay)
+    result = _run(function, params, names, replay, checks)
     if replay.kept is not None:
         logging_level = logging.root.manager.disable
         logging.disable()
@@ -54,12 +56,14 @@ def _run(
     params: Mapping[str, Any],
     names: Mapping[str, str],
     replay: Replay,
+    checks: DynamicChecks | None = None,
 ) -> Any:
     driver = Driver(replay)
-    caller = Caller(driver, names)
+    caller = Caller(driver, names, checks)
     try:
-        with calling_through(caller):
-            result = function(**to_arguments(function, copy.deepcopy(params)))
+        arguments = to_arguments(function, copy.deepcopy(params))
+        with calling_through(caller), checks.watching(arguments) if checks else nullcontext():
+            result = function(**arguments)
             if inspect.iscoroutine(result):
                 from grampus.sdk.dynamic.event_loop import run_coroutine
 

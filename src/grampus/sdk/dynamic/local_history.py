@@ -26,6 +26,7 @@ from grampus.domain.run import TaskState, Value
 from grampus.domain.workflow import Python, Task, Workflow
 from grampus.errors import UsageError
 from grampus.ids import content_hash
+from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.dynamic.current import Given, calling_through
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.replay import Halt
@@ -35,18 +36,23 @@ from grampus.tasks.failure import NotYet, TaskFailure, one_line
 from grampus.tasks.value import decode, encode
 
 #: Runs a call under its name, with its retries. Each attempt loads its own copy of the arguments.
-RunCall = Callable[[Task, str, Callable[[], Given]], Any]
+#: The last argument is `NewCall.later_uses`.
+RunCall = Callable[[Task, str, Callable[[], Given], bytes], Any]
 
 
 def drive_here(
-    function: Callable[..., Any], workflow: Workflow, params: Mapping[str, Any], run_call: RunCall
+    function: Callable[..., Any],
+    workflow: Workflow,
+    params: Mapping[str, Any],
+    run_call: RunCall,
+    checks: DynamicChecks | None = None,
 ) -> Any:
     """Returns the function's result. Raises UsageError where a cluster would stop the function."""
     action, history = workflow.tasks[0].action, LocalHistory(workflow, run_call)
     assert isinstance(action, Python)
     try:
         with _outside_event_loop():
-            return execute(function, params, action.args["tasks"], history, warnings.warn)
+            return execute(function, params, action.args["tasks"], history, warnings.warn, checks)
     except Halt as halt:
         raise UsageError(str(halt)) from None
 
@@ -100,7 +106,9 @@ class LocalHistory:
         state, reason = TaskState.SUCCEEDED, ""
         try:
             with calling_through(None), _outside_event_loop():
-                encoding, data = encode(self._run_call(task, name, partial(self._given, task, new)))
+                encoding, data = encode(
+                    self._run_call(task, name, partial(self._given, task, new), new.later_uses)
+                )
         except (TaskFailure, NotYet) as error:
             return CallOutcome(number, TaskState.FAILED, 0, name, str(error))
         except Exception as error:

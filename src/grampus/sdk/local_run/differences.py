@@ -37,6 +37,9 @@ class Differences:
         self._kinds.add((task.name, kind))
         self.report(f"{task.name}: {text}")
 
+    def warn_of_change(self, task: Task, text: str) -> None:
+        self.warn(task, text.partition(" (the file ")[0], text)
+
     def report(self, text: str) -> None:
         """Warns about the whole run."""
         self._found.append(text)

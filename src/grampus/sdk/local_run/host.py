@@ -21,6 +21,7 @@ from grampus.ids import run_id
 from grampus.sdk.local_run.command import run_command
 from grampus.system.portable import IS_LINUX
 from grampus.system.project_root import base_of
+from grampus.tasks.changes.checks import Checks
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.host import Host
 from grampus.tasks.kinds.python import awaited
@@ -57,17 +58,21 @@ class CallerHost(Host):
         function: Callable[..., Any] | None,
         inputs: dict[str, Any],
         secrets: SecretValues,
+        checks: Checks,
     ) -> None:
         """`folder` has the workflow's files. In a dynamic run, `function` takes no arguments."""
         super().__init__(spec)
         self._folder, self._function = folder, function
-        self._inputs, self._secrets = inputs, secrets
+        self._inputs, self._secrets, self._checks = inputs, secrets, checks
         #: The variables that Grampus has set for the attempt. They win over `env`.
         self.reserved: Mapping[str, str] = {}
         #: The variables of `env` that have another value in the caller.
         self.changed_variables: list[str] = []
         #: The task's `cwd`. The caller's working directory never changes.
         self.cwd = os.path.expanduser(spec.task.cwd) if spec.task.cwd else ""
+
+    def checks(self) -> Checks:
+        return self._checks
 
     def secrets(self) -> SecretValues:
         return self._secrets

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from pathlib import Path
 from types import ModuleType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
@@ -46,6 +46,9 @@ from grampus.sdk.tracing.refs import (
 from grampus.sdk.tracing.strictness import strictness_for
 from grampus.system.text_files import display_path as display_path  # Others import it from here.
 from grampus.tasks.arguments import as_json
+
+if TYPE_CHECKING:
+    from grampus.sdk.changes.shared_state import SharedState
 
 #: Maximum number of times that the function may use unknown values wrongly, or branch on them. A
 #: loop whose condition is unknown might never end otherwise.
@@ -128,6 +131,7 @@ class Trace:
         self.updated_roots: set[str] = set()
         #: Known differences from plain Python, which every run of the workflow shows.
         self.run_warnings: list[str] = []
+        self.shared_state: SharedState | None = None
         #: Where the user has called the library that is running with a placeholder.
         self.library_call: Place | None = None
         #: The latest call of a library that raised an exception when it got a placeholder.

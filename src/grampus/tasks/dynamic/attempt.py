@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -12,14 +13,16 @@ from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import ITEM_INPUT
 from grampus.domain.workflow import Python
 from grampus.tasks.callables import find
+from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import OwnFolders, decode_arguments
 from grampus.tasks.failure import NotYet, TaskFailure
 from grampus.tasks.kinds.python import Hooks, awaited
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec, load_inputs
+from grampus.tasks.values.equal_paths import equal_paths
 
 
-def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None) -> Any:
+def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None, checks: Checks) -> Any:
     """Returns the result. An exception of the function also becomes the partial output, which the
     caller's driver raises again."""
     function, output = find(action.call), os.environ["GRAMPUS_OUTPUT"]
@@ -30,7 +33,9 @@ def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None) -> Any:
     else:
         args, kwargs = _load_arguments(spec)
     try:
-        return awaited(function(*args, **kwargs), hooks)
+        if spec.task.dynamic == "driver":  # It runs its own checks.
+            return function(*args)
+        return checks.call(function, args, kwargs, partial(awaited, hooks=hooks))
     except (NotYet, TaskFailure):
         raise
     except Exception as error:
@@ -47,6 +52,7 @@ def write_exception(output: str, error: Exception, spec: Spec) -> None:
         json.dump(describe_exception(error, held().values, folders), file)
 
 
+@equal_paths()
 def _load_arguments(spec: Spec) -> tuple[list[Any], dict[str, Any]]:
     others = dict(spec.inputs)
     own = replace(spec, inputs={ITEM_INPUT: others.pop(ITEM_INPUT)})

@@ -7,12 +7,14 @@ import sys
 import types
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any, Protocol
 
 from grampus.domain.templates.template import OBJECTS, evaluate
 from grampus.domain.workflow import Python
 from grampus.tasks.arguments import as_declared
 from grampus.tasks.callables import find as find
+from grampus.tasks.changes.checks import Checks
 
 
 class Hooks(Protocol):
@@ -48,9 +50,17 @@ def load(name: str, hooks: Hooks | None) -> Callable[..., Any]:
     return function
 
 
-def call(function: Callable[..., Any], arguments: Mapping[str, Any], hooks: Hooks | None) -> Any:
+def call(
+    function: Callable[..., Any],
+    arguments: Mapping[str, Any],
+    hooks: Hooks | None,
+    checks: Checks | None = None,
+) -> Any:
     """Calls a task's function with arguments of the declared types, and awaits a coroutine."""
-    return awaited(function(**as_declared(function, arguments)), hooks)
+    arguments = as_declared(function, arguments)
+    if checks is None:
+        return awaited(function(**arguments), hooks)
+    return checks.call(function, (), arguments, partial(awaited, hooks=hooks))
 
 
 def awaited(result: Any, hooks: Hooks | None) -> Any:

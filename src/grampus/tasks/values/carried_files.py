@@ -10,6 +10,7 @@ import atexit
 import json
 import os
 import pickle
+import re
 import stat
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping
@@ -21,6 +22,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from grampus.domain.run import MAX_KEPT_FILES, OUTPUT_NOT_KEPT
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.values.equal_paths import KNOWN_PATHS
 from grampus.tasks.values.room import wait_for_room
 
 if TYPE_CHECKING:
@@ -31,6 +33,19 @@ OWN, RECEIVED = "own", "received"
 _PIECE_BYTES = 1024 * 1024
 #: The names of the files that this task has received, by the folder of their archive.
 UNPACKED: dict[str, set[str]] = {}
+#: What comes before the name that a received file had in the task that wrote it.
+_INPUT_FOLDER = re.compile(rf".*/input\.\d+/{OWN}(?:/|$)")
+
+
+def original_name(path: str) -> str:
+    """Returns the name that a received file had where it was written, and "" for other paths."""
+    match = _INPUT_FOLDER.match(path.replace(os.sep, "/")) if "input." in path else None
+    return path[match.end() :] or "." if match else ""
+
+
+def has_unpacked() -> bool:
+    """Returns False if this process has no received files."""
+    return bool(UNPACKED or _temporary_folder.cache_info().currsize)
 
 
 class CarriedFiles:
@@ -190,10 +205,43 @@ class Archive:
         self.folder = DESTINATION.get(TEMPORARY).new_folder()
         self._now_ns = self.folder.stat().st_mtime_ns
 
+    def _number(self, name: str) -> int:
+        return bisect_left(self._members, [name])
+
+    def outermost(self, name: str) -> str:
+        """Returns the topmost folder around a member that travels too, or the member itself."""
+        while self._members[self._number(parent := name.rpartition("/")[0])][0] == parent:
+            name = parent
+        return name
+
+    def equals(self, name: str, path: Path) -> bool:
+        """Returns True if `path` has the content of a member, and of companions such as the
+        `a.idx` beside `a.bin`."""
+        parent = name[: -len(path.name)]
+        stem = parent + path.name.partition(".")[0]
+        below = range(self._number(name + "/"), self._number(name + "0"))
+        companions = range(self._number(stem + "."), self._number(stem + "/"))[:10]
+        try:
+            return sum(1 for _ in walk(str(path))) == 1 + len(below) and all(
+                self._has_content(number, path.parent / self._members[number][0][len(parent) :])
+                for number in {self._number(name), *below, *companions}
+            )
+        except OSError:
+            return False
+
+    def _has_content(self, number: int, path: Path) -> bool:
+        _, size, mode, _ = self._members[number]
+        if stat.S_ISDIR(mode):
+            return path.is_dir()
+        data = self._data[self._starts[number] :][:size]
+        with path.open("rb") as file:
+            pieces = (bytes(data[at : at + _PIECE_BYTES]) for at in range(0, size, _PIECE_BYTES))
+            return all(file.read(_PIECE_BYTES) == piece for piece in pieces) and not file.read(1)
+
     def unpack(self, name: str) -> None:
         """Writes a file, or a folder with its content."""
         # "0" is the character after the slash.
-        own, first, end = (bisect_left(self._members, [name + tail]) for tail in ("", "/", "0"))
+        own, first, end = (self._number(name + tail) for tail in ("", "/", "0"))
         unpacked = UNPACKED.get(str(self.folder), set())
         for number in (own, *range(first, end)):
             member, size, mode, _ = self._members[number]
@@ -218,4 +266,4 @@ def restore_path(archive: Archive, name: str) -> Path:
         archive.unpack(name)
     else:
         postponed[path] = archive, name
-    return path
+    return known.path_for(archive, name) if (known := KNOWN_PATHS.get()) else path

@@ -27,6 +27,7 @@ from grampus.worker.cache.records import (
 from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables, words_in
 
 _READERS = "the use of its result by other tasks"
+_LATER_USES = "the later use of an argument that it changes"
 _ADVICE = 'To allow that, set an age limit such as cache="6h"'
 
 
@@ -92,6 +93,7 @@ def _facts(invocation: Invocation) -> dict[str, object]:
         **identity_variables(invocation),
         "GRAMPUS_SPEC": invocation.fencing_token,
         "GRAMPUS_GPUS": invocation.gpus,
+        _LATER_USES: invocation.later_uses,
         _READERS: (invocation.result_is_read, invocation.files_are_read),
     }
 
@@ -120,6 +122,8 @@ def make_record(
     record.unseen = "the network" if observed.uses_network else "the clock" if clock else ""
     used = {f"context().{name}" for name in observed.hints.get("context", ())}
     used.update(*(content.variables for content in code.values()))
+    if "changed" in observed.hints:
+        used.add(_LATER_USES)
     if has_warnings:
         used.add(_READERS)  # Some warnings are failures once another task needs the result.
     # Code may complete a name such as GRAMPUS_TICK_ at run time.

@@ -1,0 +1,53 @@
+"""Tells a task which of its arguments other code uses afterward, so that it checks only those."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+from msgspec import Struct
+
+#: Keys, positions and attribute names that lead into a value.
+Steps = tuple[str | int, ...]
+#: The steps to every element of a collection, and to its length.
+EACH, LENGTH = "[*]", "[len]"
+#: How many elements of a `map`, or calls from one line, are checked.
+MAX_CHECKED_CALLS = 100
+MAX_ENCODED_BYTES = 2_000
+OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"
+
+
+class LaterUse(Struct, frozen=True, array_like=True):
+    #: The name of an argument, followed by the steps to the shared object.
+    path: Steps
+    #: The steps from that object to what is used.
+    part: Steps
+    #: Who uses it, as the subject of a sentence.
+    user: str
+    #: False if the use may be correct, provided that the task returns the changed object.
+    is_certain: bool = True
+
+
+def encode_uses(uses: Iterable[LaterUse]) -> bytes:
+    """Drops the uses that exceed the size limit. Returns no bytes for none."""
+    kept, size = list[bytes](), 1
+    for data in map(msgspec.json.encode, dict.fromkeys(uses)):
+        if size + len(data) < MAX_ENCODED_BYTES:
+            kept.append(data)
+            size += len(data) + 1
+    return b"[%b]" % b",".join(kept) if kept else b""
+
+
+_DECODER = msgspec.json.Decoder(list[LaterUse])
+
+
+def decode_uses(data: bytes) -> list[LaterUse]:
+    try:
+        return _DECODER.decode(data) if data else []
+    except ValueError:
+        return []  # Servers store what a driver sends without reading it.
+
+
+def overlap(first: Steps, second: Steps) -> bool:
+    """Returns True if one of two paths leads through the other."""
+    return first[: len(second)] == second[: len(first)]

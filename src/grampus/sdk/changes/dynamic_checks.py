@@ -1,0 +1,74 @@
+"""Looks for lost changes while the function of a dynamic workflow runs."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from pathlib import Path
+from typing import Any
+
+from grampus.domain.values.later_use import (
+    CALLER,
+    MAX_CHECKED_CALLS,
+    OTHER_ELEMENT,
+    LaterUse,
+    decode_uses,
+    encode_uses,
+)
+from grampus.sdk.changes.live_arguments import Held, held_by_frames, uses_of
+from grampus.sdk.changes.shared_state import SharedState
+from grampus.tasks.changes.arguments import by_name, watch
+from grampus.tasks.changes.checks import OncePerTopic
+from grampus.tasks.changes.objects import SCALARS
+from grampus.tasks.changes.paths import check_folders, checking_joins
+
+
+class DynamicChecks:
+    def __init__(
+        self, function: object, root: Path, by_caller: bytes, warn: Callable[[str], object]
+    ) -> None:
+        """`root` has the workflow's files. `by_caller` are the later uses of its params."""
+        self._state = SharedState(function, root, warn)
+        self._by_caller, self._warn_once = decode_uses(by_caller), OncePerTopic(warn)
+        self._held: list[Held] = []
+        self._calls = Counter[object]()
+
+    @contextmanager
+    def watching(self, params: Mapping[str, Any]) -> Iterator[None]:
+        """Checks the block that calls the function."""
+        uses = [LaterUse(use.path, use.part, CALLER) for use in self._by_caller if use.is_certain]
+        self._held = [Held(params, u.path + u.part, CALLER, u.is_certain) for u in self._by_caller]
+        watched = watch(uses, params)
+        try:
+            with checking_joins(self._warn_once, with_os_path=False):
+                yield
+        finally:
+            self._state.close()
+        for each in watched:
+            if text := each.describe_change(None):
+                self._warn_once(text, each.use.path[:1])
+
+    def on_call(self, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
+        self._state.on_call(function, options)
+
+    def on_mapped(self, results: Sequence[object]) -> None:
+        check_folders(results[:MAX_CHECKED_CALLS], self._warn_once)
+
+    def later_uses(
+        self,
+        function: Callable[..., Any],
+        given: tuple[Sequence[Any], Mapping[str, Any]],
+        line: str,
+        next_given: object = None,
+    ) -> bytes:
+        """Returns `NewCall.later_uses`. In a `map`, the next element gets `next_given`."""
+        args, kwargs = given
+        if SCALARS.issuperset(map(type, (*args, *kwargs.values()))):
+            return b""
+        self._calls[function, line] += 1
+        if self._calls[function, line] > MAX_CHECKED_CALLS:
+            return b""
+        held = chain([Held(next_given, (), OTHER_ELEMENT)], held_by_frames(), self._held)
+        return encode_uses(uses_of(by_name(function, args, kwargs), held))

@@ -1,0 +1,71 @@
+"""Finds the arguments of a dynamic call that the workflow function can still use afterward."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from pathlib import PurePath
+from types import FrameType, FunctionType
+from typing import Any, NamedTuple
+
+from grampus.domain.values.later_use import EACH, LaterUse, Steps
+from grampus.sdk.changes.liveness import reads_after
+from grampus.sdk.changes.source import known_steps
+from grampus.tasks.changes.objects import is_users_file, part_at, walk
+
+#: With more shared objects than this in one collection, the task checks all its elements.
+_MAX_LISTED = 8
+
+
+class Held(NamedTuple):
+    """A value of which somebody will use a part."""
+
+    value: Any
+    steps: Steps
+    user: str
+    is_certain: bool = True
+
+
+def held_by_frames() -> Iterator[Held]:
+    """Yields what the user's functions on the stack will read once the current call returns."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame and frame.f_globals.get("__name__") != "grampus.sdk.dynamic.execution":
+        if is_users_file(file := frame.f_code.co_filename):
+            variables, user = frame.f_locals, "the workflow function"
+            for path, is_certain in reads_after(file, frame.f_code, frame.f_lasti):
+                value = variables.get(str(path[0]), frame.f_globals.get(str(path[0])))
+                yield Held(value, known_steps(path[1:]), user, is_certain)
+                for cell in (value.__closure__ or ()) if type(value) is FunctionType else ():
+                    with suppress(ValueError):  # The variable has no value yet.
+                        yield Held(cell.cell_contents, (), user, False)
+        frame = frame.f_back
+
+
+def uses_of(arguments: Mapping[str, Any], held: Iterable[Held]) -> Iterator[LaterUse]:
+    paths = {
+        _identity(each): (key, *path) for key in arguments for path, each in walk(arguments[key])
+    }
+    for value, steps, user, is_certain in held if paths else ():
+        with suppress(LookupError):
+            while steps and _identity(value) not in paths:
+                value, steps = part_at(value, steps[0]), steps[1:]
+        if path := paths.get(_identity(value)):
+            if not isinstance(value, PurePath) or not steps or steps[0] == "parent":
+                yield LaterUse(path, steps, user, is_certain)
+            continue
+        shared = {paths[key]: None for _, each in walk(value) if (key := _identity(each)) in paths}
+        for path in _outermost(list(shared)):
+            yield LaterUse(path, (), user, is_certain)
+
+
+def _identity(value: object) -> object:
+    return value if isinstance(value, PurePath) else id(value)
+
+
+def _outermost(paths: list[Steps]) -> list[Steps]:
+    known = set(paths)
+    paths = [path for path in paths if known.isdisjoint(path[:end] for end in range(len(path)))]
+    if len(paths) > _MAX_LISTED:
+        paths = [(*path[:-1], EACH) if len(path) > 1 else path for path in paths]
+    return list(dict.fromkeys(paths))[:_MAX_LISTED]

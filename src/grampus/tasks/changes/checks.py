@@ -1,0 +1,71 @@
+"""Calls a task's function with the checks that it needs. Most calls need none."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
+from typing import Any
+
+from grampus.domain.values.later_use import LaterUse, decode_uses
+from grampus.tasks.annotations import unwrapped
+from grampus.tasks.cache.hints import hint
+from grampus.tasks.changes.arguments import by_name, watch
+from grampus.tasks.changes.objects import walk
+from grampus.tasks.changes.paths import check_folders, checking_joins
+from grampus.tasks.values.carried_files import has_unpacked
+
+
+class OncePerTopic:
+    def __init__(self, warn: Callable[[str], object]) -> None:
+        self._warn, self._topics = warn, set[object]()
+
+    def __call__(self, text: str, topic: object = "paths") -> None:
+        if topic not in self._topics:
+            self._topics.add(topic)
+            self._warn(text)
+
+
+class Checks:
+    """The checks of one attempt."""
+
+    def __init__(
+        self, later_uses: bytes, warn: Callable[[str], object], is_cached: bool = False
+    ) -> None:
+        self._is_cached = is_cached
+        self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
+
+    def joins(self, function: object = None) -> AbstractContextManager[None]:
+        """Checks how a block, which may call `function`, joins paths."""
+        if not has_unpacked():
+            return nullcontext()
+        code = getattr(unwrapped(function), "__code__", None)
+        return checking_joins(self._warn_once, code is not None and "join" in code.co_names)
+
+    def call(
+        self,
+        function: Callable[..., Any],
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        finish: Callable[[Any], Any],
+    ) -> Any:
+        """`finish` turns what the function returns into its result, such as by awaiting it."""
+        is_cached = self._is_cached
+        if not (self._later_uses or is_cached or has_unpacked()):
+            return finish(function(*args, **kwargs))
+        arguments = by_name(function, args, kwargs)
+        for value in arguments.values() if has_unpacked() else ():
+            check_folders((each for _, each in walk(value)), self._warn_once)
+        watched = watch(decode_uses(self._later_uses), arguments)
+        # A cached result may serve a later version of the workflow, which has other uses.
+        everything = watch([LaterUse((key,), (), "") for key in arguments if is_cached], arguments)
+        result = None
+        try:
+            with self.joins(function):
+                result = finish(function(*args, **kwargs))
+        finally:
+            for each in watched:
+                if text := each.describe_change(result):
+                    self._warn_once(text, each.use.path[:1])
+        if any(each.describe_change(None) for each in everything):
+            hint("changed", "argument")
+        return result

@@ -1,0 +1,172 @@
+"""Computes a checksum of what a value means, to compare it before and after a call.
+
+A pickle wouldn't do, because merely using a frame or a model fills caches in it. Objects of unknown
+libraries are skipped for the same reason. Large values are sampled, at the same places each time.
+"""
+
+from __future__ import annotations
+
+import io
+import zlib
+from collections import defaultdict, deque
+from collections.abc import Iterable
+from contextlib import suppress
+from enum import Enum
+from itertools import islice
+from numbers import Number
+from pathlib import PurePath
+from typing import Any
+
+from grampus.tasks.changes.objects import SCALARS, attributes_of, is_generator, is_record, lineage
+
+#: The limits of one checksum. A scalar in a flat collection counts as 100 bytes.
+_MAX_OBJECTS, _MAX_BYTES, _SCALAR_BYTES = 20_000, 32 * 1024 * 1024, 100
+#: How many items of one collection are read: objects, scalars, and the columns of a table.
+_MAX_ITEMS, _MAX_SCALARS, _MAX_COLUMNS = 5_000, 100_000, 200
+_MIN_SAMPLE = 64
+
+
+class Fingerprint:
+    def __init__(self, value: object, shares: int = 1) -> None:
+        """`shares` is the number of checksums that share the limits."""
+        self.checksum = 0
+        #: The states of generators of random numbers are kept apart from everything else.
+        self.generators: list[int] = []
+        self.paths: list[PurePath] = []
+        self._bytes_left = _MAX_BYTES // shares
+        todo, limit = [value], _MAX_OBJECTS // shares
+        seen: dict[int, object] = {}
+        for each in todo:
+            if type(each) in SCALARS:
+                self._add_scalars([each])
+            elif id(each) not in seen:
+                seen[id(each)] = each
+                with suppress(Exception):  # A check must never fail the task.
+                    todo.extend(islice(self._add(each), max(limit - len(todo), 0)))
+
+    def _write(self, data: Any) -> None:
+        self.checksum = zlib.crc32(data, self.checksum)
+        self._bytes_left -= len(data)
+
+    def _add_scalars(self, items: list[Any]) -> None:
+        # The hash of a string is cached. That of a number can't tell 1 from 1.0, or -1 from -2.
+        shown = [hash(each) if type(each) in (str, bytes) else each for each in items]
+        with suppress(ValueError):  # An integer can be too long to print.
+            self._write(repr(shown).encode())
+        self._bytes_left -= _SCALAR_BYTES * len(items)
+
+    def _stride(self, count: int, item_bytes: int) -> int:
+        return 1 + count // max(self._bytes_left // 2 // max(item_bytes, 1), _MIN_SAMPLE)
+
+    def _add(self, value: Any) -> Iterable[object]:
+        """Adds what is particular to a value, and returns its parts."""
+        kind: Any = type(value)
+        if kind is dict:
+            return [*self._add_items(value), *self._add_items(value.values())]
+        if kind in (list, tuple, deque):
+            return self._add_items(value)
+        if kind is defaultdict and len(value) < _MAX_SCALARS:  # Reading a key adds it.
+            return [{key: each for key, each in value.items() if not _is_empty(each)}]
+        if issubclass(kind, dict):
+            return [*self._add_items(value), *self._add_items(value.values())]
+        if issubclass(kind, list | tuple):
+            return self._add_items(value)
+        if issubclass(kind, set | frozenset):
+            self.paths += [each for each in islice(value, _MAX_ITEMS) if isinstance(each, PurePath)]
+            return len(value), sum(map(hash, islice(value, _MAX_SCALARS)))
+        if issubclass(kind, PurePath):
+            self.paths.append(value)
+        if issubclass(kind, PurePath | Enum | Number | str) or kind.__name__ in _PRINTED:
+            return [str(value)]
+        if kind in (bytearray, io.BytesIO) or kind.__module__ == "array":
+            with value.getbuffer() if kind is io.BytesIO else memoryview(value) as view:
+                self._write(view[:: self._stride(len(view), view.itemsize)].tobytes())
+                return [len(view)]
+        if kind is io.StringIO:
+            return [value.getvalue()]
+        if is_generator(value):
+            self.generators.append(Fingerprint(_state_of(value)).checksum)
+            return ()
+        return self._add_object(value, lineage(kind))
+
+    def _add_items(self, items: Any) -> list[object]:
+        count = len(items)
+        stride = 1 if count <= _MIN_SAMPLE else self._stride(count, _SCALAR_BYTES)
+        sample = list(islice(items, 0, None, stride))
+        if SCALARS.issuperset(map(type, sample)):
+            self._add_scalars([count, *sample])
+            return []
+        self._add_scalars([count, *(each if type(each) in SCALARS else ... for each in sample)])
+        others = [each for each in sample if type(each) not in SCALARS]
+        return [*others[:: 1 + len(others) // _MAX_ITEMS], others[-1]]
+
+    def _add_object(self, value: Any, kinds: frozenset[tuple[str, str]]) -> Iterable[object]:
+        if ("numpy", "ndarray") in kinds:
+            return self._add_array(value)
+        if ("pandas", "DataFrame") in kinds:
+            rows, width = value.shape
+            columns = range(0, width, 1 + width // _MAX_COLUMNS)
+            stride = self._stride(rows, 8 * len(columns))
+            parts = [value.iloc[::stride, column].array for column in columns]
+            return [value.shape, value.attrs, value.columns, value.index, *parts]
+        if ("pandas", "Series") in kinds:
+            return value.name, value.index, value.array
+        if ("pandas", "Index") in kinds:
+            return list(value.names), len(value), value[:: 1 + len(value) // _MAX_ITEMS].to_numpy()
+        if ("pandas", "ExtensionArray") in kinds:
+            is_flat = value.dtype.kind in "biufmM" and not getattr(value.dtype, "tz", None)
+            sample = value[:: self._stride(len(value), 8 if is_flat else _SCALAR_BYTES)]
+            return [str(value.dtype), *self._add_array(sample.to_numpy())]
+        if ("polars", "DataFrame") in kinds:
+            return [value.columns, *value.get_columns()[:_MAX_COLUMNS]]
+        if ("polars", "Series") in kinds:
+            sample = value.gather_every(self._stride(len(value), _SCALAR_BYTES))
+            return [len(value), *self._add_items(sample.to_list())]
+        if ("torch", "Tensor") in kinds:
+            sample = value.detach().reshape(-1)[:: self._stride(value.numel(), _SCALAR_BYTES)]
+            return [tuple(value.shape), *self._add_items(sample.tolist())]
+        if ("torch", "Module") in kinds:  # Its mode and its buffers change when it is only used.
+            return list(value.parameters())
+        if ("scipy", "_spbase") in kinds:  # Reading it may sort its entries.
+            return value.shape, value.data.min(), value.data.max(), f"{value.data.sum():.3e}"
+        if ("networkx", "Graph") in kinds:
+            return value.graph, value._node, value._adj
+        kind: Any = type(value)
+        if is_record(kind):
+            return [attributes_of(value)]
+        return _estimator_state(value) if hasattr(kind, "fit") else [kind.__name__]
+
+    def _add_array(self, array: Any) -> list[object]:
+        stride = self._stride(
+            array.size, _SCALAR_BYTES if array.dtype.hasobject else array.itemsize
+        )
+        sample = array.ravel() if stride == 1 else array.flat[::stride]
+        self._add_scalars([str(array.dtype), *array.shape])
+        if array.dtype.hasobject or array.dtype.names:  # Records have padding.
+            return self._add_items(sample[:: 1 + len(sample) // _MAX_SCALARS].tolist())
+        self._write(sample.tobytes())
+        return []
+
+
+#: Immutable classes of modules that aren't imported here.
+_PRINTED = ("UUID", "Timestamp", "Timedelta", "bool", "datetime64")
+
+
+def _is_empty(value: object) -> bool:
+    if type(value) is defaultdict:
+        return all(map(_is_empty, value.values()))
+    return type(value) in (int, float, str, list, set, dict) and not value
+
+
+def _state_of(generator: Any) -> object:
+    if hasattr(generator, "bit_generator"):
+        return generator.bit_generator.state
+    return generator.getstate() if hasattr(generator, "getstate") else generator.get_state()
+
+
+def _estimator_state(model: Any) -> list[object]:
+    """Returns the params of a model and what it has learned, by scikit-learn's conventions."""
+    learned = {name: each for name, each in vars(model).items() if name[0] != "_" == name[-1]}
+    params = model.get_params(deep=False) if hasattr(model, "get_params") else None
+    # XGBoost and LightGBM replace their booster in `fit`.
+    return [learned, params, id(vars(model).get("_Booster"))]
