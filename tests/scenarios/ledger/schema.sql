@@ -149,7 +149,7 @@ CREATE TABLE call (
     cancelled INTEGER NOT NULL, made INTEGER NOT NULL, ended INTEGER,
     task TEXT NOT NULL, digest TEXT NOT NULL, made_after INTEGER NOT NULL, line TEXT NOT NULL,
     preview TEXT NOT NULL, inputs BLOB NOT NULL, encoding TEXT NOT NULL, blob TEXT,
-    size INTEGER NOT NULL, data BLOB NOT NULL,
+    size INTEGER NOT NULL, data BLOB NOT NULL, later_uses BLOB NOT NULL DEFAULT x'',
     PRIMARY KEY (run, number)
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX call_by_element ON call (run, idx);

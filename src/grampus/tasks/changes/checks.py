@@ -62,6 +62,9 @@ class Checks:
         try:
             with self.joins(function):
                 result = finish(function(*args, **kwargs))
+        except BaseException:  # The caller may handle it, and go on with the original.
+            watched = [each for each in watched if each.use.is_certain]
+            raise
         finally:
             for each in watched:
                 if text := each.describe_change(result):
