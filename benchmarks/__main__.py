@@ -35,6 +35,7 @@ NAMES = (
     "logs",
     "flows",
     "dynamic",
+    "suspended",
     *("checksum", "commands", "console", "gateway", "serving", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
@@ -50,6 +51,7 @@ NAMES = (
     "experiments",
 )
 BRIEF = {
+    "suspended": ["--runs", "50", "--calls", "50"],
     "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],
     "nightly": ["1"],

@@ -85,6 +85,42 @@ def gated(folder: Path, names: list[str]):
     finally:
         step(folder, "cleanup")
 """
+WAITING = """
+import asyncio, atexit, logging, time
+from pathlib import Path
+from grampus import approve, task, workflow
+from grampus.domain.flow import parking
+from grampus.tasks.run_warnings import warn
+
+parking.LONG_WAIT_S = parking._WAIT_PER_REPLAY = 0
+print("imported")
+
+@task
+def write():
+    Path("out.txt").write_text("x")
+    return Path("out.txt")
+
+@task
+def read(path):
+    return path.read_text()
+
+@workflow
+def ask():
+    approve("Go on?", name="answer")
+
+@workflow(dynamic=True)
+async def waits(reads_clock: bool):
+    atexit.register(print, "exit")
+    path = await write.submit()
+    logging.info(await read.submit(path))
+    warn("careful")
+    if reads_clock:
+        time.time()
+    try:
+        await asyncio.wait_for(ask.submit(), 3600)
+    finally:
+        print("finally")
+"""
 
 
 def publish(ground):
@@ -189,6 +225,30 @@ def test_a_retry_after_a_cleanup_needs_a_call_to_start_from(client, tmp_path):
     client.retry(run, "step.1")
     ends(client, run, "SUCCEEDED")
     assert diary(tmp_path) == ["a", "b", "cleanup", "b", "cleanup"]
+
+
+@pytest.mark.parametrize("code", ["suspended", "keeps-process"])
+def test_a_waiting_function_is_suspended_unless_it_has_read_a_clock(ground, client, code):
+    done = ground.cli("workflow", "apply", str(ground.write("waiting.py", WAITING)))
+    assert done.returncode == 0, done.stderr
+    run = client.start("waits", {"reads_clock": code == "keeps-process"})
+
+    def reasons(run):
+        return {each.code: each.text for task in client.explain(run).tasks for each in task.reasons}
+
+    (child,) = until(lambda: [call.sub_run for call in client.calls(run) if call.sub_run])
+    until(lambda: "approval" in reasons(child))
+    until(lambda: {"suspended", "keeps-process"} & set(reasons(run)))
+    found = reasons(run)
+    assert code in found, found
+    assert ("it read a clock at waiting.py:" in found[code]) == (code == "keeps-process")
+    client.approve(child, "answer")
+    assert [each.count for each in ends(client, run, "SUCCEEDED").warnings] == [1]
+    task = client.task(run, "waits")
+    assert (task.tries, {each.state for each in task.attempts}) == (1, {"SUCCEEDED"})
+    lines = ground.cli("run", "logs", run.id, "waits").stdout.splitlines()
+    words = sorted(line.split()[-1] for line in lines)
+    assert words == ["careful", "exit", "finally", "imported", "x"]
 
 
 @pytest.mark.raft

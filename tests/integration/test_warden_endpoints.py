@@ -73,7 +73,7 @@ def test_there_is_a_limit_for_endpoints(tmp_path: Path) -> None:
         ground.launch(4, "/bin/true", slots=0)
         assert (await ground.ended(4)).exit == 0
 
-    prelude = "import grampus.worker.warden.attempts as e; e.MAX_ENDPOINTS = 2"
+    prelude = "import grampus.worker.warden.attempts as e; e.MAX_ENDPOINTS = e.MAX_WITHOUT_SLOT = 2"
     play(story, tmp_path, "subreaper", python=interpreter(tmp_path, prelude))
 
 

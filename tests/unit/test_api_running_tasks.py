@@ -220,10 +220,10 @@ async def test_the_xcoms_of_all_elements_count_towards_the_limit(excess):
     ("outcomes", "due", "is_woken", "waits", "ends_timer"),
     [
         (4, None, False, [], False),
-        (3, None, False, [WAIT_S], False),
+        (3, None, False, [1] * WAIT_S, False),
         (3, 499, False, [0.5], True),
         (3, 499, True, [0.5], False),
-        (3, 2000 * WAIT_S, False, [WAIT_S], False),
+        (3, 2000 * WAIT_S, False, [1] * WAIT_S, False),
     ],
 )
 @looped
@@ -233,6 +233,7 @@ async def test_how_long_a_driver_waits_for_outcomes(outcomes, due, is_woken, wai
     waiter = Mock(closed=False, wait=AsyncMock(return_value=is_woken))
     state = Mock(backend=backend, notifier=Mock(watch=lambda *_, **__: nullcontext(waiter)))
     asked = Mock(changes=Mock(is_empty=False, calls=[]), waits=True, known_outcomes=3)
+    asked.patience.if_full = 2 * WAIT_S
     assert await calls._exchange(state, "r", 1, asked) == "page"
     assert [call.args[0] for call in waiter.wait.await_args_list] == waits
     added = [call.args[0].changes for call in backend.propose.await_args_list]

@@ -16,7 +16,11 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = ["unit/test_ledger_callees.py", "unit/test_ledger_packages.py"]
+UNRELEASED = [
+    "unit/test_ledger_callees.py",
+    "unit/test_ledger_packages.py",
+    "unit/test_ledger_parking.py",
+]
 SEEDS = ("1", "2", "3")
 REPLAY = """
 import json, sys, msgspec

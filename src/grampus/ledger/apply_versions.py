@@ -80,3 +80,4 @@ PACKAGE_VERSION = 10  # The first resolution of `requires` is recorded, and late
 SAMPLES_VERSION = 10  # The cache keeps no result of equal calls that returned different ones.
 BOUND_CALL_VERSION = 10  # A called workflow runs in the version that came with its caller.
 LATER_USES_VERSION = 10  # A dynamic call says which of its arguments are used afterward.
+PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets its full time.

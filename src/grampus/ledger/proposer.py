@@ -15,7 +15,7 @@ from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.backfills.commands import BackfillCommand
 from grampus.ledger.bookings.commands import BookingCommand
 from grampus.ledger.bucket.commands import BucketCommand
-from grampus.ledger.calls.commands import AddCalls
+from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.elastic.commands import ElasticCommand
@@ -43,6 +43,8 @@ AnyCommand = (
     Command
     | AccessCommand
     | AddCalls
+    | ParkDriver
+    | EndTimers
     | DeclareEnding
     | AlertCommand
     | AnnotateAttempt

@@ -63,7 +63,7 @@ RELEASED = 9
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
-    calls.CALLS,
+    calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
     backfills.BACKFILLS, backfills.REVERSE,
     following.FOLLOWING,
@@ -170,6 +170,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.packages", "schema_10.sql"),
         ("grampus.ledger.calls", "schema_10.sql"),
         ("grampus.ledger.runs", "schema_10_callees.sql"),
+        ("grampus.ledger.calls", "schema_10_parking.sql"),
     ),
 }
 

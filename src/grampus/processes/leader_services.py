@@ -57,6 +57,7 @@ from grampus.scheduler.work.background_work import WorkKey
 from grampus.scheduler.work.look_driver import LookDriver
 from grampus.scheduler.work.sub_run_driver import SubRunDriver
 from grampus.scheduler.work.wait_driver import WaitDriver
+from grampus.scheduler.work.wake_driver import WakeDriver
 from grampus.scheduler.work.work_driver import WorkDriver
 from grampus.scheduler.worker_alerts import WorkerAlertDriver
 from grampus.scheduler.workers.assignments import AssignmentBuilder
@@ -287,6 +288,7 @@ class LeaderServices:
                     lambda known: self.workers.all_know(known, present_workers(queries.database)),
                 ),
                 WaitDriver(self.proposer, connections.run_readers, self.clock),
+                WakeDriver(self.proposer, connections.run_readers, self.clock),
                 LookDriver(self.proposer, connections.run_readers, self.clock),
                 SubRunDriver(self.proposer, connections.run_readers, self.clock),
                 HeartbeatDriver(

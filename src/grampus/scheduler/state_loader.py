@@ -9,12 +9,13 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
+from grampus.domain.flow.parking import Parked
 from grampus.domain.flow.rules import starts_attempt
 from grampus.ledger.apply_versions import DYNAMIC_VERSION, LEASE_VERSION
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
-from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
+from grampus.ledger.runs.apply.rows.driver_rows import driver_depth, read_parking
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -263,6 +264,8 @@ class StateLoader:
         """A driver has to stop if its worker is draining, and a call if it was cancelled."""
         if depth := driver_depth(self._db, graph, attempt.run, attempt.index):
             stops = self._db.value("SELECT draining FROM session WHERE id = ?", (attempt.session,))
+            if (parking := read_parking(self._db, attempt.run)) and parking[0] == Parked.KEPT:
+                depth = 0
         else:
             sql = "SELECT cancelled FROM call WHERE run = ? AND idx = ?"
             stops = self._db.value(sql, (attempt.run, attempt.index))

@@ -17,11 +17,15 @@ from grampus.domain.tracking.metric_lines import WARNING_FIELD, WITHDRAWN_FIELD
 from grampus.system.portable import BINARY
 
 _APPEND = os.O_WRONLY | os.O_APPEND | os.O_CREAT | BINARY
+#: Set while a suspended workflow function repeats what it has already warned about.
+is_muted = False
 
 
 def warn(text: str, stream: str | None = None) -> None:
     """Prints a warning to the task's log, and adds it to the run. `stream` is the path of the
     metrics stream; by default, `$GRAMPUS_METRICS`."""
+    if is_muted:
+        return
     with suppress(OSError, ValueError):
         print(f"grampus: {text}", file=sys.stderr)
     if path := stream or os.environ.get("GRAMPUS_METRICS"):

@@ -11,7 +11,7 @@ import io
 import os
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import cache, partial
 from typing import Any
 
@@ -25,7 +25,7 @@ from grampus.domain.workflow import Http, Notebook, Python, Score, Shell, Sql, W
 from grampus.tasks.cache.hints import WATCHED, watch_imports
 from grampus.tasks.changes.objects import SCALARS
 from grampus.tasks.default_logging import DEFAULT_LOGGING
-from grampus.tasks.dynamic.attempt import write_exception
+from grampus.tasks.dynamic.attempt import driving, write_exception
 from grampus.tasks.failure import (
     NotYet,
     TaskFailure,
@@ -82,7 +82,8 @@ def main(
     code = 1
     try:
         folder = os.getcwd()
-        result = execute(AttemptHost(spec, hooks, preloaded), arguments)
+        with driving(spec) if spec.task.dynamic == "driver" else nullcontext():
+            result = execute(AttemptHost(spec, hooks, preloaded), arguments)
         if spec.task.airflow is None:
             write_result(output, result, spec, folder)
         else:

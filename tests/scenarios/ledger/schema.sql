@@ -442,6 +442,12 @@ CREATE INDEX package_resolution_by_digest ON package_resolution (digest);
 
 CREATE TABLE package_set (digest TEXT PRIMARY KEY, pins BLOB NOT NULL) STRICT, WITHOUT ROWID;
 
+CREATE TABLE parked_driver (
+    run TEXT PRIMARY KEY, token INTEGER NOT NULL, received INTEGER NOT NULL, keeps TEXT NOT NULL,
+    state TEXT NOT NULL, resumes_at INTEGER, due INTEGER
+) STRICT, WITHOUT ROWID;
+CREATE INDEX parked_driver_by_due ON parked_driver (due) WHERE due IS NOT NULL;
+
 CREATE TABLE passing (run TEXT PRIMARY KEY, reached INTEGER NOT NULL) WITHOUT ROWID;
 
 CREATE TABLE person (

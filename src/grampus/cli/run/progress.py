@@ -97,7 +97,7 @@ class WatchedTask:
                     return f"because {event.because}" if event.because else ""
                 pause = (self.due or 0) - at
                 soon = f" in {short_duration(pause)}" if pause > 0 else ""
-                why = self.error or event.reason
+                why = self.error or event.reason or event.because
                 return f"attempt {event.attempt}{soon}{f': {why}' if why else ''}"
             case "attempt.started" | "attempt.running":
                 self.state, self.attempt, self.worker = (

@@ -101,6 +101,16 @@ class CallOutcome(Struct, frozen=True, array_like=True):
     value: Value | None = None
 
 
+class Patience(Struct, frozen=True, array_like=True):
+    """How long a waiting driver wants to keep its process."""
+
+    #: Why it can't be suspended, or "".
+    keeps: _Text = ""
+    #: In how many seconds it can be suspended if its worker is full, and in any case.
+    if_full: float = 0
+    anyway: float = 0
+
+
 class Exchange(Struct, frozen=True, array_like=True):
     """A driver's request."""
 
@@ -110,6 +120,7 @@ class Exchange(Struct, frozen=True, array_like=True):
     known_outcomes: Count
     #: Whether the reply should wait for an outcome.
     waits: bool
+    patience: Patience = Patience("its worker runs an earlier release")
 
 
 class HistoryPage(Struct, frozen=True, array_like=True):
@@ -118,6 +129,10 @@ class HistoryPage(Struct, frozen=True, array_like=True):
     #: When the next timer ends, in wall ms.
     due: int | None = None
     is_trial: bool = False
+    #: How many outcomes the function had when it was last suspended.
+    resumes_at: int | None = None
+    #: Tells the driver to exit. It is replayed at its next outcome.
+    suspends: bool = False
 
 
 def input_name(position: int) -> str:

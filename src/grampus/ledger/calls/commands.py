@@ -1,4 +1,4 @@
-"""The command by which a driver makes calls. It belongs to apply version 9."""
+"""The commands of dynamic runs."""
 
 from __future__ import annotations
 
@@ -16,6 +16,28 @@ class AddCalls(Struct, frozen=True, array_like=True, forbid_unknown_fields=True,
     #: The fencing token of the driver's attempt.
     token: int
     changes: Changes
+
+
+class ParkDriver(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="park-driver"
+):
+    """Offers the place of a waiting driver. It belongs to apply version 10."""
+
+    at: int
+    run: str
+    token: int
+    #: How many outcomes the driver has. If there are more, nothing happens.
+    received: int
+    #: Why it has to keep its process, or "".
+    keeps: str
+    #: Suspends it even if its worker has room.
+    has_waited_long: bool
+
+
+class EndTimers(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-timers"):
+    """Ends the due timers of some suspended runs. It belongs to apply version 10."""
+
+    at: int
 
 
 #: What follows the length of the array in an encoded `AddCalls`.

@@ -7,11 +7,21 @@ from collections.abc import Sequence
 
 import msgspec
 
-from grampus.domain.flow.calls import DRIVER, MAX_CALLS, MAX_OPEN_CALLS, NOW, TIMER, NewCall
+from grampus.domain.flow.calls import (
+    CLEANUP_MS,
+    DRIVER,
+    MAX_CALLS,
+    MAX_OPEN_CALLS,
+    NOW,
+    TIMER,
+    NewCall,
+)
 from grampus.domain.flow.elements import MAX_ELEMENTS, element_index
+from grampus.domain.flow.parking import Parked
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
-from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION
-from grampus.ledger.calls.commands import AddCalls
+from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION, PARKING_VERSION
+from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
+from grampus.ledger.calls.places import decide_parking
 from grampus.ledger.calls.queries import is_live_driver
 from grampus.ledger.runs.apply.calls.open_maps import HistoryRow, OpenMaps, mark_cut, read_history
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
@@ -20,10 +30,13 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import end_cleanup
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import DrainWorker, ExpireRun, Refusal
-from grampus.ledger.runs.events import CallsChanged, WorkerDraining
+from grampus.ledger.runs.events import CallsChanged, DriverKept, WorkerDraining
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.subject import Handler, Subject, around, on_events
+
+#: How many runs one `EndTimers` wakes.
+_MAX_WOKEN = 100
 
 
 def _find_dynamic(tx: RunTransaction, run: str) -> tuple[RunRow, Graph] | None:
@@ -62,12 +75,7 @@ def add_calls(tx: RunTransaction, command: AddCalls) -> tuple[int, int | None] |
     tx.db.execute("UPDATE call_history SET calls = calls + ? WHERE run = ?", (len(new), run))
     for number in changes.cancels:
         maps.cancel_call(number, "cancelled by the workflow function")
-    for (number,) in tx.db.query(
-        "SELECT number FROM call WHERE run = ? AND end_order IS NULL AND due <= ?"
-        " ORDER BY due, number",
-        (run, command.at),
-    ):
-        maps.record_outcome(number)
+    maps.end_due_timers()
     if changes.failed_at is not None:
         mark_cut(tx, run, changes.failed_at)
     due = tx.db.value("SELECT min(due) FROM call WHERE run = ? AND end_order IS NULL", (run,))
@@ -140,8 +148,24 @@ def limit_cleanup(handler: Handler, tx: RunTransaction, command: ExpireRun) -> o
     if command.at < tx.db.value("SELECT expires FROM run WHERE id = ?", (command.run,)):
         return answer
     if not found[0].hard:
+        if tx.version >= PARKING_VERSION and _postpone_limit(tx, command):
+            return RunState.CANCELLING
         add_warning(tx, command.run, "the workflow function was stopped before it had cleaned up")
     return end_cleanup(tx, EndCleanup(command.at, command.run, "the time limit for cleanup"))
+
+
+def _postpone_limit(tx: RunTransaction, command: ExpireRun) -> bool:
+    """The time for cleaning up counts from the end of the last cancelled call."""
+    expires = tx.db.value(
+        "SELECT max(coalesce(c.ended, ?)) + ? FROM call c JOIN call_history h USING (run)"
+        " WHERE run = ? AND c.made_after <= h.cancelled",
+        (command.at, CLEANUP_MS, command.run),
+    )
+    if expires is None or expires <= command.at:
+        return False
+    tx.db.execute("UPDATE run SET expires = ? WHERE id = ?", (expires, command.run))
+    tx.emit(CallsChanged, at=command.at, keep=False, run=command.run, expires=expires)
+    return True
 
 
 def cancel_call(handler: Handler, tx: RunTransaction, command: CancelTask) -> object:
@@ -184,6 +208,32 @@ def move_drivers(tx: RunTransaction, events: list[object]) -> None:
                 OpenMaps(tx, event.at, *found).stop_attempt(DRIVER, "its worker is draining")
 
 
+def park_driver(tx: RunTransaction, command: ParkDriver) -> bool:
+    """Returns True if the driver has to exit."""
+    state = decide_parking(tx.db, command)
+    if state is None:
+        return False
+    tx.db.execute(
+        "INSERT INTO parked_driver (run, token, received, keeps, state) VALUES (?1, ?2, ?3, ?4, ?5)"
+        " ON CONFLICT DO UPDATE SET token = ?2, received = ?3, keeps = ?4, state = ?5",
+        (command.run, command.token, command.received, command.keeps, state),
+    )
+    if state == Parked.KEPT:
+        tx.emit(DriverKept, at=command.at, keep=False, run=command.run)
+    return state == Parked.LEAVING
+
+
+def end_timers(tx: RunTransaction, command: EndTimers) -> int:
+    """Returns the number of runs that it has woken."""
+    sql = "SELECT run FROM parked_driver WHERE due <= ? ORDER BY due, run LIMIT ?"
+    runs = tx.db.query(sql, (command.at, _MAX_WOKEN))
+    for (run,) in runs:
+        found = _find_dynamic(tx, run)
+        assert found is not None
+        OpenMaps(tx, command.at, *found).end_due_timers()
+    return len(runs)
+
+
 CALLS = Subject(
     DYNAMIC_VERSION,
     commands={AddCalls: add_calls},
@@ -194,3 +244,4 @@ CALLS = Subject(
         on_events(move_drivers, DrainWorker),
     ),
 )
+PARKING = Subject(PARKING_VERSION, commands={ParkDriver: park_driver, EndTimers: end_timers})

@@ -17,7 +17,7 @@ from grampus.domain.flow.calls import (
 )
 from grampus.domain.flow.elements import element_name, partial_index
 from grampus.domain.run import Encoding, TaskState, Value
-from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION
+from grampus.ledger.apply_versions import DYNAMIC_VERSION, LATER_USES_VERSION, PARKING_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.storage.sqlite import Database
 
@@ -88,10 +88,15 @@ def read_page(
                 (run, calls, MAX_BATCH),
             )
         ended = _read_outcomes(queries, run, outcomes)
+        resumes_at = None
+        if queries.has_version(PARKING_VERSION):
+            resumes_at = db.value("SELECT resumes_at FROM parked_driver WHERE run = ?", (run,))
     if cancelled is not None and 0 <= cancelled - outcomes <= len(ended):
         notice = CallOutcome(CANCELLATION, TaskState.CANCELLED, reason=reason)
         ended.insert(cancelled - outcomes, notice)
-    return HistoryPage(tuple(Call(*row) for row in made), tuple(ended), due, bool(is_trial))
+    return HistoryPage(
+        tuple(Call(*row) for row in made), tuple(ended), due, bool(is_trial), resumes_at
+    )
 
 
 def _read_outcomes(queries: RunQueries, run: str, first: int) -> list[CallOutcome]:

@@ -301,6 +301,14 @@ class CallsChanged(Event, frozen=True, tag="calls.changed", kw_only=True):
     expires: int | None = None
 
 
+class DriverKept(Event, frozen=True, tag="driver.kept", kw_only=True):
+    """A waiting driver keeps its process, but no longer takes a place. It is not stored."""
+
+
+class DriverSuspended(Event, frozen=True, tag="driver.suspended", kw_only=True):
+    """A dynamic run has no process until its next outcome. It is not stored."""
+
+
 class AttemptStopping(Event, frozen=True, tag="attempt.stopping", kw_only=True):
     """A live attempt has to end, because it is preempted or because its gang stops."""
 
@@ -355,7 +363,7 @@ class AttemptFinished(Event, frozen=True, tag="attempt.finished", kw_only=True):
     #: Duration in ms, measured by the worker; None when it is not known.
     took: int | None = None
     #: True if the attempt found that the condition of its task is not met yet. Then the event is
-    #: published, but not stored. Absent otherwise.
+    #: published, but not stored. Also true if a driver was suspended. Absent otherwise.
     not_yet: bool | UnsetType = UNSET
 
 
@@ -499,6 +507,8 @@ AnyEvent = (
     | AttemptRunning
     | AttemptStopping
     | CallsChanged
+    | DriverKept
+    | DriverSuspended
     | AttemptFinished
     | AttemptSucceededLate
     | LeaseGranted

@@ -45,6 +45,8 @@ Code = Literal[
     "quota",  # the quota of its team limits its slots, GPUs or priority
     "no-free-slot",  # all slots of its group are taken, or too few are free
     "drivers-full",  # the workers of its group run as many dynamic workflows as they can
+    "suspended",  # the workflow function has no process until a call or timer ends
+    "keeps-process",  # why the workflow function can't be suspended; this is not a reason to wait
     "call",  # where the workflow function made the call; this is not a reason to wait
     "no-room",  # others have booked or reserved the memory, processors or GPUs that it needs
     "behind-others",  # other tasks come first in the queue of its group

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.domain.flow.parking import Parked
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.domain.workflow import Approve, PoolClaim
 from grampus.ledger.runs.events import EndpointNeeds
@@ -116,6 +117,8 @@ class TaskStatus(Struct, frozen=True, kw_only=True):
     #: In a dynamic run: a call with its line, and whether a task still has no calls.
     call: str = ""
     is_uncalled: bool = False
+    #: For a parked driver: its state, and why it keeps its process.
+    parking: tuple[Parked, str] | None = None
 
 
 class Occupant(Struct, frozen=True):

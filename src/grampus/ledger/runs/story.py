@@ -236,6 +236,8 @@ def _text(
             return with_reason(
                 f"{event.task}/{event.attempt} {answers} on {event.worker}", event.reason
             )
+        case run_events.AttemptFinished(state=AttemptState.SUCCEEDED, not_yet=True):
+            return f"{event.task}/{event.attempt} is suspended until a call or timer ends"
         case run_events.AttemptFinished():
             what = f"{event.task}/{event.attempt} {event.state} on {event.worker}{_after(took)}"
             return with_reason(what, describe_end(event))

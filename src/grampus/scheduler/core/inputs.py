@@ -71,7 +71,7 @@ class LiveAttempt(Struct, frozen=True):
     name: str = ""
     #: Wall time in ms of its start.
     started: int = 0
-    #: As in ReadyTask.
+    #: As in ReadyTask, but 0 once the driver has given up its place.
     depth: int = 0
     owner: str = ""
     excess_priority: int = 0

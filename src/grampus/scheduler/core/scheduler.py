@@ -30,6 +30,7 @@ from grampus.ledger.runs.events import (
     AttemptStopping,
     AttemptSucceededLate,
     CallsChanged,
+    DriverKept,
     EndpointLimits,
     Event,
     LeaseGranted,
@@ -222,6 +223,8 @@ class Scheduler:
                 self._on_attempt_finished(event)
             case AttemptStopping():
                 self._on_attempt_stopping(event)
+            case DriverKept():
+                self._on_driver_kept(event.run)
             case TaskFinished():
                 self.queue.remove(event.run, event.index)
             case AttemptSucceededLate(counts=True):
@@ -463,6 +466,12 @@ class Scheduler:
             for first in live_members(self.attempts_of(attempt.run), task_index(attempt.index))[:1]:
                 if first.index > attempt.index and self._next_sync.get(first.session) is not None:
                     self._next_sync.set(first.session, self._uptime)
+
+    def _on_driver_kept(self, run: str) -> None:
+        for attempt in self.attempts_of(run):
+            if attempt.depth and (worker := self.workers.get(attempt.session)):
+                worker.drivers[attempt.depth] -= 1
+                self.live[attempt.session][attempt.n] = replace(attempt, depth=0)
 
     def _release_places(self, work: LiveAttempt | ReadyTask) -> None:
         if work.owner in self.teams.quotas:

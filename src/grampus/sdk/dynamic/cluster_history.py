@@ -6,6 +6,7 @@ import os
 import shutil
 import sys
 import tempfile
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -15,8 +16,17 @@ from typing import Any, NoReturn, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.flow.calls import REPLAY_EXIT, WAIT_S, CallOutcome, Exchange, HistoryPage
+from grampus.domain.flow.calls import (
+    MAX_TEXT,
+    REPLAY_EXIT,
+    WAIT_S,
+    CallOutcome,
+    Exchange,
+    HistoryPage,
+    Patience,
+)
 from grampus.domain.flow.elements import PARAM_INPUT
+from grampus.domain.flow.parking import SUSPENDED, SUSPENDS, patience_of
 from grampus.domain.workflow import Python
 from grampus.errors import (
     GrampusError,
@@ -26,9 +36,12 @@ from grampus.errors import (
 from grampus.http_client.attempt_client import AttemptClient, attempt_addresses, is_outage
 from grampus.ids import content_hash
 from grampus.sdk.changes.dynamic_checks import DynamicChecks
+from grampus.sdk.context import Context
 from grampus.sdk.dynamic.execution import execute
 from grampus.sdk.dynamic.replay import ADVICE, Diverged, Halt
 from grampus.tasks.dynamic.arguments import OwnFolders
+from grampus.tasks.dynamic.effects import EFFECTS
+from grampus.tasks.dynamic.resuming import RESUMING
 from grampus.tasks.output import report_failure
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.spec import Input, Spec, load_inputs
@@ -45,6 +58,9 @@ _BINARY = {"Content-Type": "application/octet-stream"}
 def drive(function: Callable[..., Any], spec: Spec) -> Any:
     """Runs the attempt of a driver, and returns the function's result."""
     assert isinstance(spec.task.action, Python)
+    if not spec.task.action.args.get(SUSPENDS):
+        EFFECTS.record("an earlier release published this version. Deploy it again for new runs")
+    EFFECTS.watch_fields(Context, "attempt", "fencing_token")
     if spec.attempt > 1:
         print(
             "grampus: replaying the workflow function; finished calls don't run again",
@@ -67,8 +83,32 @@ class ClusterHistory:
         self._transport = AttemptClient()
         self._stored: set[str] = set()
         self._stored_bytes = 0
+        #: In seconds: the current wait, all waits, and all downloads.
+        self._waited = self._waited_in_all = self._downloading = 0.0
 
     def exchange(self, request: Exchange) -> HistoryPage:
+        if request.waits:
+            if request.known_outcomes == RESUMING.until:
+                RESUMING.end()
+            request = replace(request, patience=self._patience())
+        began = time.monotonic()
+        page = self._request(request)
+        if page.suspends:
+            _suspend()
+        took = time.monotonic() - began
+        self._waited = 0 if page.outcomes else self._waited + took
+        self._waited_in_all += took
+        if RESUMING.until is not None:  # Its request for the rest shows that it has caught up.
+            return replace(page, outcomes=page.outcomes[: RESUMING.until - request.known_outcomes])
+        return page
+
+    def _patience(self) -> Patience:
+        if effect := EFFECTS.first():
+            return Patience(keeps=effect[:MAX_TEXT])
+        cost = time.process_time() + self._downloading
+        return patience_of(self._spec.attempt, self._waited, self._waited_in_all, cost)
+
+    def _request(self, request: Exchange) -> HistoryPage:
         send = partial(
             self._transport.request, "POST", "/api/v1/calls",
             content=msgspec.msgpack.encode(request), headers=_BINARY, work=WAIT_S,
@@ -99,7 +139,9 @@ class ClusterHistory:
         os.makedirs(self._spec.scratch, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=self._spec.scratch) as folder:
             file, path = Path(folder, "value"), f"/api/v1/calls/{outcome.number}/value"
+            began = time.monotonic()
             self._send_or_exit(partial(self._transport.download, path, file))
+            self._downloading += time.monotonic() - began
             return self._decode(outcome, Input(value.encoding, path=str(file)))
 
     def _decode(self, outcome: CallOutcome, stored: Input) -> Any:
@@ -129,10 +171,17 @@ class ClusterHistory:
             self.on_halt(Halt(str(error)))
 
 
+def _suspend() -> NoReturn:
+    """Ends the process without running `finally`, `__exit__` or `atexit`, and prints nothing."""
+    RESUMING.end()
+    with suppress(OSError, ValueError):
+        report_failure("suspended", "", (SUSPENDED,))
+    os._exit(REPLAY_EXIT)
+
+
 def _exit(reason: str, code: int) -> NoReturn:
     """Ends the process at once, so that neither `except` nor `finally` acts on a false state."""
-    with suppress(OSError, ValueError):
-        sys.stdout.flush()
+    RESUMING.end()
     with suppress(OSError, ValueError):
         report_failure(reason, f"{reason}\n", ())
     os._exit(code)

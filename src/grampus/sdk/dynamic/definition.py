@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from grampus.domain.flow.calls import REPLAY_EXIT
+from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.workflow import Action, Python, StartWorkflow
 from grampus.sdk.dynamic.current import HasTarget, Target
@@ -62,7 +63,7 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
     added = {}
     if any(each._target.workflow for each in reachable.values()):
         added[key_of(ARGUMENT)] = _claim(trace, "argument", function, explicit=False)
-    action = Python(_call_of(function), {"tasks": names | added})
+    action = Python(_call_of(function), {"tasks": names | added, SUSPENDS: True})
     trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
     for key, name in names.items():
         _add_called(trace, name, reachable[key])

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -20,6 +22,22 @@ from grampus.tasks.kinds.python import Hooks, awaited
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec, load_inputs
 from grampus.tasks.values.equal_paths import equal_paths
+
+
+@contextmanager
+def driving(spec: Spec) -> Iterator[None]:
+    """Surrounds a driver's attempt, including the import of its module."""
+    from grampus.tasks.dynamic.effects import EFFECTS
+    from grampus.tasks.dynamic.resuming import RESUMING
+
+    assert isinstance(spec.task.action, Python)
+    if spec.attempt > 1:
+        RESUMING.begin()
+    EFFECTS.watch(spec.task.action.call.partition(":")[0], spec.bundle, spec.scratch)
+    try:
+        yield
+    finally:
+        RESUMING.end()
 
 
 def run_dynamic(spec: Spec, action: Python, hooks: Hooks | None, checks: Checks) -> Any:

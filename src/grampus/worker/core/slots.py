@@ -6,6 +6,8 @@ from collections import deque
 
 #: How many endpoints a worker runs beside its slots.
 MAX_ENDPOINTS = 200
+#: The same, plus all drivers of dynamic runs that the scheduler can give it.
+MAX_WITHOUT_SLOT = 450
 
 
 class Slots:
@@ -43,7 +45,7 @@ class Slots:
     def enqueue(self, n: int, slots: int) -> bool:
         """Appends attempt `n` to the queue. Returns False if the queue is full."""
         if not slots:
-            if self._count_endpoints() >= MAX_ENDPOINTS:
+            if self._count_endpoints() >= MAX_WITHOUT_SLOT:
                 return False
             self._endpoint_queue.append(n)
             return True

@@ -60,7 +60,7 @@ from grampus.worker.core.instructions import (
 from grampus.worker.core.journal_state import JournalState, Launched, SessionEntry
 from grampus.worker.core.reconcile import Reconciler
 from grampus.worker.core.reports.outbox import split_into_messages
-from grampus.worker.core.slots import MAX_ENDPOINTS, Slots
+from grampus.worker.core.slots import MAX_WITHOUT_SLOT, Slots
 from grampus.worker.core.warden_state import WardenState
 
 #: How many slots' worth of attempts the warden receives, as a multiple of its slots. Attempts that
@@ -250,7 +250,7 @@ class WorkerCore:
             if assigned.slots:
                 attempts.finish(attempt, AttemptState.LOST, "the worker is overloaded")
             else:
-                error = f"returned: this worker runs {MAX_ENDPOINTS} endpoints already"
+                error = f"returned: this worker runs {MAX_WITHOUT_SLOT} endpoints already"
                 attempts.finish(attempt, AttemptState.CANCELLED, error)
 
     def _prepare_next(self) -> None:

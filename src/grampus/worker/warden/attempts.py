@@ -24,7 +24,7 @@ from grampus.clock import SystemClock
 from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.worker.core.interval_set import IntervalSet
-from grampus.worker.core.slots import MAX_ENDPOINTS
+from grampus.worker.core.slots import MAX_ENDPOINTS, MAX_WITHOUT_SLOT
 from grampus.worker.process.channel import Channel
 from grampus.worker.process.containment import Containment, PidNamespace
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
@@ -231,8 +231,8 @@ class WardenAttempts:
             self._refuse(n, "unable", f"{launch.stem!r} is not a valid name for files")
         elif launch.slots > len(self._slots):
             self._refuse(n, "unable", f"it needs {launch.slots} of {len(self._slots)} slots")
-        elif not launch.slots and self._count_endpoints() >= MAX_ENDPOINTS:
-            self._refuse(n, "unable", f"{MAX_ENDPOINTS} endpoints run here already")
+        elif not launch.slots and self._count_endpoints() >= MAX_WITHOUT_SLOT:
+            self._refuse(n, "unable", f"{MAX_WITHOUT_SLOT} endpoints run here already")
         elif self._server.has_too_many_ends:
             self._refuse(n, "end", "too many ended attempts wait for the worker to record them")
         elif problem := self._follow_hidden_paths():

@@ -32,10 +32,12 @@ from grampus.domain.flow.calls import (
     Exchange,
     HistoryPage,
 )
+from grampus.domain.flow.parking import SHORT_WAIT_S
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.values.references import REFERRING
 from grampus.errors import NotFound, Overloaded, Refused
-from grampus.ledger.calls.commands import AddCalls
+from grampus.ledger.calls.commands import AddCalls, ParkDriver
+from grampus.ledger.calls.places import would_park
 from grampus.ledger.calls.queries import is_driver, list_calls, read_call_value, read_page
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.events import CallsChanged
@@ -152,9 +154,32 @@ async def _exchange(state: AppState, run: str, token: int, asked: Exchange) -> H
             if outcomes > asked.known_outcomes:
                 return await read()
         left = WAIT_S if due is None else (due - backend.clock.now() + 1) / 1000
-        if not await waiter.wait(min(left, WAIT_S)) and left < WAIT_S:
-            await _add(backend, run, token, Changes())  # This ends the timer.
+        waited = 0.0
+        while not await waiter.wait(min(left - waited, SHORT_WAIT_S)):
+            waited += SHORT_WAIT_S
+            if waited >= left:
+                if due is not None:
+                    await _add(backend, run, token, Changes())  # This ends the timer.
+                break
+            if await _park(backend, run, token, asked, waited):
+                return HistoryPage(suspends=True)
+            if waited >= WAIT_S:
+                break
         return await read(is_short=len(asked.changes.calls) == 1)
+
+
+async def _park(backend: Backend, run: str, token: int, asked: Exchange, waited: float) -> bool:
+    """Offers the place of a driver after `waited` seconds. Returns True if it must exit."""
+    patience = asked.patience
+    if waited < patience.if_full or (patience.keeps and waited > SHORT_WAIT_S):
+        return False
+    is_long = waited >= patience.anyway
+    command = ParkDriver(
+        backend.clock.now(), run, token, asked.known_outcomes, patience.keeps, is_long
+    )
+    if not await backend.reads.query(would_park, command):
+        return False
+    return bool(unwrap_answer(await backend.propose(command)))
 
 
 async def _add(backend: Backend, run: str, token: int, changes: Changes) -> tuple[int, int | None]:

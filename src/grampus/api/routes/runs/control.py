@@ -113,6 +113,8 @@ async def declare_lost(
         # The name of a gang means the member whose worker is gone.
         last = min(live, key=lambda m: (m.unreachable is None, m.session in (present or ())))
         name = last.task
+    if last.ended is not None and "dynamic" in view.rules:
+        raise Refused(f"{task} of run {run} is suspended: it has no attempt that could be lost")
     heard = present is None or last.session in present
     if heard and last.state != AttemptState.UNREACHABLE:
         raise Refused(

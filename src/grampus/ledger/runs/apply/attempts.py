@@ -19,6 +19,7 @@ from grampus.ledger.runs.airflow_rows import read_ending
 from grampus.ledger.runs.apply import endpoints
 from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
 from grampus.ledger.runs.apply.booked.gangs import end_member
+from grampus.ledger.runs.apply.calls.suspension import is_suspension, suspend
 from grampus.ledger.runs.apply.flow import may_start
 from grampus.ledger.runs.apply.late_success import take_late_success, why_again
 from grampus.ledger.runs.apply.leases import NO_LEADER, has_growing_lease, is_lost_without_leader
@@ -314,6 +315,8 @@ def _finish(
     booked: BookedEnd | None,
 ) -> None:
     """Ends an attempt whose state was `before`, and decides what happens to its task."""
+    if suspends := graph.is_dynamic and is_suspension(tx, command, row):
+        command = replace(command, state=AttemptState.SUCCEEDED, exit=0, error="")
     at, state, not_yet = command.at, command.state, says_not_yet(graph, index, command)
     is_member = booked is not None and graph.is_member(index)
     tx.db.execute(
@@ -330,7 +333,8 @@ def _finish(
         run=row.id,
         task=graph.label(index), index=index, attempt=attempt, session=command.session,
         n=command.n, worker=worker, state=state, exit=command.exit, error=command.error,
-        took=None if span.began is None else span.ended - span.began, not_yet=not_yet or UNSET,
+        took=None if span.began is None else span.ended - span.began,
+        not_yet=not_yet or suspends or UNSET,
     )  # fmt: skip
     value = command.output
     if state != AttemptState.SUCCEEDED and value is not None and value.encoding == "json":
@@ -339,6 +343,9 @@ def _finish(
             store_partial(tx, row.id, index, value)
     for claim in graph.claims_of(index):
         release_places(tx, claim)
+    if suspends:
+        suspend(tx, at, row, graph)
+        return
     if booked is not None and task_index(index) in graph.gangs:
         booked = end_member(tx, row, graph, index, attempt, worker, booked)
         if booked is None:

@@ -19,6 +19,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_inde
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
+from grampus.ledger.runs.apply.rows.driver_rows import read_parking
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.large_inputs import definitions_for
@@ -223,6 +224,7 @@ def _read_task(
         flow=read_flow_status(db, graph, view, index, TaskState(state)),
         claims=task.claims + graph.run_claims(view.id),
         call=_describe_call(db, view.id, index) if graph.is_dynamic else "",
+        parking=read_parking(db, view.id) if graph.is_dynamic and index == DRIVER else None,
         is_uncalled=graph.is_dynamic and index in graph.maps and state == TaskState.WAITING,
     )  # fmt: skip
 

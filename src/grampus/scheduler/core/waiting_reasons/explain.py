@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from grampus.domain.cluster.lease import fence_of
+from grampus.domain.flow.parking import MAX_KEPT, Parked
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
 from grampus.ledger.runs.reason_codes import Code, Explanation, Reason, TaskExplanation
 from grampus.ledger.runs.run_status import LastAttempt, RunStatus, TaskStatus
@@ -168,8 +169,15 @@ def _explain_open_task(
             yield from explain_next_element(scheduler, status.run.id, task.index, now)
     elif task.state == TaskState.RUNNING and task.sub_run is not None:
         yield _waits_for_run(task, task.sub_run)
+    elif task.parking and task.parking[0] == Parked.SUSPENDED:
+        text = (
+            f"{task.name} is suspended and has no process. It continues when a call or timer ends"
+        )
+        yield Reason(code="suspended", text=text)
     elif task.state == TaskState.RUNNING:
         yield from _live_attempt(scheduler, status, task, now)
+        if task.parking and task.parking[1]:
+            yield _keeps_process(task.name, *task.parking)
     else:
         if task.flow.is_deciding:
             yield _deciding(task)
@@ -204,6 +212,15 @@ def _explain_open_task(
             )
         elif task.state != TaskState.WAITING:
             yield from explain_placement(scheduler, status, task, now, count)
+
+
+def _keeps_process(name: str, state: Parked, why: str) -> Reason:
+    text = f"{name} keeps its process while it waits, because {why}"
+    if state == Parked.KEPT_IN_PLACE:
+        text += (
+            f". Its worker already has {MAX_KEPT} such processes, so other runs may have to wait"
+        )
+    return Reason(code="keeps-process", text=text)
 
 
 def _held_by_clock(doubt: str) -> Reason:

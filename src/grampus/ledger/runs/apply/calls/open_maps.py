@@ -13,6 +13,7 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
 from grampus.domain.flow.elements import MAX_PLACES, element_number, task_index
 from grampus.domain.run import FINAL_TASK, RunState, TaskState
+from grampus.ledger.runs.apply.calls.suspension import forget_parking, wake
 from grampus.ledger.runs.apply.flow import End
 from grampus.ledger.runs.apply.maps import MAX_FAILURE_EVENTS, OPEN
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
@@ -139,6 +140,7 @@ class OpenMaps:
         elif state != TaskState.SUCCEEDED:
             self._db.execute("UPDATE run SET failed = 1 WHERE id = ?", (self._run,))
             self._row = self._row._replace(failed=True)
+        forget_parking(self._tx, self._run)
         self._finish((DRIVER, before, state), reason, ended_at)
         mark_cut(self._tx, self._run, read_history(self._tx, self._run).ends)
         self._cancel_open_calls("the workflow function has ended")
@@ -186,6 +188,15 @@ class OpenMaps:
             (position, self._at, self._run, number),
         )
         self._tx.emit(CallsChanged, at=self._at, keep=False, run=self._run)
+        wake(self._tx, self._at, self._row, self._graph)
+
+    def end_due_timers(self) -> None:
+        for (number,) in self._db.query(
+            "SELECT number FROM call WHERE run = ? AND end_order IS NULL AND due <= ?"
+            " ORDER BY due, number",
+            (self._run, self._at),
+        ):
+            self.record_outcome(number)
 
     def cancel_call(self, number: int, reason: str) -> None:
         """Ends a call, or asks its attempt or sub-run to end. Ignores calls that have ended."""
@@ -232,6 +243,7 @@ class OpenMaps:
             self._db.execute("UPDATE run SET expires = ? WHERE id = ?", (at + CLEANUP_MS, run))
             tx.emit(CallsChanged, at=at, keep=False, run=run, expires=at + CLEANUP_MS)
         self._cancel_open_calls(reason)
+        wake(tx, at, self._row, self._graph)
         driver = self._state(DRIVER)
         if driver in (TaskState.READY, TaskState.RETRYING):
             if self._row.hard or not history.calls:

@@ -1,0 +1,76 @@
+"""What a replay could change or repeat is noticed, and nothing else is."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+#: The watch can't be undone, so it gets a process of its own.
+PROGRAM = """
+import json, os, sys
+from grampus.tasks.dynamic.effects import EFFECTS
+
+EFFECTS.watch("flow", os.getcwd())
+found, names = {}, {"__name__": "flow", "__file__": os.path.abspath("flow.py")}
+for line in json.load(sys.stdin):
+    EFFECTS._first = ""
+    sys.setprofile(EFFECTS._on_profile if EFFECTS._compiled else None)
+    exec(compile(line, names["__file__"], "exec"), names)
+    found[line] = EFFECTS.first()
+print(json.dumps(found))
+"""
+STANDARD = {
+    "import asyncio, logging, os, pickle, random, socket, sqlite3, subprocess, time, uuid": "",
+    "from datetime import *; from pathlib import Path; import time, warnings, zoneinfo": "",
+    "print(1); logging.warning('a', stack_info=True); warnings.warn('b')": "",
+    "asyncio.run(asyncio.wait_for(asyncio.sleep(0), 99))": "",
+    "Path(__file__).resolve().with_name('settings').read_text()": "",
+    "time.gmtime(0); random.Random(1).random(); zoneinfo.ZoneInfo('Europe/Rome')": "",
+    "date(2026, 1, 1).strftime('%F'); datetime.strptime('2026', '%Y')": "",
+    "assert pickle.loads(pickle.dumps(time.time)) is time.time and os.stat in os.supports_fd": "",
+    "time.time()": "read a clock at flow.py:1",
+    "time.perf_counter()": "clock",
+    "time.strftime('%F')": "clock",
+    "list(map(datetime.now, [UTC]))": "clock",
+    "date.today()": "clock",
+    "import grampus; grampus.now()": "clock",
+    "time.sleep(0)": "sleep",
+    "random.random()": "randomness",
+    "random.choice('ab')": "randomness",
+    "random.Random()": "randomness",
+    "uuid.uuid4()": "randomness",
+    "os.getpid()": "differs",
+    "Path('../other').exists()": "file",
+    "os.listdir('..')": "file",
+    "Path('out').write_text('')": "file",
+    "logging.FileHandler('log')": "file",
+    "sqlite3.connect(':memory:')": "SQLite",
+    "subprocess.run('true')": "it ",
+    "socket.socket().bind(('127.0.0.1', 0))": "network",
+}
+FRAMES = {
+    "import numpy as np, pandas as pd": "",
+    "frame = pd.DataFrame({'a': ['x'], 'b': 1}); print(frame.groupby('a').sum())": "",
+    "np.random.default_rng(0).random()": "",
+    "np.random.default_rng()": "randomness",
+    "pd.Timestamp.now()": "clock",
+    "np.datetime64('now')": "clock",
+    "frame.to_csv('out')": "file",
+    "import apsw": "",
+    "apsw.randomness(1)": "compiled library apsw",
+    "np.random.rand()": "numpy.random",
+}
+
+
+@pytest.mark.parametrize(
+    "cases", [STANDARD, pytest.param(FRAMES, marks=pytest.mark.serving)], ids=["standard", "frames"]
+)
+def test_effects(cases, tmp_path):
+    (tmp_path / "settings").touch()
+    printed = subprocess.check_output(
+        [sys.executable, "-c", PROGRAM], input=json.dumps(list(cases)), cwd=tmp_path, text=True
+    )
+    found = json.loads(printed.splitlines()[-1])
+    for line, expected in cases.items():
+        assert expected in found[line] if expected else not found[line], (line, found[line])
