@@ -112,6 +112,16 @@ def generator(): return random.Random(0)
 @task
 def draw_from(n, rng): return rng.random()
 
+class Odd:
+    __dict__ = property(lambda self: 1 / 0)
+    def __reduce__(self): return Odd, ()
+@task
+def odd(): return [Odd()]
+@task
+def remove(path): path.unlink()
+@workflow
+def creates(): return create()
+
 def helper(rows): return filled(rows)
 @workflow
 def graph_fills(rows: list): return filled(rows)
@@ -142,6 +152,7 @@ BOTH = {
     "rows = load(); dynamic_fills(rows); show(rows)": "the caller",
     "rows = load(); pops(rows); show(rows)": "the caller",
     "db = create(); count(db, show(insert(db).name))": "`db` (the file w.db)",
+    "db = creates(); insert(db); count(db)": "the file w.db",
     "publish(write('a'))": "a received path is absolute",
     "joined(write('a'))": "a received path is absolute",
     "show(Path('/lake') / write('a'))": "a received path is absolute",
@@ -169,6 +180,9 @@ BOTH = {
     "rows = load(); rows = graph_fills(rows); show(dynamic_fills(rows))": "",
     "db = create(); count(db); count(db); count(insert(db))": "",
     "named(write('a')); bad(write.map(['b', 'c'])); inside()": "",
+    "db = create(); remove(db); show(db.name)": "",
+    "count(insert(creates()))": "",
+    "value = odd(); show(value); show(value)": "",
     "CFG['other'] = 2; env()": "",
     "env(); CFG['env'] = 'test'": "",
     "memo(1); memo(2)": "",

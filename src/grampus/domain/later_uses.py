@@ -68,7 +68,7 @@ def find_later_uses(workflow: Workflow, by_caller: Iterable[LaterUse] = ()) -> d
 
 
 def _uses_of(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[LaterUse]:
-    if not read.target:
+    if not read.target or task.cleanup:  # A cleanup runs last, wherever it is declared.
         return
     for use, user in later.items():
         may_be_other_branch = task.when and use.when and task.when != use.when

@@ -180,6 +180,7 @@ def run_local(
             (secrets or {}, connections or {}), answers or {}, tracking,
             Differences(flow.source, run.warnings),
         )  # fmt: skip
+        worker.is_called = isinstance(tick, Window)
         worker.later_uses = find_later_uses(workflow, decode_uses(later_uses))
         for text in warnings_for(workflow, (x.removesuffix(PARAM_INPUT) for x in called.inputs)):
             worker.differences.report(text)
@@ -215,6 +216,8 @@ class _Worker:
     seen: dict[str, str] = field(default_factory=dict)
     #: `Spec.later_uses` by the name of the task. In a dynamic run, those of its latest call.
     later_uses: dict[str, bytes] = field(default_factory=dict)
+    #: True in a sub-workflow.
+    is_called: bool = False
 
     def run(self, task: Task) -> None:
         """Runs a task, or all elements of one with `map`. Raises the exception of the last attempt
@@ -379,7 +382,8 @@ class _Worker:
 
     def _brings_files(self, task: Task) -> bool:
         results, files = read_by_tasks(self.workflow)
-        return task.name in results - files
+        is_passed_up = self.is_called and task.name == self.workflow.returns
+        return (task.name in results or is_passed_up) and task.name not in files
 
     def _run_as_server(self, task: Task, name: str, scope: dict[str, Any]) -> Any:
         """Runs a task that needs no process."""

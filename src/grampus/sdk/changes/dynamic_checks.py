@@ -21,7 +21,7 @@ from grampus.sdk.changes.live_arguments import Held, held_by_frames, uses_of
 from grampus.sdk.changes.shared_state import SharedState
 from grampus.tasks.changes.arguments import by_name, watch
 from grampus.tasks.changes.checks import OncePerTopic
-from grampus.tasks.changes.objects import SCALARS
+from grampus.tasks.changes.objects import SCALARS, best_effort
 from grampus.tasks.changes.paths import check_folders, checking_joins
 
 
@@ -71,4 +71,6 @@ class DynamicChecks:
         if self._calls[function, line] > MAX_CHECKED_CALLS:
             return b""
         held = chain([Held(next_given, (), OTHER_ELEMENT)], held_by_frames(), self._held)
-        return encode_uses(uses_of(by_name(function, args, kwargs), held))
+        with best_effort:
+            return encode_uses(uses_of(by_name(function, args, kwargs), held))
+        return b""

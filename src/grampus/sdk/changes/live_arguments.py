@@ -51,8 +51,7 @@ def uses_of(arguments: Mapping[str, Any], held: Iterable[Held]) -> Iterator[Late
             while steps and _identity(value) not in paths:
                 value, steps = part_at(value, steps[0]), steps[1:]
         if path := paths.get(_identity(value)):
-            if not isinstance(value, PurePath) or not steps or steps[0] == "parent":
-                yield LaterUse(path, steps, user, is_certain)
+            yield LaterUse(path, steps, user, is_certain)
             continue
         shared = {paths[key]: None for _, each in walk(value) if (key := _identity(each)) in paths}
         for path in _outermost(list(shared)):

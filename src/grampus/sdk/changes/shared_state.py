@@ -21,7 +21,7 @@ from grampus.sdk.changes.source import function_tree, known_steps, path_of, writ
 from grampus.tasks.annotations import unwrapped
 from grampus.tasks.changes.arguments import SEED_ADVICE, describe_lost_change
 from grampus.tasks.changes.checks import OncePerTopic
-from grampus.tasks.changes.objects import SCALARS, is_record, walk
+from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
 
 _NOT_SHARED = "but tasks don't share variables"
 #: How many calls of each task are checked.
@@ -40,8 +40,11 @@ class SharedState:
     def __init__(self, workflow: object, root: Path, warn: Callable[[str], object]) -> None:
         """Create it before the `workflow` function runs. `root` has the workflow's files."""
         self._root, self._warn_once = root, OncePerTopic(warn)
-        self._own = Footprint(workflow, enters_tasks=False)
+        self._own = Footprint()
         self._snapshot = Snapshot(self._own)
+        with best_effort:
+            self._own = Footprint(workflow, enters_tasks=False)
+            self._snapshot = Snapshot(self._own)
         self._tasks: dict[object, _Task] = {}
         self._writers: list[tuple[Variable, str]] = []
         self._drawn: set[object] = set()
@@ -51,6 +54,7 @@ class SharedState:
     def _report(self, topic: object, text: str) -> None:
         self._warn_once(text, topic)
 
+    @best_effort
     def on_call(self, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
         if (task := self._tasks.get(function)) is None:
             task = self._tasks[function] = _Task(function)
@@ -102,6 +106,7 @@ class SharedState:
             self._report(_show(variable), f"{text}. Return the value, and pass that on")
         return bool(writer)
 
+    @best_effort
     def on_constants(self, function: Callable[..., Any], arguments: Mapping[str, object]) -> None:
         """For a call in a graph, whose definition doesn't say that two constants are one object."""
         for _, each in walk(list(arguments.values())) if self._changed else ():
@@ -113,6 +118,7 @@ class SharedState:
             if type(value) not in SCALARS and _changes(function, name, value):
                 self._changed[id(value)] = value, function.__name__, name
 
+    @best_effort
     def close(self) -> None:
         """Call it when the workflow function has ended."""
         for variable in _inputs_of(self._own) if self._writers else ():

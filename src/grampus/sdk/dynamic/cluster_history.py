@@ -45,7 +45,7 @@ from grampus.tasks.dynamic.resuming import RESUMING
 from grampus.tasks.output import report_failure
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.spec import Input, Spec, load_inputs
-from grampus.tasks.values.equal_paths import equal_paths
+from grampus.tasks.values.equal_paths import KNOWN_PATHS, KnownPaths
 
 T = TypeVar("T")
 
@@ -54,7 +54,6 @@ _MANY_BYTES = 100_000_000
 _BINARY = {"Content-Type": "application/octet-stream"}
 
 
-@equal_paths()
 def drive(function: Callable[..., Any], spec: Spec) -> Any:
     """Runs the attempt of a driver, and returns the function's result."""
     assert isinstance(spec.task.action, Python)
@@ -66,6 +65,8 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
             "grampus: replaying the workflow function; finished calls don't run again",
             file=sys.stderr,
         )
+    # The recorded arguments of earlier releases have a separate path for each copy of a file.
+    KNOWN_PATHS.set(KnownPaths() if spec.task.action.args.get(SUSPENDS) else None)
     passed = load_inputs(replace(spec, scratch=os.path.join(spec.scratch, "arguments")))
     params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
     checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn)

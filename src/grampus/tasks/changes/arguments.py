@@ -11,7 +11,7 @@ from grampus.domain.values.later_use import EACH, OTHER_ELEMENT, LaterUse, Steps
 from grampus.tasks.annotations import unwrapped
 from grampus.tasks.changes.files import ReceivedFiles
 from grampus.tasks.changes.fingerprint import Fingerprint
-from grampus.tasks.changes.objects import SCALARS, follow, part_at, parts_of, walk
+from grampus.tasks.changes.objects import SCALARS, best_effort, follow, part_at, parts_of, walk
 from grampus.tasks.values.carried_files import original_name
 
 _MAX_ELEMENTS = 5_000
@@ -31,6 +31,11 @@ class WatchedArgument:
 
     def describe_change(self, result: object) -> str:
         """Returns the warning, or "" if nothing is lost."""
+        with best_effort:
+            return self._compare(result)
+        return ""
+
+    def _compare(self, result: object) -> str:
         after, name, user = self._fingerprint(), str(self.use.path[0]), self.use.user
         returned = {id(each): each for _, each in walk(result)}
         paths = {str(each) for each in returned.values() if isinstance(each, Path)}
@@ -64,9 +69,11 @@ def describe_lost_change(name: str, user: str, is_returned: bool, file: str = ""
 
 
 def watch(uses: Sequence[LaterUse], arguments: Mapping[str, Any]) -> list[WatchedArgument]:
-    found = [(use, list(islice(_at(arguments, use.path), _MAX_ELEMENTS))) for use in uses]
-    found = [(use, objects) for use, objects in found if objects]
-    return [WatchedArgument(use, objects, (len(found) + 3) // 4) for use, objects in found]
+    with best_effort:
+        found = [(use, list(islice(_at(arguments, use.path), _MAX_ELEMENTS))) for use in uses]
+        found = [(use, objects) for use, objects in found if objects]
+        return [WatchedArgument(use, objects, (len(found) + 3) // 4) for use, objects in found]
+    return []
 
 
 def _at(value: Any, path: Steps) -> Iterator[Any]:

@@ -7,6 +7,7 @@ libraries are skipped for the same reason. Large values are sampled, at the same
 from __future__ import annotations
 
 import io
+import math
 import zlib
 from collections import defaultdict, deque
 from collections.abc import Iterable
@@ -17,7 +18,14 @@ from numbers import Number
 from pathlib import PurePath
 from typing import Any
 
-from grampus.tasks.changes.objects import SCALARS, attributes_of, is_generator, is_record, lineage
+from grampus.tasks.changes.objects import (
+    SCALARS,
+    attributes_of,
+    best_effort,
+    is_generator,
+    is_record,
+    lineage,
+)
 
 #: The limits of one checksum. A scalar in a flat collection counts as 100 bytes.
 _MAX_OBJECTS, _MAX_BYTES, _SCALAR_BYTES = 20_000, 32 * 1024 * 1024, 100
@@ -41,7 +49,7 @@ class Fingerprint:
                 self._add_scalars([each])
             elif id(each) not in seen:
                 seen[id(each)] = each
-                with suppress(Exception):  # A check must never fail the task.
+                with best_effort:
                     todo.extend(islice(self._add(each), max(limit - len(todo), 0)))
 
     def _write(self, data: Any) -> None:
@@ -114,7 +122,9 @@ class Fingerprint:
         if ("pandas", "Index") in kinds:
             return list(value.names), len(value), value[:: 1 + len(value) // _MAX_ITEMS].to_numpy()
         if ("pandas", "ExtensionArray") in kinds:
-            is_flat = value.dtype.kind in "biufmM" and not getattr(value.dtype, "tz", None)
+            if hasattr(value, "asi8"):  # Times would become one object each.
+                return [str(value.dtype), *self._add_array(value.asi8)]
+            is_flat = value.dtype.kind in "biuf"
             sample = value[:: self._stride(len(value), 8 if is_flat else _SCALAR_BYTES)]
             return [str(value.dtype), *self._add_array(sample.to_numpy())]
         if ("polars", "DataFrame") in kinds:
@@ -140,6 +150,8 @@ class Fingerprint:
         stride = self._stride(
             array.size, _SCALAR_BYTES if array.dtype.hasobject else array.itemsize
         )
+        while array.size and math.gcd(stride, array.size) > 1:  # It would skip whole columns.
+            stride += 1
         sample = array.ravel() if stride == 1 else array.flat[::stride]
         self._add_scalars([str(array.dtype), *array.shape])
         if array.dtype.hasobject or array.dtype.names:  # Records have padding.

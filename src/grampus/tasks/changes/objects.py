@@ -8,9 +8,11 @@ import random
 import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
+from contextlib import ContextDecorator, suppress
 from enum import Enum
 from functools import cached_property, lru_cache
 from itertools import islice
+from pathlib import PurePath
 from types import MemberDescriptorType
 from typing import Any
 
@@ -25,6 +27,13 @@ _MAX_WALKED = 2_000
 _NOT_THE_USERS = (os.path.dirname(os.__file__) + os.sep, __file__.rpartition("tasks")[0], "<")
 _RECORDS = ("SimpleNamespace", "Namespace", "UserDict", "UserList", "ChainMap")
 _GENERATORS = {("numpy", "Generator"), ("numpy", "RandomState"), ("torch", "Generator")}
+
+
+class _BestEffort(suppress, ContextDecorator):
+    """Gives up a check that meets an odd object or deeply nested code, rather than fail the run."""
+
+
+best_effort = _BestEffort(Exception)
 
 
 def is_users_file(file: object) -> bool:
@@ -134,6 +143,10 @@ def part_at(value: Any, step: str | int) -> Any:
         return getattr(value, str(step))
     elif ("pandas", "DataFrame") in lineage(kind) and step in value.columns:
         return value[step]
+    elif ("pandas", "DataFrame") in lineage(kind) and step in ("shape", "columns", "empty"):
+        return getattr(value, str(step))
+    elif issubclass(kind, PurePath) and step in ("name", "stem", "suffix", "parts"):
+        return getattr(value, str(step))
     elif is_record(kind):
         return attributes_of(value)[str(step)]
     raise LookupError(step)

@@ -10,13 +10,14 @@ from functools import wraps
 from pathlib import Path, PurePath
 from typing import Any
 
-from grampus.tasks.changes.objects import is_users_file
+from grampus.tasks.changes.objects import best_effort, is_users_file
 from grampus.tasks.values.carried_files import original_name
 
 #: Who is told about a join. The calls of a local dynamic run are nested in its function.
 _listeners: list[Callable[[str], None]] = []
 
 
+@best_effort
 def check_folders(paths: Iterable[object], warn: Callable[[str], None]) -> None:
     """Warns if the paths of one argument are several folders that would be one in plain Python."""
     listings: dict[str, set[str]] = {}
