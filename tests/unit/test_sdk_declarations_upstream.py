@@ -126,7 +126,7 @@ def test_comparisons_become_expressions() -> None:
 
 
 MISUSES: list[tuple[Any, str]] = [
-    (lambda rows: 0 < rows < 5, "`tasks.count.output > 0` cannot decide an `if`"),
+    (lambda rows: 0 < rows < count(), "`tasks.count.output > 0` cannot decide an `if`"),
     (lambda rows: rows and sleep(1), "`tasks.count.output` cannot decide an `if`"),
     (lambda rows: sleep(1, when=rows > 1 & rows), "join conditions, each in parentheses"),
     (lambda rows: sleep(1, when=(rows > 1) == True), "a condition cannot be compared"),  # noqa: E712

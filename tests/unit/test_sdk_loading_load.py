@@ -219,7 +219,7 @@ def test_a_folder_travels_whole_and_all_its_workflows_are_read(folder: Path) -> 
         ("f.py", "# coding: latin-99\n", "f.py: SyntaxError: "),
         ("json.py", FLOW, "json.py: a file of this name hides the module `json`: rename it"),
         ("grampus.py", FLOW, "grampus.py: a file of this name hides"),
-        ("my-flow.py", FLOW, "my-flow.py: `my-flow` cannot be imported: rename the file"),
+        ("my flow.py", FLOW, "my flow.py: `my flow` cannot be imported: rename the file"),
         ("f.txt", "", "f.txt: is not read as a workflow (allowed: a file that ends with .py"),
         ("f.yaml", "a: \xff", "f.yaml:1: is not UTF-8: "),
         (

@@ -172,13 +172,13 @@ def refused(path: Path) -> str:
 
 def test_names_that_cannot_be_imported_are_told(tmp_path: Path) -> None:
     plain = FLOW.format(imports="rate = int", name="flow")
-    for name in ("données", "my-flow", "2026"):
+    for name in ("my flow", "a+b"):
         write(tmp_path, {f"{name}.py": plain})
         assert f"`{name}` cannot be imported: rename the file" in refused(tmp_path / f"{name}.py")
     relative = FLOW.format(imports="from .tools import rate", name="flow")
-    write(tmp_path, {"my-flows/flow.py": relative, "my-flows/tools.py": "rate = int"})
-    assert "`my-flows` cannot be imported: rename the folder" in refused(
-        tmp_path / "my-flows/flow.py"
+    write(tmp_path, {"my flows/flow.py": relative, "my flows/tools.py": "rate = int"})
+    assert "`my flows` cannot be imported: rename the folder" in refused(
+        tmp_path / "my flows/flow.py"
     )
 
 
@@ -205,10 +205,10 @@ def test_a_script_that_applies_itself_needs_a_name_that_can_be_imported(tmp_path
     flow = FLOW.format(imports="from grampus.sdk.loading.load import load_workflow", name="daily")
     flow += "\nif __name__ == '__main__':\n"
     flow += "    print(load_workflow(daily).workflow.tasks[0].action.call)"
-    write(tmp_path, {"my_flow.py": flow, "my-flow.py": flow})
+    write(tmp_path, {"my_flow.py": flow, "my flow.py": flow})
     done, wrong = (
         subprocess.run([sys.executable, name], cwd=tmp_path, capture_output=True, text=True)
-        for name in ("my_flow.py", "my-flow.py")
+        for name in ("my_flow.py", "my flow.py")
     )
     assert done.stdout == "my_flow:load\n"
-    assert "InvalidInput: my-flow.py: `my-flow` cannot be imported: rename" in wrong.stderr
+    assert "InvalidInput: my flow.py: `my flow` cannot be imported: rename" in wrong.stderr

@@ -181,14 +181,12 @@ def test_a_task_that_no_worker_could_find_is_refused() -> None:
     assert "top level" in problems(flow)[0]
 
 
-def test_star_arguments_are_refused() -> None:
+def test_star_arguments_are_for_tasks_and_not_for_workflows() -> None:
     def flow() -> None:
         many(1, 2)
         only(1)
 
-    found = problems(flow)
-    assert "`args` of many cannot be passed by name" in found[0]
-    assert "`a` of only cannot be passed by name" in found[1]
+    assert not problems(flow)
     assert "`*` and `**`" in problems(lambda *args: sleep(1), name="w")[0]
 
 

@@ -21,6 +21,7 @@ from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.definition.canonical_forms import has_own_order
 from grampus.domain.definition.import_path import IMPORT_PATH
 from grampus.domain.definition.project_lines import has_project
+from grampus.domain.definition.python_calls import has_new_call
 from grampus.domain.flow.rules import has_rules
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.param_schema import Declared
@@ -360,6 +361,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         lambda workflow: workflow.service is not None and workflow.service.scaling is not None,
     ),
     Feature(10, "Workflow.warnings", "warnings on its runs", lambda w: bool(w.warnings)),
+    _task("action=call", "`*args`, task factories or unusual file names", has_new_call, 10),
     Feature(9, "Python.computed", "computed arguments", _has_computed),
     Feature(9, "Param.type=duration", "params of type duration", _has_durations),
     Feature(9, "Param.fields", "params with fields", _has_fields),

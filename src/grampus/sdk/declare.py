@@ -13,15 +13,18 @@ from dataclasses import dataclass, fields
 from datetime import timedelta
 from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
+from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
 from grampus.sdk.dynamic.current import HasTarget, Target, current_caller, submit
 from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.tracing.lists import strictly
 from grampus.sdk.tracing.refs import Item
+from grampus.sdk.tracing.task_names import call_of, note_creation
 from grampus.sdk.tracing.trace import Trace, current_trace
 from grampus.tasks.arguments import as_sent
 from grampus.tasks.cache.hints import watch_function
+from grampus.tasks.callables import find
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -97,8 +100,9 @@ class TaskFunction(HasTarget, Generic[P, R]):
     def __get__(self, instance: object, owner: type | None = None) -> Any:
         return self if instance is None else functools.partial(self, instance)  # type: ignore[arg-type]
 
-    def __reduce__(self) -> str:
-        return self.__wrapped__.__qualname__
+    def __reduce__(self) -> str | tuple[Any, ...]:
+        name, call = self.__wrapped__.__qualname__, call_of(self.__wrapped__)
+        return name if call == f"{self.__module__}:{name}" else (find, (call,))
 
     @property
     def _target(self) -> Target:
@@ -395,6 +399,7 @@ def _check_function(found: object) -> Callable[..., Any]:
         raise TypeError(f"{found.__name__} is a task already")  # type: ignore[attr-defined]
     if not inspect.isfunction(found):
         raise TypeError(f"@task is for functions, not for {found!r}")
+    note_creation(found)
     return found
 
 
@@ -420,15 +425,14 @@ def _add(
     values, computed = encode_arguments(trace, trace.added, node, function, arguments, given)
     if len(values) > 1 and not _takes_kwargs(function):
         values = dict(sorted(values.items()))
-    call = f"{function.__module__}:{_path_in_module(trace, node, function)}"
+    if "<" in (call := call_of(function)):
+        call = f"{function.__module__}:{_path_in_module(trace, node, function)}"
     return trace.add_task(node, Python(call, values, computed), given, function)
 
 
 def _path_in_module(trace: Trace, node: str, function: Callable[..., Any]) -> str:
     from grampus.sdk.inner_tasks import NOT_AT_TOP, path_of_inner
 
-    if "<" not in function.__qualname__:
-        return function.__qualname__
     text = NOT_AT_TOP
     if trace.strictness == "exact":  # Outside format 2, an older worker may get the task.
         try:
@@ -454,7 +458,7 @@ def bind_arguments(
     kwargs: Mapping[str, object],
 ) -> dict[str, object]:
     """Returns the arguments by name, as Python would bind them. Defaults are left out: the function
-    applies them when it runs. Adds a problem for what cannot be passed by name."""
+    applies them when it runs. Adds a problem if they don't fit."""
     signature = inspect.signature(function)
     try:
         bound = signature.bind(*args, **kwargs).arguments
@@ -474,14 +478,15 @@ def bind_arguments(
         kind = signature.parameters[key].kind
         if kind is inspect.Parameter.VAR_KEYWORD:
             values.update(value)
-        elif kind in (inspect.Parameter.VAR_POSITIONAL, inspect.Parameter.POSITIONAL_ONLY):
-            text = (
-                f"`{key}` of {function.__name__} cannot be passed by name: use a parameter "
-                "for a list"
-            )
-            trace.add_problem(f"tasks.{node}", text, allowed=f"{function.__name__}{signature}")
+        elif kind is inspect.Parameter.VAR_POSITIONAL:
+            values[STARRED] = list(value)
         else:
             values[key] = value
+            if kind is inspect.Parameter.POSITIONAL_ONLY:
+                values[STARRED] = []
+                if key in kwargs:
+                    text = f"`{key}` is both a positional and a keyword argument. Rename one"
+                    trace.add_problem(f"tasks.{node}", text)
     return values
 
 

@@ -12,7 +12,10 @@ import linecache
 from collections.abc import Callable
 from typing import Any
 
-NOT_AT_TOP = "a task has to be at the top level of its module, where a worker can find it"
+NOT_AT_TOP = (
+    "a task has to be at the top level of its module, where a worker can find it. If a factory"
+    " creates it, store it there in a variable or a dict: TASKS = {n: make(n) for n in names}"
+)
 
 Definition = ast.FunctionDef | ast.AsyncFunctionDef
 

@@ -26,6 +26,7 @@ def find(call: str) -> Any:
             f"there is no module {error.name!r}: it is neither in the bundle nor installed",
             ("ModuleNotFoundError", "ImportError", "Exception"),
         ) from None
+    path, _, key = path.removesuffix("]").partition("[")
     for name in path.split("."):
         try:
             found = getattr(found, name)
@@ -34,6 +35,11 @@ def find(call: str) -> Any:
                 f"module {module_name!r} ({getattr(found, '__file__', '?')}) has no {name!r}",
                 ("AttributeError", "Exception"),
             ) from None
+    if key:
+        try:
+            found = found[key.strip("'") if key.startswith("'") else int(key)]
+        except KeyError:
+            raise TaskFailure(f"{path} has no key {key} after importing {module_name}") from None
     if not callable(found):
         raise TaskFailure(f"{call!r} is a {type(found).__name__}, which cannot be called")
     return found

@@ -20,6 +20,7 @@ import zoneinfo
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from grampus.domain.flow.elements import MAX_ELEMENTS
 from grampus.tasks.arguments import converter
 from grampus.tasks.callables import find
 from grampus.tasks.failure import ExpressionFailure, TaskFailure, class_names, one_line
@@ -149,6 +150,20 @@ _OPERATIONS: dict[str, Callable[..., Any]] = {
 }
 
 
+#: These go through all numbers of a range, and each number then takes about 40 bytes.
+_LISTING = frozenset("enumerate frozenset list reversed set sorted tuple unpack zip".split())
+_MAX_LISTED = 10_000_000
+
+
+def _check_ranges(name: str, values: list[Any]) -> None:
+    for each in values if name in _LISTING else ():
+        if type(each) is range and each[_MAX_LISTED:]:
+            raise ValueError(
+                f"{each} is too long for a list, and a map takes at most {MAX_ELEMENTS:,} elements."
+                " Give the range a step, and let each task handle a batch"
+            )
+
+
 def compute(tree: Tree) -> Any:
     """Returns the value of an expression whose templates have been resolved."""
     match tree:
@@ -170,7 +185,9 @@ def compute(tree: Tree) -> Any:
                     f"{place}: {one_line(error)}", class_names(error)
                 ) from error
         case [str(name), *operands] if name in _OPERATIONS:
-            return _OPERATIONS[name](*map(compute, operands))
+            values = [compute(each) for each in operands]
+            _check_ranges(*(values[:2] if name == "call" else (name, values)))
+            return _OPERATIONS[name](*values)
     raise TaskFailure(f"{str(tree)[:80]} is not a recorded expression")
 
 

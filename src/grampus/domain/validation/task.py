@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.cluster.lease import KEEP, MIN_LEASE_MS
 from grampus.domain.definition.groups import GROUP_NAME
+from grampus.domain.definition.python_calls import CALL, STARRED
 from grampus.domain.definition.requirements import MAX_LINES, MAX_LIST, canonical_lines, local_path
 from grampus.domain.graph import Templated, templated_fields
 from grampus.domain.model import is_model_name, read_reference
@@ -57,7 +58,6 @@ MAX_SCORE_BATCH, MAX_PARTS = 1_000_000, 1_000
 MAX_CLAIMS = 32
 #: Maximum number of places of a pool, and of places that a task can need.
 MAX_PLACES = 100_000
-_CALL = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)*:[A-Za-z_]\w*(\.[A-Za-z_]\w*)*\Z", re.ASCII)
 _DOTTED = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)*\Z")
 _GROUP = re.compile(rf"{GROUP_NAME}\Z")
 _SERVICE = "letters, digits and _, such as spark"
@@ -197,7 +197,7 @@ def _check_action(task: Task) -> Iterator[Fault]:
             if "\0" in command:
                 yield "shell", "a command cannot hold a NUL character", None, None
         case Python() as python:
-            if not _CALL.match(python.call):
+            if not CALL.match(python.call):
                 yield (
                     "python.call",
                     "does not name a function",
@@ -208,7 +208,7 @@ def _check_action(task: Task) -> Iterator[Fault]:
                 if not isinstance(python.args.get(name), list):
                     yield "python.computed", "does not name a recorded expression", repr(name), None
             for name, value in python.args.items():
-                if not IDENTIFIER.match(name):
+                if name != STARRED and not IDENTIFIER.match(name):
                     yield f"python.args.{name}", "not a valid argument name", repr(name), None
                 if fault := json_fault(value):
                     yield f"python.args.{name}", fault, None, None

@@ -13,7 +13,9 @@ from grampus.domain.workflow import Action, Python, StartWorkflow
 from grampus.sdk.dynamic.current import HasTarget, Target
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
+from grampus.sdk.inner_tasks import NOT_AT_TOP
 from grampus.sdk.tracing.param_types import untyped_params
+from grampus.sdk.tracing.task_names import call_of
 from grampus.sdk.tracing.trace import Trace, display_path
 
 _DRIVER = {
@@ -63,7 +65,7 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
     added = {}
     if any(each._target.workflow for each in reachable.values()):
         added[key_of(ARGUMENT)] = _claim(trace, "argument", function, explicit=False)
-    action = Python(_call_of(function), {"tasks": names | added, SUSPENDS: True})
+    action = Python(call_of(function), {"tasks": names | added, SUSPENDS: True})
     trace.add_task(driver, action, {**_DRIVER, "group": group}, function)
     for key, name in names.items():
         _add_called(trace, name, reachable[key])
@@ -86,10 +88,9 @@ def _add_called(trace: Trace, name: str, called: Any) -> None:
         target.workflow, call=True, untyped=untyped_params(target.function)
     )
     if not target.workflow:
-        action, called = Python(_call_of(target.function)), target.function
-        if "<" in target.function.__qualname__:
-            text = "a task has to be at the top level of its module, where a worker can find it"
-            trace.reader.add_problem(f"tasks.{name}", text)
+        action, called = Python(call_of(target.function)), target.function
+        if "<" in call_of(target.function):
+            trace.reader.add_problem(f"tasks.{name}", NOT_AT_TOP)
     summary = (inspect.getdoc(target.function) or "").partition("\n")[0]
     options = {"description": summary or None, **_fixed_options(target)}
     trace.add_task(name, action, {**options, "dynamic": "called"}, called)
@@ -99,7 +100,3 @@ def _fixed_options(target: Target) -> dict[str, Any]:
     """The driver applies `max_parallel` itself."""
     unused = "name", "base", "max_parallel"
     return {key: value for key, value in target.options.items() if key not in unused}
-
-
-def _call_of(function: Callable[..., Any]) -> str:
-    return f"{function.__module__}:{function.__qualname__}"

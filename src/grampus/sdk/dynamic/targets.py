@@ -18,6 +18,7 @@ from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 
 from grampus.sdk.dynamic.current import HasTarget, Target
+from grampus.sdk.tracing.task_names import call_of
 
 _PLAIN = (str, bytes, int, float, bool, type(None))
 #: The search ends after this many objects, because a module can hold large data.
@@ -27,12 +28,10 @@ _MAX_VISITED = 200_000
 def key_of(target: Target, module: str = "") -> str:
     """Identifies a target in any process. The values of options can differ between machines."""
     function, options = target.function, target.options
-    module = module or function.__module__
+    own, _, path = call_of(function).partition(":")
     name = options.get("name") or options.get("base") or ""
     others = sorted(options.keys() - {"name", "base", "max_parallel"})
-    return " ".join(
-        [target.workflow or f"{module}:{function.__qualname__}", str(name), *others]
-    ).strip()
+    return " ".join([target.workflow or f"{module or own}:{path}", str(name), *others]).strip()
 
 
 def find_reachable(roots: Iterable[object]) -> list[Any]:

@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus import ids
+from grampus.domain.definition.python_calls import MODULE_PART
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
@@ -423,17 +424,13 @@ def _with_names(
 ) -> list[Problem]:
     """Returns `problems`, with one more if workers cannot import a module called `name`. It
     replaces the problems that follow from it."""
-    wrong = next((part for part in name.split(".") if not _is_identifier(part)), None)
+    wrong = next((part for part in name.split(".") if not MODULE_PART.fullmatch(part)), None)
     if wrong is None or not any(_calls(workflow, name) for workflow in workflows):
         return list(problems)
     what = "file" if wrong == path.stem else "folder"
-    text = f"`{wrong}` cannot be imported: rename the {what} to letters, digits and _"
+    text = f"`{wrong}` cannot be imported: rename the {what} to letters, digits, _ and -"
     others = [p for p in problems if not (p.field or "").endswith("python.call")]
     return [*others, Problem(text, display_path(str(path)))]
-
-
-def _is_identifier(name: str) -> bool:
-    return name.isidentifier() and name.isascii()
 
 
 def _calls(workflow: Workflow, module: str) -> bool:

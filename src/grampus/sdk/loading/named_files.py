@@ -271,7 +271,7 @@ def _add_call(
             # Not an error, because the task may have a newer Python than this one.
             sources.add_missing(field, f"{path.name} cannot be imported by this Python: {error}")
     defined = defined_names[path]
-    name = function.partition(".")[0]
+    name = function.partition("[")[0].partition(".")[0]
     if defined is not None and name not in defined:
         text = f"module `{module}` defines no `{name}`{did_you_mean(name, defined)}"
         sources.add_problem(field, text, repr(call))

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from types import GenericAlias
 from typing import TYPE_CHECKING, Any
 
+from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, texts_in
 from grampus.domain.templates.value_text import without_numpy
@@ -87,7 +88,7 @@ def needs_expression(
     hint = hint_of(function, name)
     if hint is str:
         return False
-    is_exact = trace.strictness == "exact"
+    is_exact = trace.strictness == "exact" or name == STARRED
     for each in placeholders_in(value):
         if each._root in trace.updated_roots and (is_exact or isinstance(each, ParamRef)):
             return True

@@ -7,9 +7,10 @@ import sys
 import types
 from collections.abc import Callable, Coroutine, Mapping
 from contextlib import suppress
-from functools import partial
+from functools import partial, wraps
 from typing import Any, Protocol
 
+from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.templates.template import OBJECTS, evaluate
 from grampus.domain.workflow import Python
 from grampus.tasks.arguments import as_declared
@@ -58,9 +59,29 @@ def call(
 ) -> Any:
     """Calls a task's function with arguments of the declared types, and awaits a coroutine."""
     arguments = as_declared(function, arguments)
+    if STARRED in arguments:
+        function = _by_position(function)
     if checks is None:
         return awaited(function(**arguments), hooks)
     return checks.call(function, (), arguments, partial(awaited, hooks=hooks))
+
+
+def _by_position(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Returns a function that takes all arguments of `function` by name, including `STARRED`."""
+    import inspect
+
+    parameters = inspect.signature(function).parameters.values()
+
+    @wraps(function)
+    def call_with(**named: Any) -> Any:
+        rest = named.pop(STARRED)
+        last = (
+            inspect.Parameter.POSITIONAL_OR_KEYWORD if rest else inspect.Parameter.POSITIONAL_ONLY
+        )
+        first = [named.pop(p.name) for p in parameters if p.kind <= last and p.name in named]
+        return function(*first, *rest, **named)
+
+    return call_with
 
 
 def awaited(result: Any, hooks: Hooks | None) -> Any:

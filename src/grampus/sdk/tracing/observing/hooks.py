@@ -179,6 +179,25 @@ def choose(site: int, word: str, test: Any, *branches: object) -> Any:
     return apply(test, word, test, *branches)
 
 
+#: The middle operands of chained comparisons, by frame and site.
+_middles: dict[tuple[int, int], object] = {}
+
+
+def keep(site: int, middle: object) -> object:
+    """With `kept`, lets `a < b < c` become `a < b and b < c`, and still evaluate `b` once."""
+    _middles[id(sys._getframe(1)), site] = middle
+    return middle
+
+
+def kept(site: int) -> object:
+    return _middles[id(sys._getframe(1)), site]
+
+
+def end_chain(site: int, result: object) -> object:
+    del _middles[id(sys._getframe(1)), site]
+    return result
+
+
 def inspected(value: object, what: str) -> object:
     if isinstance(value, Reference) and not isinstance(value, Unknown):
         trace_of(value).doubt(f"{what} sees a placeholder, not its value. Move this into a task")

@@ -97,6 +97,11 @@ def _looks_pure(*branches: ast.expr) -> bool:
     return True
 
 
+def _is_plain_chain(node: ast.Compare) -> bool:
+    has_identity = any(isinstance(op, ast.Is | ast.IsNot) for op in node.ops)
+    return not has_identity and _looks_pure(*node.comparators[1:])
+
+
 def _shape(target: ast.expr) -> Any:
     """Describes the target of an assignment: `a, (b, *c)` is `("", ("", "*"))`."""
     if isinstance(target, ast.Tuple | ast.List):
@@ -150,6 +155,9 @@ class _Rewriter(ast.NodeTransformer):
             case ast.BoolOp() | ast.UnaryOp() if node in self._tests:
                 self._tests.update(ast.iter_child_nodes(node))
                 return self.generic_visit(node)
+            case ast.Compare(ops=[_, _, *_]) if node not in self._tests and _is_plain_chain(node):
+                self.generic_visit(node)
+                return self._chain(node)
             case ast.IfExp() if _looks_pure(node.body, node.orelse):
                 self.generic_visit(node)
                 return self._choice("if", node.test, {True: node.body, False: node.orelse})
@@ -162,6 +170,18 @@ class _Rewriter(ast.NodeTransformer):
                 return rest
         self.generic_visit(node)
         return self._expression(node) if isinstance(node, ast.expr) else self._statement(node)
+
+    def _chain(self, node: ast.Compare) -> ast.expr:
+        self._choices += 1
+        site, left, pairs = self._choices, node.left, []
+        for op, right in zip(node.ops, node.comparators, strict=True):
+            pair = ast.Compare(left, [op], [_hook("keep", right, site, right)])
+            pairs.append(self._expression(ast.copy_location(pair, node)))
+            left = _hook("kept", right, site)
+        rest = pairs.pop()
+        for test in reversed(pairs):
+            rest = self._choice("and", test, {True: rest})
+        return _hook("end_chain", node, site, rest)
 
     def _choice(self, word: str, test: ast.expr, branches: dict[bool, ast.expr]) -> ast.expr:
         self._choices += 1
