@@ -165,6 +165,8 @@ def _as_writable(value: Any) -> Any:
 def _without_other_elements(value: Any) -> Any:
     """PyTorch would pickle a slice with the whole tensor that it was cut from."""
     torch: Any = sys.modules["torch"]
+    if type(value).__name__ == "TypedStorage":
+        return _without_address(value)
     if type(value) is not torch.Tensor or value.layout != torch.strided:
         return NotImplemented
     try:
@@ -175,6 +177,19 @@ def _without_other_elements(value: Any) -> Any:
     trimmed = value.detach().clone().requires_grad_(value.requires_grad)
     vars(trimmed).update(vars(value))
     return trimmed.__reduce_ex__(5)
+
+
+def _without_address(storage: Any) -> Any:
+    """PyTorch names a storage after its address, so equal tensors would get different bytes."""
+    reduced = storage.__reduce__()
+    match reduced, getattr(storage, "_cdata", None):
+        case (load, (bytes(data),)), int(address):
+            old, new = (
+                pickle.BINUNICODE + len(name).to_bytes(4, "little") + name
+                for name in (b"%d" % address, b"0")
+            )
+            return load, (data.replace(old, new, 2),)
+    return reduced
 
 
 _ARRAYS = {"numpy": _as_writable, "torch": _without_other_elements}
