@@ -32,6 +32,7 @@ class DynamicWorld(Family):
     """Has the run `top`, and is the `History` of its driver."""
 
     folders = OwnFolders()
+    is_legacy = False
 
     def __init__(self, flow, *others, seed=0):
         self.traced, self.rng = flow.trace(), random.Random(seed)

@@ -6,7 +6,7 @@ from tests.acceptance.node import Ground
 from tests.differential.running import imported
 
 SOURCE = """
-import collections, datetime, os, pathlib, typing
+import collections, datetime, pathlib, typing
 from grampus import task, workflow
 
 Split = typing.NamedTuple("Data", [("rows", int)])
@@ -49,6 +49,32 @@ def dynamic(n: int = 1):
 @workflow
 def endless(n: int = 10**10):
     double.map(range(n))
+
+class Bad(Exception):
+    pass
+
+@task
+def write():
+    (file := pathlib.Path("big")).write_bytes(b"a" * 2**21)
+    return file
+
+@task
+def head(file):
+    return file.read_text()[0]
+
+@task
+def reject():
+    raise Bad([f"{n:020}" for n in range(100_000)], write())
+
+@workflow(dynamic=True)
+def large():
+    file = write()
+    found = [head(write()), head(file)]
+    file.write_bytes(b"b" * 2**21)
+    try:
+        reject()
+    except Bad as error:
+        return [*found, head(file), len(error.args[0]), head(error.args[1])]
 """
 
 
@@ -87,3 +113,7 @@ def test_factories_star_arguments_chains_and_lambdas(client, path, workflow, tas
 
 def test_a_huge_range_is_refused_before_it_becomes_a_list(client):
     assert "too long for a list" in str(client.wait(client.start("endless"), timeout=240).failure)
+
+
+def test_large_files_and_exceptions_pass_through_a_dynamic_function(client):
+    assert result(client, "large", "large") == ["a", "a", "b", 100_000, "a"]

@@ -32,6 +32,7 @@ class SlowWrites:
     cancels it, the run is cancelled."""
 
     folders = OwnFolders()
+    is_legacy = False
 
     def __init__(self):
         self.calls, self.outcomes, self.open, self.cancelled = [], [], {}, set()

@@ -30,6 +30,7 @@ class Script:
     """Gives the next outcome to each request that waits."""
 
     folders = OwnFolders()
+    is_legacy = False
 
     def __init__(self, *outcomes, recorded=(), is_trial=False):
         self.outcomes, self.recorded, self.is_trial = outcomes, tuple(recorded), is_trial

@@ -6,6 +6,7 @@ import inspect
 import json
 import os
 import threading
+import types
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import count
@@ -13,6 +14,7 @@ from typing import Any, NoReturn
 
 from grampus.domain.flow.calls import (
     MAX_ARGUMENTS,
+    MAX_CALLS,
     MAX_DELAY_MS,
     MAX_INLINE_ARGUMENTS,
     MAX_INPUTS,
@@ -27,11 +29,13 @@ from grampus.sdk.changes.dynamic_checks import DynamicChecks
 from grampus.sdk.dynamic.current import Given, Target
 from grampus.sdk.dynamic.driver import Driver, Pending
 from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.dynamic.large_results import MAX_REFERENCES, LargeResults, Stored, is_large
 from grampus.sdk.dynamic.params import ARGUMENT, plain_params
+from grampus.sdk.dynamic.passed_on import is_only_passed_on
 from grampus.sdk.dynamic.previews import calling_line, preview_of
 from grampus.sdk.dynamic.replay import Halt
 from grampus.sdk.dynamic.targets import key_of
-from grampus.sdk.tracing.lists import strictly
+from grampus.sdk.tracing.lists import known_length, strictly
 from grampus.tasks.dynamic.arguments import Arguments, encode_arguments
 
 
@@ -47,6 +51,8 @@ class Caller:
         """`names` maps the keys of the targets to the names of their tasks."""
         self._driver, self._names = driver, names
         self._checks = checks
+        self._history = driver.replay.history
+        self._large = LargeResults(self._history.folders.received)
         self._submitted = count()
         self._thread = os.getpid(), threading.get_ident()
 
@@ -61,12 +67,15 @@ class Caller:
         uses = self._check(target, given, line)
 
         async def awaited() -> Any:
-            return await Future(self, self._add(target, given, line, uses))
+            call = self._add(target, given, line, uses)
+            await types.coroutine(self.suspend)(call)
+            return self._returned([call])[0]
 
         if inspect.iscoroutinefunction(target.function):
             awaited.__qualname__ = target.function.__qualname__
             return awaited()
-        return self.result_of(self._add(target, given, line, uses))
+        self._driver.wait(call := self._add(target, given, line, uses))
+        return self._returned([call])[0]
 
     def submit(self, target: Target, given: Given) -> Future[Any]:
         line = calling_line()
@@ -87,6 +96,11 @@ class Caller:
                 failed.append(call)
 
         items = items.result() if isinstance(items, Future) else items
+        if isinstance(items, Stored):
+            items = self.result_of(items.call)
+        if known_length(items) > MAX_CALLS - self._driver.replay.made:
+            text = f"this map has too many items, because a run can make {MAX_CALLS:,} calls"
+            self.refuse(f"{text}. Let each call handle a batch of items")
         for item in strictly(items):
             while len(running) >= limit:
                 self._driver.advance()
@@ -105,7 +119,7 @@ class Caller:
         self._driver.replay.flush()
         for call in failed:  # A retry repeats them all.
             call.is_handled, call.position = True, min(call.position, failed[0].position)
-        results = [self.result_of(call) for call in calls]
+        results = self._returned(calls)
         if self._checks is not None:
             self._checks.on_mapped(results)
         return results
@@ -137,7 +151,16 @@ class Caller:
 
     def result_of(self, call: Pending) -> Any:
         self._check_thread()
-        return self._driver.result_of(call)
+        result = self._driver.result_of(call)
+        if is_large(call) and not self._history.is_legacy:
+            self._large.add(call, result)
+        return result
+
+    def _returned(self, calls: list[Pending]) -> list[Any]:
+        """Returns the results of ended calls, without loading large ones that nobody reads here."""
+        large = 0 if self._history.is_legacy else sum(map(is_large, calls))
+        stays = 0 < large <= MAX_REFERENCES and is_only_passed_on()
+        return [Stored(c) if stays and is_large(c) else self.result_of(c) for c in calls]
 
     def suspend(self, call: Pending) -> Generator[Any, None, None]:
         from grampus.sdk.dynamic.event_loop import suspend
@@ -182,8 +205,9 @@ class Caller:
         return self._driver.add(call)
 
     def _encode(self, name: str, given: Given) -> Arguments:
+        history, (args, kwargs) = self._history, self._large.with_references(given)
         try:
-            arguments = encode_arguments(*given, self._driver.replay.history.folders)
+            arguments = encode_arguments(args, kwargs, history.folders, history.is_legacy)
         except ValueError as error:
             self.refuse(f"an argument of {name} {error}")
         if len(arguments.futures) > MAX_INPUTS:

@@ -57,7 +57,7 @@ _BINARY = {"Content-Type": "application/octet-stream"}
 def drive(function: Callable[..., Any], spec: Spec) -> Any:
     """Runs the attempt of a driver, and returns the function's result."""
     assert isinstance(spec.task.action, Python)
-    if not spec.task.action.args.get(SUSPENDS):
+    if is_legacy := not spec.task.action.args.get(SUSPENDS):
         EFFECTS.record("an earlier release published this version. Deploy it again for new runs")
     EFFECTS.watch_fields(Context, "attempt", "fencing_token")
     if spec.attempt > 1:
@@ -71,14 +71,20 @@ def drive(function: Callable[..., Any], spec: Spec) -> Any:
     params = spec.params | {name.removesuffix(PARAM_INPUT): x for name, x in passed.items()}
     checks = DynamicChecks(function, Path(spec.bundle or "/"), spec.later_uses, warn)
     return execute(
-        function, params, spec.task.action.args["tasks"], ClusterHistory(spec), warn, checks
+        function,
+        params,
+        spec.task.action.args["tasks"],
+        ClusterHistory(spec, is_legacy),
+        warn,
+        checks,
     )
 
 
 class ClusterHistory:
-    def __init__(self, spec: Spec) -> None:
+    def __init__(self, spec: Spec, is_legacy: bool = False) -> None:
         self._spec, self._pid = spec, os.getpid()
         self.folders = OwnFolders(spec.bundle or "", spec.scratch)
+        self.is_legacy = is_legacy
         if not attempt_addresses():
             _exit("the workflow function has no server to connect to yet", REPLAY_EXIT)
         self._transport = AttemptClient()

@@ -15,6 +15,7 @@ from grampus.domain.flow.calls import MAX_TEXT
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.sdk.dynamic.current import Given
 from grampus.sdk.dynamic.futures import Future
+from grampus.sdk.dynamic.large_results import Stored
 from grampus.tasks.failure import as_utf8
 
 _MAX_PREVIEW, _MAX_SEARCHED = 80, 2_000
@@ -45,7 +46,9 @@ class _Abbreviation(reprlib.Repr):
     def repr1(self, x: object, level: int) -> str:
         if type(x) in (str, int, list, tuple, dict, set, frozenset):
             return super().repr1(x, level)
-        if x is None or isinstance(x, Number | date | timedelta | Enum | PurePath | Future):
+        if x is None or isinstance(
+            x, Number | date | timedelta | Enum | PurePath | Future | Stored
+        ):
             return str(x)
         return f"<{type(x).__name__}>"  # The `repr` of a data frame is slow and long.
 

@@ -41,6 +41,8 @@ class History(Protocol):
 
     #: The folders that only this process has.
     folders: OwnFolders
+    #: True for a version from before apply version 10, whose arguments must keep their bytes.
+    is_legacy: bool
 
     def exchange(self, request: Exchange) -> HistoryPage: ...
 
@@ -162,6 +164,7 @@ class FinishedHistory:
     def __init__(self, first: Replay) -> None:
         self._first = first
         self.folders = first.history.folders
+        self.is_legacy = first.history.is_legacy
 
     def exchange(self, request: Exchange) -> HistoryPage:
         for new in request.changes.calls:

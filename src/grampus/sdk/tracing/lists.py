@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping
 from itertools import islice
+from operator import length_hint
 from typing import Any
 
 from grampus.domain.flow.elements import MAX_ELEMENTS
@@ -42,6 +44,17 @@ def as_list(items: Any) -> Any:
 def strictly(items: Iterable[Any]) -> Iterable[Any]:
     """Returns `items`. For a `zip`, returns one that raises ValueError if the lengths differ."""
     return zip(*_sources(items), strict=True) if type(items) is zip else items
+
+
+def known_length(items: Iterable[Any]) -> int:
+    """Returns how many items there are, or 0 if only taking them would tell."""
+    if type(items) in (zip, enumerate, map):
+        sources = (each for each in _sources(items) if hasattr(type(each), "__next__"))
+        return min(map(known_length, sources), default=0)
+    try:
+        return length_hint(items)
+    except OverflowError:
+        return sys.maxsize
 
 
 def _sources(zipped: Any) -> tuple[Any, ...]:
