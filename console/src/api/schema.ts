@@ -1821,7 +1821,7 @@ export interface components {
         };
         ReasonAnswer: {
             /** @enum {string} */
-            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
+            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "suspended" | "keeps-process" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
             since: string | null;
             text: string;
