@@ -24,7 +24,9 @@ from grampus.domain.templates.value_text import (
     is_missing,
     to_plain,
 )
-from grampus.tasks.values.pickler import ResultPickler
+from grampus.tasks.ordered_sets import write_sets
+from grampus.tasks.values.pickler import reducer_of
+from grampus.tasks.values.value_pickler import ValuePickler
 
 #: Parts that are nested deeper are opaque. Each level takes up to four levels of JSON.
 _MAX_DEPTH = 24
@@ -67,13 +69,13 @@ class Parts(Protocol):
         ...
 
 
-class _PartPickler(ResultPickler):
-    whole: Parts | None
+class _PartPickler(ValuePickler):
+    parts: Parts | None
 
     def reducer_override(self, value: Any) -> Any:
-        if self.whole is not None and self.whole.carries(value):
+        if self.parts is not None and self.parts.carries(value):
             raise _TooLarge
-        return super().reducer_override(value)
+        return (reducer_of(type(value)) or super().reducer_override)(value)
 
 
 def outline_of(value: Any, parts: Parts | None = None) -> bytes:
@@ -179,9 +181,11 @@ class _Writer:
 
     def _pickle(self, value: Any) -> str | None:
         file = _Limited()
-        pickler = _PartPickler(file, None, outlined=False)
-        pickler.whole = self._parts
+        pickler = _PartPickler(file, protocol=5)
+        pickler.parts = self._parts
         try:
+            if isinstance(value, Set):
+                write_sets(value, pickler, file)
             pickler.dump(value)
         except _TooLarge:
             return None

@@ -68,7 +68,7 @@ class Caller:
 
         async def awaited() -> Any:
             call = self._add(target, given, line, uses)
-            await types.coroutine(self.suspend)(call)
+            await self._end_of(call)
             return self._returned([call])[0]
 
         if inspect.iscoroutinefunction(target.function):
@@ -166,6 +166,10 @@ class Caller:
         from grampus.sdk.dynamic.event_loop import suspend
 
         return suspend(self._driver, call, self.refuse)
+
+    @types.coroutine
+    def _end_of(self, call: Pending) -> Generator[Any, None, None]:
+        yield from self.suspend(call)
 
     def _check_thread(self) -> None:
         if (os.getpid(), threading.get_ident()) != self._thread:

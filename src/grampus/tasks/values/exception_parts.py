@@ -59,7 +59,7 @@ def is_compiled(error: BaseException) -> bool:
     return owner.__module__ != "builtins" and type(owner.__reduce__) is not FunctionType
 
 
-def create_exception(kind: type[Any], args: tuple[Any, ...], has_lost: bool) -> Any:
+def create_exception(kind: Any, args: tuple[Any, ...], has_lost: bool) -> Any:
     """Creates an exception without its `__init__`, whose signature often differs from `args`."""
     if has_lost:
         kind = _guarded(_subclass(kind) if kind.__flags__ & _IMMUTABLE_TYPE else kind)

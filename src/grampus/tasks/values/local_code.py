@@ -25,6 +25,7 @@ from grampus.tasks.failure import TaskFailure
 _PYTHON = "{}.{}".format(*sys.version_info)
 #: The classes that this process has sent or received, so that one which comes back is the same.
 _classes = WeakValueDictionary[str, type]()
+#: Those that it has received. Its own are hashed each time, because their closures can change.
 _digests = WeakKeyDictionary[type, str]()
 _unfilled = WeakSet[type]()
 
@@ -52,7 +53,7 @@ class LocalCode:
         create, (*arguments, _random_id, extra), state, _, _, fill = reduced
         digest = ""
         if self._digest_of is not None:
-            digest = _digests[kind] = _digests.get(kind) or self._digest_of(kind)
+            digest = _digests.get(kind) or self._digest_of(kind)
             _classes[digest] = kind
         skeleton = digest, create, (*arguments, None, extra)
         return restore_class, skeleton, (fill, state), None, None, fill_class

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import pickle
 import sys
+from collections.abc import Callable
 from pathlib import Path, PosixPath, WindowsPath
-from types import SimpleNamespace
+from types import FunctionType, SimpleNamespace
 from typing import Any
 
 from grampus.domain.definition.import_path import IMPORT_PATH
@@ -86,6 +87,8 @@ class ResultPickler(ValuePickler):
         )
         self.parts: list[object] = []
         self._libraries: dict[type, str] = {}
+        #: The classes whose instances need nothing but pickle.
+        self._ordinary = set[type]()
         #: The pickler's memo keeps these objects alive, so their ids stay unique.
         self._seen = set[int]()
         self._file, self._is_new = file, True
@@ -98,22 +101,23 @@ class ResultPickler(ValuePickler):
 
     def reducer_override(self, value: Any) -> Any:
         kind = type(value)
+        if self._outlined:
+            self._seen.add(id(value))
+        if kind in self._ordinary and self._local_code is None:
+            return NotImplemented
         if kind not in self._libraries:
             refuse_lazy(kind)
             self._libraries[kind] = library_of(kind)
-        if self._outlined:
-            self._seen.add(id(value))
-        if kind in (PosixPath, WindowsPath) and (name := self._files.add(value)):
-            return restore_path, (self._files, name)
+        if kind in (PosixPath, WindowsPath):
+            name = self._files.add(value)
+            return (restore_path, (self._files, name)) if name else NotImplemented
         if self._libraries[kind] == "pyarrow":
             refuse_scan(value, self._files)
             return _without_other_rows(value)
-        if (reduce := _ARRAYS.get(self._libraries[kind])) and not self.is_legacy:
+        if (reduce := reducer_of(kind)) and not self.is_legacy:
             return reduce(value)
-        if issubclass(kind, BaseException) and not self.is_legacy:
-            from grampus.tasks.values.exception_parts import reduce_exception
-
-            return reduce_exception(value)
+        if kind is not FunctionType and not issubclass(kind, type):
+            self._ordinary.add(kind)
         return super().reducer_override(value)
 
     def carries(self, value: Any) -> bool:
@@ -128,6 +132,15 @@ class ResultPickler(ValuePickler):
     def library_versions(self) -> dict[str, str]:
         names = sorted({*self._libraries.values()} - sys.stdlib_module_names - {"grampus"})
         return {name: version for name in names if (version := version_of(name))}
+
+
+def reducer_of(kind: type) -> Callable[[Any], Any] | None:
+    """Returns a reducer if the class's own pickle may keep too much or too little."""
+    if issubclass(kind, BaseException):
+        from grampus.tasks.values.exception_parts import reduce_exception
+
+        return reduce_exception
+    return None if issubclass(kind, type) else _ARRAYS.get(library_of(kind))
 
 
 def version_of(library: str) -> str:

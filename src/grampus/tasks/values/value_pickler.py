@@ -6,6 +6,7 @@ What pickle can carry gets pickle's own bytes, so cloudpickle is only imported w
 from __future__ import annotations
 
 import pickle
+import sys
 from collections import OrderedDict
 from types import FunctionType, MappingProxyType, ModuleType, SimpleNamespace
 from typing import TYPE_CHECKING, Any
@@ -46,6 +47,8 @@ class ValuePickler(pickle.Pickler):
 
 
 def _is_importable(value: Any) -> bool:
+    if getattr(sys.modules.get(value.__module__), value.__qualname__, None) is value:
+        return True
     try:
         pickle.dumps(value, protocol=5)
     except Exception:
