@@ -360,6 +360,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "replicas that follow the load",
         lambda workflow: workflow.service is not None and workflow.service.scaling is not None,
     ),
+    Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     Feature(10, "Workflow.warnings", "warnings on its runs", lambda w: bool(w.warnings)),
     _task("action=call", "`*args`, task factories or unusual file names", has_new_call, 10),
     Feature(9, "Python.computed", "computed arguments", _has_computed),

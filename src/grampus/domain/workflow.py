@@ -591,6 +591,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     max_active_tasks: int | None = None
     #: How the graph differs from its function as plain Python. Every run shows these warnings.
     warnings: tuple[str, ...] = ()
+    #: Params without an annotation whose inferred type has answered `is` or `isinstance`.
+    tested_params: tuple[str, ...] = ()
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

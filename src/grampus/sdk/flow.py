@@ -35,7 +35,7 @@ from grampus.sdk.dynamic.futures import Future
 from grampus.sdk.loop_variables import LoopVariables
 from grampus.sdk.tracing.declared import record
 from grampus.sdk.tracing.field_reader import HEAD, FieldReader, read_deadline, read_notify
-from grampus.sdk.tracing.param_types import has_model, param_of, schema_of
+from grampus.sdk.tracing.param_types import has_model, param_of, schema_of, untyped_params
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
@@ -356,6 +356,9 @@ class WorkflowFunction(HasTarget):
                 [rule.fields() if isinstance(rule, Notify) else rule for rule in rules],
             ),
             returns=returns,
+            tested_params=tuple(
+                name for name in untyped_params(function) if f"params.{name}" in trace.settled_tests
+            ),
             warnings=within_limits(trace.run_warnings),
             **trace.reader.read_fields(head, "", HEAD),
         )

@@ -29,7 +29,7 @@ async def without_unknown_returns(backend: Backend, workflow: Workflow) -> Workf
 
 async def without_unknown_calls(backend: Backend, workflow: Workflow) -> Workflow:
     """Until the last server is upgraded, a call starts the newest version, as it used to."""
-    if called_by(workflow):
+    if called_by(workflow) or workflow.tested_params:
         if not await backend.reads.query(RunQueries.has_version, BOUND_CALL_VERSION):
             return without_calls(workflow)
     return workflow

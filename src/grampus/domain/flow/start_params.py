@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from itertools import repeat
 from typing import Any
 
@@ -12,6 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.conditions import Scope
+from grampus.domain.param_schema import normalize_value
 from grampus.domain.params import resolve_params
 from grampus.domain.scalars.database_values import without_types
 from grampus.domain.scalars.json_value import json_fault
@@ -41,6 +43,8 @@ class StartedWorkflow(Struct, frozen=True):
     #: Only in a bound call: the arguments that are passed, and those that take any value.
     passed: tuple[str, ...] = ()
     untyped: tuple[str, ...] = ()
+    #: `Workflow.tested_params`
+    tested: tuple[str, ...] = ()
 
 
 class StartParams(Struct, frozen=True):
@@ -92,7 +96,21 @@ def resolve_given(
         if name in declared and name not in started.passed:
             if _is_changed(declared[name], original):
                 changed.append(name)
+    for param in started.params:
+        if param.name in started.tested and param.name in found:
+            _check_tested(param, found[param.name], param.name in started.passed)
     return resolve_params(list(declared.values()), found, started.window.scope()), tuple(changed)
+
+
+def _check_tested(param: Param, value: Any, is_passed: bool) -> None:
+    with suppress(ValueError):
+        if not (is_passed and param.required):
+            normalize_value(param, value)
+            return
+    raise ValueError(
+        f"params.{param.name} has no annotation, so `is` or `isinstance` has assumed the type"
+        f" {param.type}. Annotate it, for example as `{param.name}: object`"
+    )
 
 
 def _is_changed(declared: Param | Schema, value: Any) -> bool:

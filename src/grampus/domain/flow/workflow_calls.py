@@ -40,7 +40,7 @@ def without_calls(workflow: Workflow) -> Workflow:
         else task
         for task in workflow.tasks
     )
-    return replace(workflow, tasks=tuple(tasks))
+    return replace(workflow, tasks=tuple(tasks), tested_params=())
 
 
 def whole_input(template: object) -> str | None:

@@ -124,6 +124,8 @@ def returned_task(trace: Trace, value: object) -> str | None:
         trace.add_note(f"what this function returns is not kept: {error}. Create it in a task")
         return None
     tree = located(trace, value, "returns")
-    return trace.added.add_result(
-        tree if isinstance(value, Computed) else ["at", "return", tree[2]]
-    )
+    if not isinstance(value, Computed):  # The function has returned, so the line isn't known.
+        tree = ["at", "return", tree[2]]
+    name = trace.added.add_result(tree)
+    trace.reader.places[f"tasks.{name}"] = trace.reader.places[""]
+    return name

@@ -33,7 +33,16 @@ def sub_run_of(
     sized = {name: _sized(value) for name, value in values.items()}
     large = too_large_to_show(sized)
     passed = tuple(name for name in sized if sized[name].encoding == "pickle" or name in large)
-    started = StartedWorkflow(action.name, 0, workflow.params, window, True, passed, action.untyped)
+    started = StartedWorkflow(
+        action.name,
+        0,
+        workflow.params,
+        window,
+        True,
+        passed,
+        action.untyped,
+        workflow.tested_params,
+    )
     params, _ = resolve_given(action.params | dict.fromkeys(large, NOT_SHOWN), scope, started)
     return SubRun(params, {name + PARAM_INPUT: values[name] for name in passed})
 

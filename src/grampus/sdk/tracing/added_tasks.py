@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from grampus.domain.flow.workflow_calls import RESULT_CALL
+from grampus.domain.flow.workflow_calls import RESULT_CALL, whole_input
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import Python, Task
@@ -52,9 +52,21 @@ class AddedTasks:
 
     def add_result(self, tree: Tree) -> str:
         """Adds a task that computes what the workflow returns, and returns its name."""
+        tree = _with_defaults(tree, self._conditional_tasks())
         task = self._new("result", tree, "Computes the result of the workflow")
+        used = references_of(task)
+        task = replace(task, ended=tuple((x,) for x in used.replaced if x not in used.needed))
         self._trace.tasks.append(self._placed(task, self._first_task() or task))
         return task.name
+
+    def _conditional_tasks(self) -> set[str]:
+        """Returns the tasks that may have no result in a run that succeeds."""
+        found = set[str]()
+        for task in self._trace.tasks:
+            upstream = (*task.after, *references_of(task).outputs)
+            if task.when or task.optional or otherwise_named(task) or found.intersection(upstream):
+                found.add(task.name)
+        return found
 
     def needs_other_environment(self, tree: Tree, options: Mapping[str, Any]) -> bool:
         """Returns True if a task with `options` may lack the packages for the results in `tree`."""
@@ -122,3 +134,13 @@ class AddedTasks:
         if like.name in self._trace.with_requires:
             self._trace.with_requires.add(task.name)
         return replace(task, requires=like.requires, python=like.python, image=like.image)
+
+
+def _with_defaults(tree: Tree, tasks: set[str]) -> Tree:
+    """In a returned collection, None takes the place of what these tasks haven't returned."""
+    match tree:
+        case ["value", template] if (name := whole_input(template)) in tasks:
+            return ["value", f"{{{{ tasks.{name}.output | default(none) }}}}"]
+        case ["at" | "[]" | "{}" | "new" | "dataclass", *_] | ["tuple", ["[]", *_]]:
+            return [_with_defaults(x, tasks) if isinstance(x, list) else x for x in tree]
+    return tree

@@ -22,7 +22,7 @@ class Recording(Protocol):
     with_requires: set[str]
     reprs: set[str]
     typed_params: set[str]
-    has_settled_test: bool
+    settled_tests: set[str]
     last_operation: list[Any]
     updated_roots: set[str]
     run_warnings: list[str]

@@ -121,8 +121,8 @@ class Trace:
         self.typed_params: set[str] = set()
         #: Params without an annotation, to which a calling workflow can pass anything.
         self.untyped_params: set[str] = set()
-        #: True if a param's type has answered `is` or `isinstance`, so that `when` may get a bool.
-        self.has_settled_test = False
+        #: The params whose types have answered `is` or `isinstance`, so `when` may get a bool.
+        self.settled_tests: set[str] = set()
         #: The templates of conditions that an added task evaluates, by task. Only for validation.
         self.conditions: dict[str, str] = {}
         #: The left operand and the result of the latest operator, to check a `+=`.
@@ -345,7 +345,7 @@ class Trace:
             self.conditions[name] = self.template_of(raw["when"], f"{field}.when")
         if name in self.conditions or isinstance(raw.get("when"), Computed):
             raw["when"] = self.record("bool", raw.get("when"))
-        elif isinstance(raw.get("when"), bool) and self.has_settled_test:
+        elif isinstance(raw.get("when"), bool) and self.settled_tests:
             raw["when"] = "{{ true }}" if raw["when"] else "{{ false }}"
         if isinstance(raw.get("when"), Reference):
             raw["when"] = self.template_of(raw["when"], f"{field}.when")

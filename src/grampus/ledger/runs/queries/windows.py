@@ -64,7 +64,9 @@ def read_started_workflow(
         window = passed_window(window, workflow)
     else:
         window = own_window(workflow, window.end, "", partial(newest_version, queries))
-    return StartedWorkflow(name, version, workflow.params, window, is_passed)
+    return StartedWorkflow(
+        name, version, workflow.params, window, is_passed, tested=workflow.tested_params
+    )
 
 
 def read_tick_sources(queries: RunQueries, workflow: Workflow, like: str = "") -> list[TickSource]:

@@ -11,6 +11,7 @@ from typing import Any
 from grampus.sdk.tracing.refs import Computed, ParamRef, Reference, TypeTest, apply, trace_of
 from grampus.tasks.annotations import UNIONS, parts
 from grampus.tasks.arguments import converter
+from grampus.tasks.model_classes import is_model
 
 
 def is_same(value: Reference, other: object) -> Any:
@@ -21,7 +22,7 @@ def is_same(value: Reference, other: object) -> Any:
         return False
     classes = _classes(value._hint)
     if classes and type(other) not in classes:
-        trace_of(value).has_settled_test = True
+        trace_of(value).settled_tests.add(value._root)
         return False
     return _test(value, apply(value, "is_", value, other), False)
 
@@ -31,8 +32,11 @@ def is_instance(value: Reference, wanted: Any) -> Any:
     if any(isinstance(each, type) and issubclass(each, Reference) for each in options):
         return isinstance(value, wanted)
     answers = {issubclass(kind, wanted) for kind in _classes(value._hint)}
+    models = tuple(filter(is_model, _classes(value._hint)))
+    if any(isinstance(each, type) and issubclass(each, models) for each in options):
+        answers.add(True)  # A calling workflow can pass a subclass.
     if len(answers) == 1:
-        trace_of(value).has_settled_test = True
+        trace_of(value).settled_tests.add(value._root)
         return answers.pop()
     return _test(value, apply(value, "isinstance", value, wanted), isinstance(value, wanted))
 
