@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -222,3 +223,69 @@ def test_a_workflow_runs_for_each_element_of_a_list() -> None:
     )
     assert (each.map, each.max_parallel) == ("{{ params.days }}", 4)
     assert all_days.local(days=["2026-11-21", "2026-11-22"]).outputs == {"clean": [21, 22]}
+
+
+@task
+def same(value: Any) -> Any:
+    return value
+
+
+def test_a_skipped_task_is_none_in_a_returned_collection() -> None:
+    @workflow
+    def branches(go: bool = True) -> Any:
+        taken, other = same.options(when=go)({"a": 1}), same.options(when=~go)({"a": 2})
+        return taken["a"], {"part": other["a"], "later": same(other)}, go
+
+    assert branches.local().outputs["result"] == (1, {"part": None, "later": None}, True)
+
+
+def test_a_workflow_that_returns_too_many_results_stays_valid() -> None:
+    @workflow
+    def wide() -> Any:
+        return [shell("true", name=f"{'x' * 50}{number}") for number in range(300)]
+
+    traced = wide.trace()
+    assert traced.problems == ()
+    assert "too many parts" in traced.workflow.warnings[0]
+
+
+def test_the_copy_of_a_result_expires_with_it() -> None:
+    @workflow
+    def copies() -> Any:
+        found = same.options(keep="1s")({"day": "2026-01-01"})
+        clean(found["day"])
+        return [found]
+
+    kept = {each.name: each.keep for each in copies.trace().workflow.tasks}
+    assert kept == {"same": 1000, "clean_day": 1000, "clean": None, "result": 1000}
+
+
+@dataclass
+class Shape:
+    size: int = 1
+
+
+class Square(Shape):
+    pass
+
+
+def test_a_type_test_never_gives_the_answer_for_another_value() -> None:
+    @workflow
+    def annotated(shape: Shape, limit: object) -> Any:
+        return isinstance(shape, Square), limit is None
+
+    @workflow
+    def guessed(limit=1) -> Any:
+        return limit is None
+
+    @workflow
+    def outer() -> Any:
+        return annotated(Square(), None), guessed(2)
+
+    @workflow
+    def wrong() -> Any:
+        return guessed(None)
+
+    assert outer.local().outputs["result"] == ((True, True), False)
+    with pytest.raises(ValueError, match="`limit: object`"):
+        wrong.local()

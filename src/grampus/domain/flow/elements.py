@@ -15,6 +15,8 @@ FIRST_ELEMENT = 1 << _BITS
 MAX_ELEMENTS = 100_000
 #: Maximum size of one element, and of the outputs that the expression of a list reads, in bytes.
 MAX_ITEM_BYTES, MAX_LIST_BYTES = 64 * 1024, 16 * 1024 * 1024
+#: An element for a called workflow also has an outline, which repeats its content.
+MAX_OUTLINED_ITEM_BYTES = 160 * 1024
 #: Maximum number of elements of one `map` that can start or run at the same time.
 MAX_PLACES = 1_000
 #: The same limit for elements that start runs of another workflow, and the maximum length of their

@@ -34,7 +34,7 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.flow.elements import MAX_ITEM_BYTES
+from grampus.domain.flow.elements import MAX_OUTLINED_ITEM_BYTES
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.values.references import Reference, pickle_references
 from grampus.domain.values.trailer import Description, encode_trailer
@@ -179,7 +179,7 @@ class OutlineReader:
         if not self._outlines:
             return data + encode_trailer(description) if description.references else data
         trailer = encode_trailer(description, msgspec.json.encode(self._node_of(value)))
-        if len(data) + len(trailer) > MAX_ITEM_BYTES * 2 // 3:  # Elements are stored in base64.
+        if len(data) + len(trailer) > MAX_OUTLINED_ITEM_BYTES:
             trailer = encode_trailer(description, b'{"opaque":"large element"}')
         return data + trailer
 

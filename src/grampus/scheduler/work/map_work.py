@@ -12,12 +12,12 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.clock import Clock
-from grampus.domain.flow.elements import MAX_ITEM_BYTES, MAX_LIST_BYTES
+from grampus.domain.flow.elements import MAX_ITEM_BYTES, MAX_LIST_BYTES, MAX_OUTLINED_ITEM_BYTES
 from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT, INLINE_LIMIT, Encoding, Value
 from grampus.domain.scalars.size import format_size
 from grampus.domain.templates.template import sole_reference
-from grampus.domain.workflow import Python
+from grampus.domain.workflow import Python, StartWorkflow
 from grampus.ledger.outputs.commands import MAX_HASHES, KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command
@@ -71,14 +71,13 @@ async def add_items(
     about the task. `pickled`: see `ItemList`.
 
     Raises ItemTooLarge, and what `Proposer.propose` does."""
+    is_outlined = pickled and isinstance(work.task.action, StartWorkflow)
+    limit = MAX_OUTLINED_ITEM_BYTES if is_outlined else MAX_ITEM_BYTES
     for number, item in enumerate(items):
         length = len(bytes(item)) * 3 // 4 if pickled else len(bytes(item))
-        if length > MAX_ITEM_BYTES:
+        if length > limit:
             size = format_size(length)
-            text = (
-                f"element {number} has {size} (allowed: {MAX_ITEM_BYTES >> 10} KiB): pass paths"
-                " instead"
-            )
+            text = f"element {number} has {size} (allowed: {limit >> 10} KiB): pass paths instead"
             raise ItemTooLarge(text)
     for first, pieces in _commands(items, pickled):
         command = AddItems(

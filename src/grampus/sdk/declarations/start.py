@@ -111,7 +111,7 @@ def call_workflow(
 
 def returned_task(trace: Trace, value: object) -> str | None:
     """Returns the task whose output is what a workflow function has returned, or None."""
-    from grampus.sdk.tracing.constants import to_tree
+    from grampus.sdk.tracing.constants import placeholders_in, to_tree
     from grampus.sdk.tracing.recorder import located
 
     if value is None or trace.unsure:
@@ -119,13 +119,16 @@ def returned_task(trace: Trace, value: object) -> str | None:
     if type(value) is Output and owner_of(value) is trace and not value._path:
         return task_of(value)
     try:
-        to_tree(value)
+        tree = ["at", "return", to_tree(value)]
+        if isinstance(value, Computed):
+            tree = located(trace, value, "returns")
+        name = trace.added.add_result(tree)
     except ValueError as error:  # Earlier releases accepted any value.
-        trace.add_note(f"what this function returns is not kept: {error}. Create it in a task")
+        text = f"what this function returns is not kept: {error}. Return the result of one task"
+        trace.add_note(text)
+        trace.run_warnings.append(text)
         return None
-    tree = located(trace, value, "returns")
-    if not isinstance(value, Computed):  # The function has returned, so the line isn't known.
-        tree = ["at", "return", tree[2]]
-    name = trace.added.add_result(tree)
+    for each in placeholders_in(value):
+        trace.check_owner(each, "returns")
     trace.reader.places[f"tasks.{name}"] = trace.reader.places[""]
     return name

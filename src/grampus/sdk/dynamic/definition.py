@@ -9,6 +9,7 @@ from typing import Any
 from grampus.domain.flow.calls import REPLAY_EXIT
 from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.flow.workflow_calls import RESULT_CALL
+from grampus.domain.scalars.duration import format_duration
 from grampus.domain.workflow import Action, Python, StartWorkflow
 from grampus.sdk.dynamic.current import HasTarget, Target
 from grampus.sdk.dynamic.params import ARGUMENT
@@ -72,6 +73,8 @@ def declare_dynamic(trace: Trace, flow: Any, listed: Sequence[object], group: st
     for name in added.values():
         text = "Stores an argument for a called workflow"
         options = {"dynamic": "called", "group": group, "description": text}
+        if kept := [task.keep for task in trace.tasks if task.keep is not None]:
+            options["keep"] = format_duration(max(kept))  # It may store copies of their results.
         trace.add_task(name, Python(RESULT_CALL), options, ARGUMENT.function)
     return driver
 

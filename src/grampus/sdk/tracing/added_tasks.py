@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.flow.workflow_calls import RESULT_CALL, whole_input
@@ -21,6 +22,8 @@ from grampus.tasks.expressions import Tree, result
 if TYPE_CHECKING:
     from grampus.sdk.tracing.recording import Recording
 
+#: A task can have 32 KiB, with its options.
+_MAX_RESULT_BYTES = 28 * 1024
 _ENVIRONMENT = ("requires", "python", "image")
 
 
@@ -51,8 +54,11 @@ class AddedTasks:
         return ["value", f"{{{{ tasks.{task.name}.output }}}}"]
 
     def add_result(self, tree: Tree) -> str:
-        """Adds a task that computes what the workflow returns, and returns its name."""
+        """Adds a task that computes what the workflow returns, and returns its name. Raises
+        ValueError if that doesn't fit into a task."""
         tree = _with_defaults(tree, self._conditional_tasks())
+        if len(msgspec.json.encode([tree, references_in(tree).outputs])) > _MAX_RESULT_BYTES:
+            raise ValueError("it has too many parts")
         task = self._new("result", tree, "Computes the result of the workflow")
         used = references_of(task)
         task = replace(task, ended=tuple((x,) for x in used.replaced if x not in used.needed))
@@ -129,6 +135,8 @@ class AddedTasks:
             (self._producers[name][0] for name in used if name in self._producers), fallback
         )
         task = replace(task, group=like.group, labels=like.labels)
+        if like.name in used:  # Its result may be a copy, which shouldn't outlive the original.
+            task = replace(task, keep=like.keep)
         if not isinstance(like.action, Python):
             return task
         if like.name in self._trace.with_requires:
@@ -136,11 +144,20 @@ class AddedTasks:
         return replace(task, requires=like.requires, python=like.python, image=like.image)
 
 
-def _with_defaults(tree: Tree, tasks: set[str]) -> Tree:
-    """In a returned collection, None takes the place of what these tasks haven't returned."""
+def _with_defaults(tree: Tree, tasks: set[str], is_member: bool = False) -> Tree:
+    """In a returned collection, a member is None if it needs one of `tasks` that has no result."""
     match tree:
-        case ["value", template] if (name := whole_input(template)) in tasks:
-            return ["value", f"{{{{ tasks.{name}.output | default(none) }}}}"]
-        case ["at" | "[]" | "{}" | "new" | "dataclass", *_] | ["tuple", ["[]", *_]]:
-            return [_with_defaults(x, tasks) if isinstance(x, list) else x for x in tree]
+        case ["at", place, inner]:
+            return ["at", place, _with_defaults(inner, tasks)]
+        case ["[]" | "{}" | "new" | "dataclass", *_] | ["tuple", ["[]", *_]]:
+            return [tree[0], *(_with_defaults(each, tasks, True) for each in tree[1:])]
+    for name in sorted(tasks.intersection(references_in(tree).needed)) if is_member else ():
+        has_result = ["eq", ["value", f"{{{{ tasks.{name}.state }}}}"], ["value", "SUCCEEDED"]]
+        tree = ["if", has_result, _with_default(tree, name), ["value", None]]
     return tree
+
+
+def _with_default(tree: Tree, task: str) -> Tree:
+    if tree[0] == "value" and whole_input(tree[1]) == task:
+        return ["value", f"{{{{ tasks.{task}.output | default(none) }}}}"]
+    return [_with_default(x, task) if isinstance(x, list) and x else x for x in tree]
