@@ -160,3 +160,30 @@ def test_only_json_reaches_a_workflow_that_was_published_on_its_own(client, tmp_
     result, warning = outcome("keys")
     assert result == ["old", 1]
     assert "calls v1 of callee" in warning
+
+
+def test_an_imported_workflow_is_tried_deployed_and_rolled_back_with_its_caller(
+    ground, client, tmp_path
+):
+    def cli(*arguments):
+        done = ground.cli(*arguments)
+        assert done.returncode == 0, done.stderr
+
+    def result(run=None):
+        return client.result(succeeded(client, run or client.start("outer")), "result")
+
+    head = "from grampus import start, workflow\n"
+    inner = head + "@workflow\ndef inner():\n    return {!r}\n"
+    (tmp_path / "grampus.yaml").write_text("project: calls\n")
+    (tmp_path / "inner_flow.py").write_text(inner.format("old"))
+    (tmp_path / "outer_flow.py").write_text(
+        f"{head}from inner_flow import inner\n"
+        "@workflow\ndef outer():\n    return [inner(), start('inner')]\n"
+    )
+    cli("deploy", str(tmp_path))
+    (tmp_path / "inner_flow.py").write_text(inner.format("newer"))
+    assert result(client.start(tmp_path / "outer_flow.py", trial=True)) == ["newer", "old"]
+    cli("deploy", str(tmp_path))
+    assert result() == ["newer", "newer"]
+    cli("workflow", "rollback", "outer")
+    assert result() == ["old", "newer"]

@@ -653,3 +653,9 @@ def read_workflow(content: bytes) -> Workflow:
     """Returns the workflow for bytes of `Workflow.content`. Raises msgspec.ValidationError, also
     for unknown fields."""
     return _DECODER.decode(content)
+
+
+def called_by(workflow: Workflow) -> list[str]:
+    """Returns the workflows that this one calls as functions."""
+    actions = (task.action for task in workflow.tasks)
+    return sorted({each.name for each in actions if isinstance(each, StartWorkflow) and each.call})

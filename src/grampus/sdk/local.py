@@ -467,6 +467,9 @@ class _Worker:
         other = flow.trace().workflow
         window = passed_window(self.window, other)
         called = sub_run_of(action, scope, other, window)
+        for changed in called.changed:
+            text = f"{action.name} gets `{changed}` as JSON, which changes the value"
+            self.differences.warn(task, changed, f"{text}. Correct the param's annotation")
         secrets, connections = self.given
         outputs: dict[str, Any] = {}
         try:

@@ -26,12 +26,6 @@ MAX_SHOWN_BYTES = PARAMS_LIMIT * 3 // 4
 _WHOLE = re.compile(r"\{\{ (?:tasks\.(\w+)\.output|params\.(\w+)|item) \}\}")
 
 
-def called_by(workflow: Workflow) -> list[str]:
-    """Returns the workflows that this one calls as functions."""
-    actions = (task.action for task in workflow.tasks)
-    return sorted({each.name for each in actions if isinstance(each, StartWorkflow) and each.call})
-
-
 def without_calls(workflow: Workflow) -> Workflow:
     """Turns calls into starts by name, for programs before apply version 10."""
     tasks = (

@@ -17,8 +17,6 @@ from grampus.domain.flow.elements import (
     task_index,
 )
 from grampus.domain.flow.rules import FlowRules, has_rules, needs_decision
-from grampus.domain.flow.workflow_calls import called_by
-from grampus.domain.graph import references_of
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.resources.needs import Needs, needs_of
 from grampus.domain.secrets.secret import SecretNames
@@ -35,6 +33,7 @@ from grampus.domain.workflow import (
     StartWorkflow,
     Task,
     Workflow,
+    called_by,
 )
 from grampus.ledger.runs.events import EndpointNeeds
 
@@ -179,17 +178,6 @@ class Graph:
     def needs_of(self, index: int) -> Needs | None:
         """Returns what a booked task, or an element or member of it, needs; None for others."""
         return self._needs.get(task_index(index)) if self._needs else None
-
-    def passes_exception(self, index: int) -> bool:
-        """Returns True if, in a called run, the task's partial output is its exception. It can't be
-        if a cleanup task reads it."""
-        task = self.task(index)
-        if self.is_dynamic or task.optional or not isinstance(task.action, Python | StartWorkflow):
-            return False
-        return task_index(index) not in self.cleaned or not any(
-            each.cleanup == task.name and task.name in references_of(each).outputs
-            for each in self.tasks
-        )
 
     def is_looking(self, index: int) -> bool:
         """Returns True if a task, or an element of a `map`, checks a condition repeatedly."""

@@ -20,7 +20,7 @@ from grampus.domain.templates.template import sole_reference
 from grampus.domain.workflow import Python, StartWorkflow
 from grampus.ledger.outputs.commands import MAX_HASHES, KeepListed
 from grampus.ledger.proposer import Proposer
-from grampus.ledger.runs.commands import Command
+from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.runs.flow_commands import AddItems, CollectMap, FillMap
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -100,6 +100,9 @@ def _commands(
         while end < len(items) and end - start < PIECE_ITEMS and length < PIECE_BYTES:
             length += len(bytes(items[end]))
             end += 1
+        if pieces and size + length > COMMAND_LIMIT - PIECE_BYTES:
+            yield first, pieces
+            first, pieces, size = start, [], 0
         piece = {"pickles": items[start:end]} if pickled else items[start:end]
         pieces.append((end - start, _ENCODER.encode(piece)))
         size, start = size + length, end

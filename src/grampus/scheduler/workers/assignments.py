@@ -47,6 +47,7 @@ from grampus.ledger.calls.queries import CallArguments, read_arguments
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
 from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
+from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_window
@@ -251,7 +252,7 @@ class AssignmentBuilder:
                 files_are_read=task.name in read_files,
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
-                passes_exception=run.is_called and run.graph.passes_exception(order.index),
+                passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip
         if task.requires or model is not None:

@@ -225,7 +225,10 @@ class Caller:
         bound = inspect.signature(target.function).bind(*given[0], **given[1]).arguments
         if key_of(ARGUMENT) not in self._names:
             return self._json_params(target, bound)
-        params = plain_params(target, bound)
+        try:
+            params = plain_params(target, bound)
+        except ValueError as error:
+            self.refuse(str(error))
         passed = [name for name in bound if name not in params]
         stored = tuple(self._add(ARGUMENT, ((bound[name],), {}), line) for name in passed)
         data = json.dumps(params | ({PASSED: passed} if passed else {}), ensure_ascii=False)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import json
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from pathlib import PurePath
 from typing import Any
 
@@ -64,16 +63,19 @@ def to_params(
 
 
 def plain_params(target: Target, arguments: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the params for those arguments that fit into them, and that JSON doesn't change."""
-    params, room = {}, MAX_SHOWN_BYTES
+    """Returns the params for those arguments that fit into them, and that JSON doesn't change.
+    Raises ValueError for a JSON value that contradicts its annotation."""
+    params, room, hints = {}, MAX_SHOWN_BYTES, annotations_of(target.function)
     for name, value in arguments.items():
-        with suppress(ValueError, TypeError, RecursionError):
-            if is_json(value) and name not in annotations_of(target.function):
-                found = value
-            else:
+        if is_json(value):
+            found = target.to_params({name: value})[name] if name in hints else value
+        else:
+            try:
                 found = target.to_params({name: value}, exact=True)[name]
-            if (size := len(json.dumps(found))) <= room and not _has_path(value):
-                params[name], room = found, room - size
+            except (ValueError, TypeError, RecursionError):
+                continue
+        if (size := len(json.dumps(found))) <= room and not _has_path(value):
+            params[name], room = found, room - size
     return params
 
 

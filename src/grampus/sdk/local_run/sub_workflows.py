@@ -22,6 +22,8 @@ class SubRun(NamedTuple):
     params: dict[str, Any]
     #: The passed arguments, by the names of their inputs.
     inputs: dict[str, Any]
+    #: The arguments that have changed on their way through JSON.
+    changed: tuple[str, ...] = ()
 
 
 def sub_run_of(
@@ -43,8 +45,12 @@ def sub_run_of(
         action.untyped,
         workflow.tested_params,
     )
-    params, _ = resolve_given(action.params | dict.fromkeys(large, NOT_SHOWN), scope, started)
-    return SubRun(params, {name + PARAM_INPUT: values[name] for name in passed})
+    params, changed = resolve_given(action.params | dict.fromkeys(large, NOT_SHOWN), scope, started)
+    return SubRun(
+        params,
+        {name + PARAM_INPUT: values[name] for name in passed},
+        changed if action.call else (),
+    )
 
 
 def _sized(value: object) -> Value:

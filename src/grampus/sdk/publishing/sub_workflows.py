@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 
-from grampus.domain.flow.workflow_calls import called_by
+from grampus.domain.workflow import called_by
 from grampus.errors import Refused
 from grampus.sdk.loading.load import load
 from grampus.sdk.loading.loaded import Loaded

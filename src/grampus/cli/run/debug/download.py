@@ -13,6 +13,7 @@ import msgspec
 
 from grampus.cli.output import note, short_size
 from grampus.domain.definition.import_path import IMPORT_PATH
+from grampus.domain.flow.elements import PARAM_INPUT
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
@@ -119,7 +120,8 @@ def _save_inputs(client: Client, invocation: Invocation, folder: Path) -> dict[s
     inputs = {}
     for number, (name, value) in enumerate(invocation.inputs.items()):
         if value.blob is not None:
-            note(f"downloading the result of {name} ({short_size(value.size)})")
+            what = "the argument" if name.endswith(PARAM_INPUT) else "the result of"
+            note(f"downloading {what} {name.removesuffix(PARAM_INPUT)} ({short_size(value.size)})")
         path = folder / f"{number}.{value.encoding}"
         client.download_input(invocation.run, invocation.task, "input", name, path)
         inputs[name] = Input(value.encoding, path=str(path))

@@ -12,7 +12,9 @@ from collections.abc import Iterable
 
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import element_index, partial_index, task_index
+from grampus.domain.graph import references_of
 from grampus.domain.run import Value
+from grampus.domain.workflow import Python, StartWorkflow
 from grampus.ledger.apply_versions import PARTIAL_VERSION
 from grampus.ledger.runs.apply.rows.callee_rows import is_called
 from grampus.ledger.runs.apply.rows.run_rows import RunRow
@@ -27,8 +29,20 @@ def keeps_partial(tx: RunTransaction, graph: Graph, index: int) -> bool:
     return tx.version >= PARTIAL_VERSION and task_index(index) in graph.cleaned
 
 
+def passes_exception(graph: Graph, index: int) -> bool:
+    """Returns True if, in a called run, the task's partial output is its exception. It can't be if
+    a cleanup task reads it."""
+    task = graph.task(index)
+    if graph.is_dynamic or task.optional or not isinstance(task.action, Python | StartWorkflow):
+        return False
+    return task_index(index) not in graph.cleaned or not any(
+        each.cleanup == task.name and task.name in references_of(each).outputs
+        for each in graph.tasks
+    )
+
+
 def keeps_exception(tx: RunTransaction, run: str, graph: Graph, index: int) -> bool:
-    return graph.is_dynamic or (is_called(tx, run) and graph.passes_exception(index))
+    return graph.is_dynamic or (is_called(tx, run) and passes_exception(graph, index))
 
 
 def store_partial(tx: RunTransaction, run: str, index: int, value: Value) -> None:

@@ -50,8 +50,9 @@ def passed_inputs(queries: RunQueries, run: str, used: References) -> dict[str, 
         return {}
     names = [x for x in passed_names(queries, run) or () if used.all_params or x in used.params]
     caller = queries.database.one(_CALLER, (run,)) if names else None
-    graph = None if caller is None else queries.graph(*caller[2:])
-    found = {} if graph is None else stored_arguments(queries, caller[0], graph, caller[1], names)
+    found = {}
+    if caller is not None and (graph := queries.graph(*caller[2:])) is not None:
+        found = stored_arguments(queries, caller[0], graph, caller[1], names)
     return {name + PARAM_INPUT: found.get(name) or _gone(name) for name in names}
 
 
