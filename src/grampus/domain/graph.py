@@ -10,10 +10,10 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.definition.requirements import canonical_lines
-from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.templates.references import References, ReferenceSets, TemplateError
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import (
+    RESULT_CALL,
     Approve,
     Http,
     Notebook,

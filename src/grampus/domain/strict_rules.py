@@ -16,11 +16,20 @@ from functools import lru_cache
 
 from msgspec.structs import replace
 
-from grampus.domain.flow.workflow_calls import without_calls
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, is_template, texts_in
-from grampus.domain.workflow import Notebook, Param, Python, Schedule, Shell, Task, Wait, Workflow
+from grampus.domain.workflow import (
+    Notebook,
+    Param,
+    Python,
+    Schedule,
+    Shell,
+    Task,
+    Wait,
+    Workflow,
+    without_calls,
+)
 
 #: The values whose types the author has not declared. Params have types.
 _UNTYPED = frozenset({"tasks", "item", "event"})

@@ -34,6 +34,8 @@ Per = Literal["hour", "day", "week", "month"]
 
 DEFAULT_GROUP = "default"
 REPORT_FILE = "report.html"
+#: The function of the tasks that turn an argument or an expression into a result.
+RESULT_CALL = "grampus.tasks.expressions:result"
 #: Maximum size of a definition, in bytes.
 CONTENT_LIMIT = 8 * 1024 * 1024
 
@@ -659,3 +661,14 @@ def called_by(workflow: Workflow) -> list[str]:
     """Returns the workflows that this one calls as functions."""
     actions = (task.action for task in workflow.tasks)
     return sorted({each.name for each in actions if isinstance(each, StartWorkflow) and each.call})
+
+
+def without_calls(workflow: Workflow) -> Workflow:
+    """Turns calls into starts by name, for programs before apply version 10."""
+    tasks = (
+        replace(task, action=StartWorkflow(task.action.name, task.action.params))
+        if isinstance(task.action, StartWorkflow)
+        else task
+        for task in workflow.tasks
+    )
+    return replace(workflow, tasks=tuple(tasks), tested_params=())

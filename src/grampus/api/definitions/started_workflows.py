@@ -6,9 +6,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.api.backend import Backend
-from grampus.domain.flow.workflow_calls import without_calls
 from grampus.domain.scalars.suggestions import did_you_mean
-from grampus.domain.workflow import StartWorkflow, Wait, Workflow, called_by
+from grampus.domain.workflow import StartWorkflow, Wait, Workflow, called_by, without_calls
 from grampus.ledger.apply_versions import BOUND_CALL_VERSION, SUB_RUN_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 

@@ -10,31 +10,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 
-from msgspec.structs import replace
-
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.params import PARAMS_LIMIT
 from grampus.domain.run import Value
-from grampus.domain.workflow import Approve, StartWorkflow, Workflow
+from grampus.domain.workflow import Approve, Workflow
 
 #: The key that lists the passed arguments, in the params of a dynamic call and of a `NewRun`.
 PASSED = "$passed"
-#: The function of the tasks that turn an argument or an expression into a result.
-RESULT_CALL = "grampus.tasks.expressions:result"
 #: How many bytes of results a call turns into params. The rest is for constants and defaults.
 MAX_SHOWN_BYTES = PARAMS_LIMIT * 3 // 4
 _WHOLE = re.compile(r"\{\{ (?:tasks\.(\w+)\.output|params\.(\w+)|item) \}\}")
-
-
-def without_calls(workflow: Workflow) -> Workflow:
-    """Turns calls into starts by name, for programs before apply version 10."""
-    tasks = (
-        replace(task, action=StartWorkflow(task.action.name, task.action.params))
-        if isinstance(task.action, StartWorkflow)
-        else task
-        for task in workflow.tasks
-    )
-    return replace(workflow, tasks=tuple(tasks), tested_params=())
 
 
 def whole_input(template: object) -> str | None:

@@ -8,9 +8,8 @@ from typing import Any
 
 from grampus.domain.flow.calls import REPLAY_EXIT
 from grampus.domain.flow.parking import SUSPENDS
-from grampus.domain.flow.workflow_calls import RESULT_CALL
 from grampus.domain.scalars.duration import format_duration
-from grampus.domain.workflow import Action, Python, StartWorkflow
+from grampus.domain.workflow import RESULT_CALL, Action, Python, StartWorkflow
 from grampus.sdk.dynamic.current import HasTarget, Target
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec.structs import replace
 
-from grampus.domain.flow.workflow_calls import RESULT_CALL, whole_input
+from grampus.domain.flow.workflow_calls import whole_input
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.templates.template import references_in
-from grampus.domain.workflow import Python, Task
+from grampus.domain.workflow import RESULT_CALL, Python, Task
 from grampus.tasks.expressions import Tree, result
 
 if TYPE_CHECKING:
