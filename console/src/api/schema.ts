@@ -2958,6 +2958,8 @@ export interface components {
             /** @default [] */
             tags: string[];
             tasks: components["schemas"]["Task"][];
+            /** @default [] */
+            tested_params: string[];
             /** @default null */
             timeout: number | null;
             /** @default [] */
