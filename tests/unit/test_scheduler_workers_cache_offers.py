@@ -114,7 +114,7 @@ def test_a_new_field_of_an_invocation_is_considered_for_the_key():
     in_key = "spec params tick tick_start tz inputs files states secrets outlined"
     # These count only if the task uses them. The worker checks that.
     in_record = "run workflow version task attempt fencing_token bundle gpus"
-    in_record += " result_is_read files_are_read pins"
+    in_record += " result_is_read files_are_read pins later_uses"
     # These belong to tasks that can't be cached, or have no effect on a result.
     neither = "endpoint model api refusal seen memory members rank checkpoints holds_leftovers"
     neither += " earlier_files lost_attempts cache passes_exception"
