@@ -57,6 +57,7 @@ def bodies(team: Team) -> dict[str, Any]:
         "startTrial": definition,
         "applyService": {"definition": service(f"{team.prefix}_web")},
         "startRun": {"workflow": team.name},
+        "planRerun": {"workflow": team.name},
         "startRuns": {"items": [{"workflow": team.name}]},
         "startBackfill": team.days(),
         "previewBackfill": team.days(),

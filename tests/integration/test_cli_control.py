@@ -66,7 +66,7 @@ def test_a_failed_run_is_run_again_and_watched_to_its_end(node: Node, grampus: C
     assert grampus("run", "cancel", run)[0] == 0
     code, _, err = grampus("run", "retry", run)
     assert code == 4
-    assert "start a new run" in err
+    assert "in a new run" in err
 
 
 def test_a_retry_says_that_there_is_a_newer_version(node: Node, grampus: Call) -> None:
@@ -77,8 +77,8 @@ def test_a_retry_says_that_there_is_a_newer_version(node: Node, grampus: Call) -
     newer = msgspec.structs.replace(ETL, description="corrected")
     node.command(ApplyWorkflow(2, "etl", pack_definition(newer.content())))
     _, _, err = grampus("run", "retry", run, "--from", "report")
-    assert "it keeps version 1 of etl; to continue with version 2:" in err
-    assert f"grampus run start --like {run} --from report" in err
+    assert "it keeps version 1 of etl; to continue with version 2" in err
+    assert f"grampus run retry {run} --latest --from report" in err
 
 
 def running(node: Node, run: str) -> str | None:

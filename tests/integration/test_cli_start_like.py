@@ -54,7 +54,7 @@ def test_a_run_starts_in_the_middle(node: Node, grampus: Call) -> None:
         assert grampus("run", "start", *wrong)[0] == 2
     code, _, err = grampus("run", "start", "--like", run, "--from", "nope")
     assert code == 6
-    assert "etl version 1 has no task nope" in err
+    assert "etl has no task nope" in err
 
 
 def test_a_run_has_the_params_of_another_one_for_another_tick(node: Node, grampus: Call) -> None:

@@ -173,7 +173,7 @@ def test_a_yes_counts_only_for_its_own_run():
     def like(first):
         return world.do(SubmitPart(world.now, first, "w", 1, b"{}", first, 0, 1, "r", first))
 
-    assert all("begin with ok" in like(first).reason for first in ("load", "publish"))
+    assert all("add --from ok" in like(first).reason for first in ("load", "publish"))
     assert like("ok") == "created"
     assert world.do(RetryRun(world.now, "r", "", "ben")) == (2, ["publish"])
 

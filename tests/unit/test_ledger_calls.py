@@ -189,8 +189,8 @@ def test_a_retry_that_needs_an_expired_result_names_its_call():
     world.ledger.database.execute(large, ("a" * 64, element_index(1, 0)))
     world.now += 3_600_000
     world.do(ReleaseOutputs(0))
-    assert "no longer stored. Use --from step.0" in world.retry("top", "step.2").reason
-    world.retry("top", "step.0")
+    assert "no longer stored. Use --from step.2,step.0" in world.retry("top", "step.2").reason
+    world.retry("top", "step.2,step.0")
     world.drive()
     assert world.state() == "SUCCEEDED"
 

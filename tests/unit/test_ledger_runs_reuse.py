@@ -29,7 +29,7 @@ def warnings_of_rerun(params, *tasks, earlier=()):
     book.do(AnnotateAttempt(21, book.session, 2, earlier, ""))
     if tasks:
         book.do(ApplyWorkflow(22, "w", pack_definition(Workflow("w", tasks, PARAMS).content())))
-    part = SubmitPart(30, "r2", "w", 2 if tasks else 1, params, "second", 0, 1, "r1", "last")
+    part = SubmitPart(30, "r2", "w", 2 if tasks else 1, params, "second", 0, 1, "r1", "last,+keep")
     assert book.do(part) == "created"
     sql = "SELECT label, text FROM run_warning WHERE run = 'r2' ORDER BY number"
     return book.ledger.database.query(sql)

@@ -180,12 +180,11 @@ def test_a_run_does_not_begin_after_what_has_not_succeeded() -> None:
     world = FlowWorld(task("load"), task("train", "load"), task("publish", "train"))
     world.end("load")
     world.end("train", FAILED)
-    text = "train is FAILED in run r, and publish needs it: begin with train, or before"
+    text = "train is FAILED in run r, and publish needs it. To run it, add --from train"
     assert part(world, "publish") == text
-    world.apply(task("clean"), task("train", "clean"))
-    text = "run r has no task clean, which comes before train: begin with clean"
-    assert part(world, "train") == text
-    assert part(world, "nope") == "w version 2 has no task nope"
+    world.apply(task("clean"), task("load", "clean"), task("train", "load"), task("publish"))
+    assert "it follows clean, which has changed. To run it, add --from load" in part(world, "train")
+    assert part(world, "nope") == "w has no task nope"
     assert part(world, "train", source="gone") == "there is no run gone"
 
 

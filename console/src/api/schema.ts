@@ -1858,6 +1858,48 @@ export interface components {
         };
         /** @enum {string} */
         ReplicaState: "STARTING" | "READY" | "UNHEALTHY" | "MOVING" | "STOPPING";
+        RerunPlanAnswer: {
+            add: string[];
+            dynamic: boolean;
+            obstacle: string | null;
+            omitted: number;
+            source: string;
+            steps: components["schemas"]["RerunStepAnswer"][];
+            version: number;
+            workflow: string;
+        };
+        RerunPlanRequest: {
+            /** @default false */
+            fresh: boolean;
+            /** @default null */
+            from: string | null;
+            /** @default null */
+            id: string | null;
+            /** @default false */
+            in_place: boolean;
+            /** @default false */
+            keep_results: boolean;
+            /** @default null */
+            like: string | null;
+            params?: {
+                [key: string]: unknown;
+            };
+            /** @default 0 */
+            priority: number;
+            /** @default null */
+            tick: string | null;
+            /** @default false */
+            unfinished: boolean;
+            /** @default null */
+            version: number | null;
+            workflow: string;
+        };
+        RerunStepAnswer: {
+            /** @enum {string} */
+            action: "reuse" | "run" | "continue" | "stop" | "drop";
+            name: string;
+            reason: string;
+        };
         ReservationAnswer: {
             author: string;
             /** Format: date-time */
@@ -2393,6 +2435,8 @@ export interface components {
             priority: number;
             /** @default null */
             tick: string | null;
+            /** @default false */
+            unfinished: boolean;
             /** @default null */
             version: number | null;
             workflow: string;
@@ -2736,6 +2780,8 @@ export interface components {
             priority: number;
             /** @default null */
             tick: string | null;
+            /** @default false */
+            unfinished: boolean;
         };
         TxnAnswer: {
             results: components["schemas"]["OpAnswer"][];

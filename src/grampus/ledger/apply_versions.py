@@ -81,3 +81,4 @@ SAMPLES_VERSION = 10  # The cache keeps no result of equal calls that returned d
 BOUND_CALL_VERSION = 10  # A called workflow runs in the version that came with its caller.
 LATER_USES_VERSION = 10  # A dynamic call says which of its arguments are used afterward.
 PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets its full time.
+RERUN_VERSION = 10  # Reruns match calls by function and arguments, in every kind of workflow.

@@ -169,6 +169,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     10: (
         ("grampus.ledger.packages", "schema_10.sql"),
         ("grampus.ledger.calls", "schema_10.sql"),
+        ("grampus.ledger.runs", "schema_10_reruns.sql"),
         ("grampus.ledger.runs", "schema_10_callees.sql"),
         ("grampus.ledger.calls", "schema_10_parking.sql"),
     ),

@@ -29,8 +29,8 @@ from grampus.sdk.operations.hooks import HookOperations
 from grampus.sdk.operations.interpreters import Interpreters
 from grampus.sdk.operations.notes import Notes
 from grampus.sdk.operations.recent_runs import StartedRuns
+from grampus.sdk.operations.reruns import RerunOperations
 from grampus.sdk.operations.schedules import ScheduleOperations
-from grampus.sdk.operations.starts import StartOperations
 from grampus.sdk.operations.tracking import TrackingOperations
 from grampus.sdk.packages import Packages
 from grampus.sdk.pools import Pools
@@ -48,7 +48,7 @@ TIMEOUT = 5.0
 
 
 class Client(
-    StartOperations,
+    RerunOperations,
     DeploymentOperations,
     TrackingOperations,
     ApprovalOperations,

@@ -477,6 +477,27 @@ CREATE TABLE replica (
     stopping INTEGER, leaving INTEGER, PRIMARY KEY (service, run)
 ) WITHOUT ROWID;
 
+CREATE TABLE rerun (
+    run TEXT PRIMARY KEY, source TEXT NOT NULL, selection TEXT NOT NULL
+) WITHOUT ROWID;
+CREATE INDEX rerun_by_source ON rerun (source);
+
+CREATE TABLE rerun_child (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, source TEXT NOT NULL, selection TEXT NOT NULL,
+    PRIMARY KEY (run, idx)
+) WITHOUT ROWID;
+
+CREATE TABLE rerun_offer (
+    run TEXT NOT NULL, position INTEGER NOT NULL, task TEXT NOT NULL, arguments TEXT NOT NULL,
+    action TEXT NOT NULL, source TEXT NOT NULL, idx INTEGER, name TEXT NOT NULL,
+    state TEXT NOT NULL, ended INTEGER, taken INTEGER,
+    PRIMARY KEY (run, position)
+) WITHOUT ROWID;
+CREATE INDEX rerun_offer_by_call ON rerun_offer (run, arguments, task, position) WHERE taken IS NULL;
+CREATE INDEX rerun_offer_by_task ON rerun_offer (run, task, position) WHERE taken IS NULL;
+CREATE INDEX rerun_offer_rerunning ON rerun_offer (run, taken)
+    WHERE taken IS NOT NULL AND action != 'reuse' AND idx IS NOT NULL;
+
 CREATE TABLE reserved_group (
     name TEXT NOT NULL, pattern TEXT NOT NULL, author TEXT NOT NULL, created INTEGER NOT NULL,
     PRIMARY KEY (name, pattern)

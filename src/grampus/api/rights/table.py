@@ -84,6 +84,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.RUN, "startCommand", "useCommand", "openPort"),
     **_rows(VIEWER, On.RUN, "listRunMetrics", "listTaskFiles", "getTaskFile"),
     **_rows(OPERATOR, On.BODY, "startRun", "startRuns", "startBackfill", "previewBackfill"),
+    **_rows(OPERATOR, On.BODY, "planRerun"),
     **_rows(OPERATOR, On.RUN, "cancelRun", "pauseRun", "resumeRun", "retryRun"),
     **_rows(OPERATOR, On.RUN, "cancelTask", "setTask", "declareLost"),
     **_rows(VIEWER, On.RUN, "listCalls", "getRunPackages"),

@@ -28,7 +28,8 @@ from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.params_file import ParamsFiles
-from grampus.cli.run.parts import check_like, name_reused, start_like
+from grampus.cli.run.parts import check_like, name_reused, plan_like, start_like
+from grampus.cli.run.rerun_plan import DryRun, print_plan, selected_tasks
 from grampus.cli.run.summary import (
     brief_reason,
     find_waits,
@@ -106,10 +107,13 @@ def start(
             " upstream results.",
         ),
     ] = None,
-    first: Annotated[
-        str | None,
-        typer.Option("--from", metavar="TASK", help="Begin with this task. Needs --like."),
+    tasks: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--from", metavar="TASK", help="Begin with this task, as in `run retry`. Needs --like."
+        ),
     ] = None,
+    dry_run: DryRun = False,
     keep_results: Annotated[
         bool,
         typer.Option(
@@ -145,7 +149,14 @@ def start(
     """
     limit = wait_limit(timeout, wait)
     texts = given_params(param, params_file)
+    first = selected_tasks(tasks)
     check_like(like, first, tick)
+    if dry_run:
+        if like is None or first is None or trial:
+            raise UsageError("--dry-run needs --like RUN and --from TASK, and no --trial")
+        with connect() as client:
+            print_plan(plan_like(client, what, like, first, texts, version, keep_results), output)
+        return
     if keep_results and first is None:
         raise UsageError("--keep-results needs --like RUN and --from TASK")
     if what is None and like is None:

@@ -21,13 +21,14 @@ from grampus.cli.options import (
     find_run,
 )
 from grampus.cli.output import note, print_json
+from grampus.cli.run.rerun_plan import DryRun, print_plan, selected_tasks, summarize_plan
 from grampus.cli.run.summary import print_retry_advice
 from grampus.domain.run import FINAL_TASK
 from grampus.errors import UsageError
 
 if TYPE_CHECKING:
     from grampus import Client
-    from grampus.sdk.answers import Run
+    from grampus.sdk.answers import Retried, Run, Started
 
 #: `run retry` prints the names of at most this many tasks.
 MAX_TASKS_NAMED = 8
@@ -134,13 +135,22 @@ def set_task(
 def retry(
     connect: Connect,
     run: RunArgument,
-    task: Annotated[
-        str | None,
+    tasks: Annotated[
+        list[str] | None,
         typer.Option(
             "--from",
             metavar="TASK",
-            help="Also run this task, or an element such as fit.3, and all that is downstream.",
+            help="Also run this task and everything downstream; may be repeated. It can be an"
+            " element or call such as fit.3, or a task of a sub-workflow such as etl/load.",
         ),
+    ] = None,
+    latest: Annotated[
+        bool, typer.Option("--latest", help="Continue in a new run, with the newest version.")
+    ] = False,
+    dry_run: DryRun = False,
+    key: Annotated[
+        str | None,
+        typer.Option(metavar="KEY", help="With --latest: the same key starts only one run."),
     ] = None,
     wait: Annotated[bool, typer.Option("--wait", help="Wait until the run ends.")] = False,
     timeout: WaitTimeout = None,
@@ -148,45 +158,72 @@ def retry(
 ) -> None:
     """Rerun the tasks that did not succeed in a finished run.
 
-    Tasks that succeeded keep their results. The run keeps its version of the workflow: to use a
-    corrected one, start a new run with `run start --like RUN --from TASK`.
+    Tasks that succeeded keep their results. The run keeps its version of the workflow, so add
+    --latest after you have deployed a fix.
 
     Exit codes with --wait: 0 the run succeeded, 1 failed, 5 was cancelled; 130 after Ctrl-C or
-    --timeout (the run continues)."""
-    limit = wait_limit(timeout, wait)
+    --timeout (the run continues).
+
+    \b
+    Examples:
+      grampus run retry last
+      grampus run retry last --latest --from clean --dry-run
+    """
+    limit, task = wait_limit(timeout, wait), selected_tasks(tasks)
+    if key is not None and not latest:
+        raise UsageError("--key needs --latest, because only that starts a new run")
     with connect() as client:
         view = find_run(client, run)
-        retried = client.retry(view.id, task)
-        named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])
-        more = len(retried.tasks) - MAX_TASKS_NAMED
-        note(
-            f"rerunning: {named or 'nothing is left to run'}"
-            f"{f' and {more} more' if more > 0 else ''}"
-        )
-        if retried.tasks:
-            _name_newer_version(client, view, task or retried.tasks[0])
-        if view.parent is not None:
-            print_retry_advice(client, view)
+        if dry_run:
+            print_plan(client.plan_rerun(view, task or (), in_place=not latest), output)
+            return
+        started = _rerun(client, view, task, key) if latest else _retry(client, view, task)
         if wait:
             from grampus.cli.run.wait import wait_and_exit
 
-            wait_and_exit(client, retried.id, limit, output, tell_id=True)
+            wait_and_exit(client, started.id, limit, output, tell_id=True)
         if output is Format.json:
-            print_json(retried)
+            print_json(started)
         else:
-            print(retried.id, flush=True)
-        note(f"  follow it:  grampus run wait {retried.id}")
+            print(started.id, flush=True)
+        note(f"  follow it:  grampus run wait {started.id}")
 
 
-def _name_newer_version(client: Client, view: Run, first: str) -> None:
+def _retry(client: Client, view: Run, task: str | None) -> Retried:
+    retried = client.retry(view.id, task)
+    named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])
+    more = len(retried.tasks) - MAX_TASKS_NAMED
+    note(f"rerunning: {named or 'nothing is left to run'}{f' and {more} more' if more > 0 else ''}")
+    if retried.tasks:
+        _name_newer_version(client, view, task)
+    if view.parent is not None:
+        print_retry_advice(client, view)
+    return retried
+
+
+def _rerun(client: Client, view: Run, task: str | None, key: str | None) -> Started:
+    plan = client.plan_rerun(view, task or ())
+    started = client.rerun(view, task or (), key=key)
+    if not started.created:
+        note(f"run {started.id} was already started by the same request")
+        return started
+    summarize_plan(plan)
+    if view.trial:
+        note(f"note: {view.id} was a trial, but this runs the published version")
+    if view.parent is not None and view.parent_task:
+        note(f"note: its parent {view.parent} won't get the new result")
+    return started
+
+
+def _name_newer_version(client: Client, view: Run, task: str | None) -> None:
     """Prints a message if the workflow has a newer version, because a run keeps its own."""
     newest = view.version if view.trial else client.workflow(view.workflow).version
     if newest > view.version:
         note(
             f"it keeps version {view.version} of {view.workflow}; to continue with version"
-            f" {newest}:"
+            f" {newest} once it has ended:"
         )
-        note(f"  grampus run start --like {view.id} --from {first}")
+        note(f"  grampus run retry {view.id} --latest{f' --from {task}' if task else ''}")
 
 
 def pause(connect: Connect, run: RunArgument, output: Output = Format.text) -> None:

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Any
 from grampus.cli.options import find_run
 from grampus.cli.output import note
 from grampus.cli.run.arguments import GivenParams, definition, values_for, values_for_new
+from grampus.domain.reruns.selection import Selection
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
-    from grampus.sdk.answers import Run, Started
+    from grampus.sdk.answers import RerunPlan, Run, Started
     from grampus.sdk.client import Client
 
 
@@ -47,8 +48,10 @@ def start_like(
     name = source.workflow if name is None else name
     if loaded is not None:
         name = loaded.workflow.name
-        if first and first not in (names := [task.name for task in loaded.workflow.tasks]):
-            raise UsageError(f"{name} has no task {first}: it has {', '.join(names[:20])}")
+        names = [task.name for task in loaded.workflow.tasks]
+        for head in Selection.parse(first or "").heads():
+            if head.partition(".")[0] not in names:
+                raise UsageError(f"{name} has no task {head}: it has {', '.join(names[:20])}")
     if name != source.workflow:
         raise UsageError(f"run {source.id} is one of {source.workflow}, not of {name}")
     if loaded is not None:
@@ -83,6 +86,27 @@ def start_like(
         tick=tick,
         keep_results=keep_results,
         fresh=fresh,
+    )
+
+
+def plan_like(
+    client: Client,
+    name: str | None,
+    like: str,
+    first: str,
+    texts: GivenParams,
+    version: int | None,
+    keep_results: bool,
+) -> RerunPlan:
+    """Returns what `start_like` would do with a published version."""
+    source = find_run(client, like)
+    if name not in (None, source.workflow):
+        raise UsageError(
+            f"--dry-run plans a published version of {source.workflow}: leave out {name}"
+        )
+    params = values_for(definition(client, source.workflow, version), texts) if texts else {}
+    return client.plan_rerun(
+        source, first, params, version=version, unfinished=False, keep_results=keep_results
     )
 
 

@@ -288,12 +288,12 @@ class FlowRules:
         self,
         states: Sequence[TaskEnd],
         is_settled: Callable[[int], bool],
-        named: int | None = None,
+        named: Collection[int] = frozenset(),
         by_hand: Collection[int] = frozenset(),
         edited: Collection[int] = frozenset(),
     ) -> set[int]:
-        """Returns the tasks that a new round runs again. `named` is the task with which the round
-        begins, or None.
+        """Returns the tasks that a new round runs again. `named` are the tasks that the user has
+        selected.
 
         These are the tasks that did not succeed, except optional tasks that failed and tasks whose
         state a rule decided (`is_settled`), and all tasks downstream of them. If such a task uses
@@ -301,7 +301,7 @@ class FlowRules:
 
         Tasks whose states users have set (`by_hand`) do not run again, except `named`. Tasks
         downstream of those in `edited` do."""
-        again = set() if named is None else {named}
+        again = set(named)
         by_hand = frozenset(by_hand) - again
         for index in edited:
             again |= self.downstream[index] - by_hand

@@ -5,16 +5,20 @@ from __future__ import annotations
 import msgspec
 
 from grampus.domain.cache.entries import FRESH, CachedResult, CacheEntry, KeyParts
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.storage.sqlite import Database
 
 
 def why_fresh(db: Database, run: str) -> str:
     """Returns why a run must compute all its results, or "". Sub-runs follow their parents."""
+    has_reruns = db.value("SELECT value FROM meta WHERE key = 'apply_version'") >= RERUN_VERSION
     while row := db.one(
         "SELECT r.request, r.round, o.owner FROM run r LEFT JOIN origin o ON o.run = r.id"
         " WHERE r.id = ?",
         (run,),
     ):
+        if has_reruns and db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
+            return "it is part of a rerun"
         request, round, run = row
         if request.startswith(FRESH):
             return "the run was started with --fresh"

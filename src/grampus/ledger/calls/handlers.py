@@ -24,6 +24,7 @@ from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.calls.places import decide_parking
 from grampus.ledger.calls.queries import is_live_driver
 from grampus.ledger.runs.apply.calls.open_maps import HistoryRow, OpenMaps, mark_cut, read_history
+from grampus.ledger.runs.apply.reruns.offers import Offers
 from grampus.ledger.runs.apply.rows.blob_rows import add_blob_refs
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
@@ -60,11 +61,16 @@ def add_calls(tx: RunTransaction, command: AddCalls) -> tuple[int, int | None] |
     new = changes.calls[history.calls - changes.first :]
     if new and (fault := _find_fault(tx, row, graph, history, new)):
         return Refusal("conflict", fault)
+    offers = Offers.of(tx, run) if new and history.cancelled is None else None
+    if offers is not None and (refusal := offers.match(history.calls, new)):
+        return refusal
     maps = OpenMaps(tx, command.at, row, graph)
     for number, each in enumerate(new, history.calls):
         task = graph.index.get(each.call.task)
         element = None if task is None else element_index(task, maps.next_element(task))
         _insert(tx, command, number, element, each)
+        if offers is not None and offers.reuse(maps, number, element):
+            continue
         if element is None:
             tx.emit(CallsChanged, at=command.at, keep=False, run=run)
         else:

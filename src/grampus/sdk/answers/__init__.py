@@ -57,6 +57,7 @@ from grampus.sdk.answers.packages import (
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
 from grampus.sdk.answers.quotas import QuotaInfo
+from grampus.sdk.answers.reruns import RerunPlan, RerunStep
 from grampus.sdk.answers.resources import (
     GpuInfo,
     Holder,
@@ -162,6 +163,8 @@ __all__ = [
     "QuotaInfo",
     "Reason",
     "Replica",
+    "RerunPlan",
+    "RerunStep",
     "Reservation",
     "Reservations",
     "ResourceQueue",

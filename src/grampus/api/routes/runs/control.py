@@ -14,10 +14,12 @@ from grampus.api.definitions.approvers import check_version
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
+from grampus.api.reruns.preview import check_plan
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.runs.runs import RetryAnswer, RunStateAnswer
 from grampus.api.schemas.runs.tasks import TaskStateAnswer
+from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.errors import NotFound, Refused
 from grampus.ledger.runs.commands import DeclareLost, PauseRun, ResumeRun, RetryRun
@@ -73,11 +75,19 @@ async def retry_run(
     run: TheRun,
     task: Annotated[
         str | None,
-        Query(alias="from", min_length=1, max_length=64, description="Name of the task."),
+        Query(
+            alias="from",
+            min_length=1,
+            max_length=MAX_SELECTION,
+            description="Tasks, calls or paths such as `etl/load`, separated by commas.",
+        ),
     ] = None,
 ) -> RetryAnswer:
     if inputs := await backend.reads.query(RunQueries.run_inputs, run):
         await check_version(backend, rights, *inputs[:2])
+        if task and "/" in task:
+            selection = Selection(Selection.parse(task).names, unfinished=True)
+            await check_plan(backend, run, inputs[1], selection, None, rights.visible)
     answer = unwrap_answer(
         await backend.propose(RetryRun(backend.clock.now(), run, task or "", author_name()))
     )

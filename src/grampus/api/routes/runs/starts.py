@@ -20,7 +20,8 @@ from grampus.api.definitions.secrets import with_param_passwords
 from grampus.api.dependencies import AppState, TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
+from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.reruns.preview import check_plan
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import needs_flows, no_workflow, not_published
@@ -39,7 +40,7 @@ from grampus.domain.schedules.window import (
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
-from grampus.ledger.apply_versions import FLOW_VERSION, WINDOW_VERSION
+from grampus.ledger.apply_versions import FLOW_VERSION, RERUN_VERSION, WINDOW_VERSION
 from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -101,13 +102,13 @@ def request_hash(body: RunRequest) -> str:
     if body.tick is not None:
         asked = (*asked, body.tick)
     if isinstance(body, StartRequest) and body.like is not None:
-        asked = (*asked, body.like, body.first)
+        asked = (*asked, body.like, body.selection.text() if body.unfinished else body.first)
     mark = FRESH if isinstance(body, StartRequest) and body.fresh else ""
     return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
 
 async def submission(
-    backend: Backend, id: str, body: StartRequest
+    backend: Backend, id: str, body: StartRequest, visible: Visible
 ) -> SubmitRun | SubmitPart | WithWindows:
     """Returns the command that creates the run. Raises NotFound, and InvalidInput with all wrong
     params."""
@@ -131,12 +132,26 @@ async def submission(
         priority=body.priority,
         tick=window.end,
     )
-    if source is not None and body.first is not None:
-        command = SubmitPart(**msgspec.structs.asdict(command), source=source.id, task=body.first)
+    if source is not None and body.reuses:
+        await check_plan(backend, source.id, workflow.version, body.selection, params, visible)
+        command = SubmitPart(
+            **msgspec.structs.asdict(command),
+            source=source.id,
+            task=await selection_text(backend, body),
+        )
     is_own = window == own_window(workflow.definition, window.end)
     if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
         return command
     return with_window(command, window)
+
+
+async def selection_text(backend: Backend, body: StartRequest | TrialRequest) -> str:
+    """Returns the selection for the ledger. Older ledgers only take the name of one task."""
+    if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
+        return body.selection.text()
+    if body.unfinished or {",", "/"} & set(body.first or ""):
+        await require_version(backend, RERUN_VERSION, "this rerun")
+    return body.first or ""
 
 
 async def window_and_params(
@@ -147,13 +162,13 @@ async def window_and_params(
     at: int,
 ) -> tuple[Window, dict[str, Any]]:
     """Returns the tick and the params of a new run. `source` is the run in `like`."""
-    if source is not None and body.first is not None and workflow.tasks[0].airflow:
+    if source is not None and body.reuses and workflow.tasks[0].airflow:
         raise Refused(
             "a new run of an Airflow DAG can't begin in the middle. Start all of it, or use"
             f" `grampus run retry {source.id} --from {body.first}`"
         )
     earlier = None if source is None else await backend.reads.query(find_window, source.id)
-    if earlier is not None and body.first is not None:
+    if earlier is not None and body.reuses:
         window = earlier
     else:
         like = "" if earlier is None else earlier.schedule
@@ -179,15 +194,11 @@ async def window_and_params(
                     f"run {source.id} got {', '.join(missing)} from its caller, not as JSON. Give"
                     f" -p {missing[0]}=VALUE, or start the calling workflow again"
                 )
-            kept = (
-                source.params
-                if body.first is not None
-                else await _chosen_params(backend, source, earlier)
-            )
+            kept = source.params if body.reuses else await _chosen_params(backend, source, earlier)
             given = {name: value for name, value in kept.items() if name in known} | given
         params = await asyncio.to_thread(resolve_params, declared, given, scope)
-    if source is not None and body.first is not None and not body.keep_results:
-        await backend.reads.query(_check_reuse, source, workflow, body.first, params)
+    if source is not None and body.reuses and not body.keep_results:
+        await backend.reads.query(_check_reuse, source, workflow, body.first or "", params)
     return window, params
 
 
@@ -195,6 +206,8 @@ def _check_reuse(
     queries: RunQueries, source: RunView, workflow: Workflow, first: str, params: dict[str, Any]
 ) -> None:
     """Raises Refused if a run from `first` on would reuse a result made with other params."""
+    if queries.has_version(RERUN_VERSION):
+        return  # The planner checks that.
     changed = changed_params(source.params, params)
     before = queries.graph(source.workflow, source.version)
     graph = make_graph(workflow)
@@ -227,9 +240,9 @@ async def find_source(
 ) -> RunView | None:
     """Returns the run whose params a new one takes over, or None. Raises NotFound and
     InvalidInput."""
-    if body.first is not None and body.like is None:
+    if body.reuses and body.like is None:
         raise InvalidInput([Problem("needs `like`", field="from")])
-    if body.first is not None and body.tick is not None:
+    if body.reuses and body.tick is not None:
         text = (
             "is that of the run in `like`, whose results the run takes over: leave out `from` to"
             " run all tasks for another tick"
@@ -286,7 +299,9 @@ async def start_run(
     else:
         id = str(run_id(backend.entropy(8)))
     answer = await propose_newer(
-        backend, command or await submission(backend, id, body), needs_flows("a run from a task on")
+        backend,
+        command or await submission(backend, id, body, rights.visible),
+        needs_flows("a run from a task on"),
     )
     return respond(
         RunAccepted(id=id, created=answer == "created"), 202, {"Location": f"/api/v1/runs/{id}"}

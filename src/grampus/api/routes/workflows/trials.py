@@ -25,6 +25,7 @@ from grampus.api.routes.runs.starts import (
     chosen_id,
     find_source,
     find_taken,
+    selection_text,
     window_and_params,
 )
 from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
@@ -47,7 +48,7 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
     if body.tick is not None:
         asked = (*asked, body.tick)
     if body.like is not None:
-        asked = (*asked, body.like, body.first)
+        asked = (*asked, body.like, body.selection.text() if body.unfinished else body.first)
     if body.callees:
         asked = (*asked, body.callees)
     mark = FRESH if body.fresh else ""
@@ -91,9 +92,11 @@ async def start_trial(
         tick=window.end,
     )
     needs = "a trial needs apply version 2"
-    if source is not None and body.first is not None:
+    if source is not None and body.reuses:
         fields = msgspec.structs.asdict(command)
-        command = SubmitTrialPart(**fields, source=source.id, task=body.first)
+        command = SubmitTrialPart(
+            **fields, source=source.id, task=await selection_text(backend, body)
+        )
         needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
     if body.callees:
         answer = await _submit_with_callees(backend, uploads, command, body.callees)

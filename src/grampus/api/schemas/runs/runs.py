@@ -8,6 +8,7 @@ from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
 from grampus.api.schemas.problems import ProblemDocument
+from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.run import RunState
 
 PRIORITY = 1000
@@ -61,10 +62,14 @@ class LikeOptions(Request):
         default=None,
         alias="from",
         min_length=1,
-        max_length=64,
-        description="Name of the task with which the run begins. Needs `like`: the tasks before"
-        " this one count as ended as they have there, with their results, and the tick is that of"
-        " that run.",
+        max_length=MAX_SELECTION,
+        description="The tasks to run again, with everything downstream, separated by commas. Each"
+        " can be an element or call such as `fit.3`, or a path such as `etl/load`. Needs `like`:"
+        " the new run has that run's tick, and reuses its other results.",
+    )
+    unfinished: bool = Field(
+        default=False,
+        description="With `like`: also run whatever didn't succeed there. `from` is then optional.",
     )
     keep_results: bool = Field(
         default=False,
@@ -74,6 +79,16 @@ class LikeOptions(Request):
     fresh: bool = Field(
         default=False, description="Run tasks with `cache` too, and replace their cached results."
     )
+
+    @property
+    def reuses(self) -> bool:
+        """True if the new run takes results from the run in `like`."""
+        return self.first is not None or self.unfinished
+
+    @property
+    def selection(self) -> Selection:
+        names = Selection.parse(self.first or "").names
+        return Selection(names, self.unfinished, self.keep_results)
 
 
 class StartRequest(LikeOptions, RunRequest):

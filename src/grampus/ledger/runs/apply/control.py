@@ -11,21 +11,28 @@ that was checked, and applies to exactly this attempt, if it is not finished.
 
 from __future__ import annotations
 
-from msgspec.structs import replace
-
 from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.flow.rules import TaskEnd
+from grampus.domain.reruns.plan import describe_cancelled
+from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
-from grampus.ledger.apply_versions import EDIT_LOOP_VERSION, FLOW_VERSION, PARTIAL_VERSION
+from grampus.ledger.apply_versions import (
+    EDIT_LOOP_VERSION,
+    FLOW_VERSION,
+    PARTIAL_VERSION,
+    RERUN_VERSION,
+)
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.calls.rewinding import find_cut, rewind
 from grampus.ledger.runs.apply.expired_inputs import refuse_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
+from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
 from grampus.ledger.runs.apply.rows.booking_rows import reset_restarts
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials
+from grampus.ledger.runs.apply.rows.rerun_rows import link_child, read_children, unlink_children
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     announce_ready_tasks,
@@ -96,25 +103,31 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
-    named = command.task
-    if graph.is_dynamic:
-        command = replace(command, task="")
-    element = _named_element(tx, command, graph)
-    if element is not None:
-        command = replace(command, task=graph.task(element).name)
-    refusal = _may_run_again(tx, command, row, graph)
+    selection = Selection((command.task,) if command.task else ())
+    heads = list(selection.names)
+    if tx.version >= RERUN_VERSION:
+        selection = Selection(Selection.parse(command.task).names, unfinished=True)
+        heads = selection.heads()
+    named = {} if graph.is_dynamic else {x: _named_element(tx, row.id, graph, x) for x in heads}
+    tasks = [name for name, element in named.items() if element is None]
+    elements = [element for element in named.values() if element is not None]
+    refusal = _may_run_again(tx, row, graph, tasks)
     if refusal is None and not trial:
         refusal = _check_not_deleted(tx, row)
     if refusal is not None:
         return refusal
-    cut = find_cut(tx, row, graph, named) if graph.is_dynamic else None
+    cut = find_cut(tx, row, graph, heads) if graph.is_dynamic else None
     if isinstance(cut, Refusal):
         return cut
-    reset = _tasks_of_round(tx, command, row, graph)
+    roots = {*(graph.index[name] for name in tasks), *map(task_index, elements)}
+    reset = _tasks_of_round(tx, roots, row, graph)
     if not reset and (refusal := _refuse_empty_round(tx, row, graph)):
         return refusal
-    if refusal := refuse_expired(tx, row.id, graph, reset, element):
+    if refusal := refuse_expired(tx, row.id, graph, reset, elements):
         return refusal
+    children = _selected_children(tx, row.id, graph, selection)
+    if isinstance(children, Refusal):
+        return children
     waiting = check_queue(tx, row.workflow, planned_tick(tx, row.id))
     if trial or owned:
         waiting = waiting._replace(refusal="", cancel_oldest=False)
@@ -125,21 +138,22 @@ def retry_run(
         RunRetried, at=command.at, run=row.id, by=command.by, round=number,
         workflow=row.workflow, version=row.version, priority=row.priority,
     )  # fmt: skip
-    if element is not None:
+    for element in elements:
         # A success counts only from the map's round `since` on, so this element runs again.
         tx.db.execute("UPDATE element SET round = -1 WHERE run = ? AND idx = ?", (row.id, element))
         _leave_sub_run(tx, row.id, element)
-        command = replace(command, task="")
     names = [graph.tasks[index].name for index in reset]
     if cut is not None:
         names = rewind(tx, row.id, graph, cut)
-    renewed = _renewed_tasks(tx, command, row, graph, reset)
+    renewed = _renewed_tasks(tx, tasks, row, graph, reset)
     _reset_tasks(tx, command.at, row.id, graph, reset)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
     for index in graph.maps:
         if index in renewed:
             forget_elements(tx, row.id, index, number)
     _leave_sub_runs(tx, row.id, [index for index in graph.starts if index in renewed])
+    for index, (child, inside) in children.items():
+        link_child(tx.db, row.id, index, child, inside)
     if not waiting.reason:
         row = read_run(tx, row.id)
         assert row is not None
@@ -149,13 +163,31 @@ def retry_run(
     return number, names
 
 
-def _named_element(tx: RunTransaction, command: RetryRun, graph: Graph) -> int | None:
-    """Returns the element of a `map` that the command names, such as `fit.3`, or None."""
-    index = graph.find(command.task) if tx.version >= EDIT_LOOP_VERSION else None
+def _selected_children(
+    tx: RunTransaction, run: str, graph: Graph, selection: Selection
+) -> dict[int, tuple[str, Selection]] | Refusal:
+    """Returns the sub-runs that paths such as `etl/load` lead into, each with its own selection."""
+    if tx.version < RERUN_VERSION or "/" not in selection.text():
+        return {}
+    plan = plan_rerun(tx.db, Rerun(run, graph, graph, selection, in_place=True))
+    if plan.obstacle is not None:
+        return Refusal("conflict", plan.obstacle.message())
+    return {
+        index: (child, inside)
+        for step in plan.steps
+        if step.action == "continue" and step.earlier is not None
+        for index, child in read_children(tx.db, run, step.earlier).items()
+        if (inside := selection.inside(graph.label(index))) is not None and inside.names
+    }
+
+
+def _named_element(tx: RunTransaction, run: str, graph: Graph, name: str) -> int | None:
+    """Returns the element of a `map` with a name such as `fit.3`, or None."""
+    index = graph.find(name) if tx.version >= EDIT_LOOP_VERSION else None
     if index is None or index == task_index(index):
         return None
     sql = "SELECT total FROM map WHERE run = ? AND idx = ?"
-    total = tx.db.value(sql, (command.run, task_index(index))) or 0
+    total = tx.db.value(sql, (run, task_index(index))) or 0
     return index if index < element_index(task_index(index), total) else None
 
 
@@ -168,16 +200,19 @@ def planned_tick(tx: RunTransaction, run: str) -> int | None:
 
 
 def _may_run_again(
-    tx: RunTransaction, command: RetryRun, row: RunRow, graph: Graph
+    tx: RunTransaction, row: RunRow, graph: Graph, tasks: list[str]
 ) -> Refusal | None:
     """Returns why a new round is refused, or None if it is possible."""
     if row.state == RunState.CANCELLED:
         text = f"run {row.id} was cancelled, and is not run again: start a new run"
-        return Refusal("conflict", text)
+        return Refusal(
+            "conflict", describe_cancelled(row.id) if tx.version >= RERUN_VERSION else text
+        )
     if row.state not in FINAL_RUN:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a finished run is retried")
-    if command.task and command.task not in graph.index:
-        return Refusal("not-found", f"run {row.id} has no task {command.task}")
+    for name in tasks:
+        if name not in graph.index:
+            return Refusal("not-found", f"run {row.id} has no task {name}")
     return None
 
 
@@ -210,15 +245,14 @@ def _refuse_empty_round(tx: RunTransaction, row: RunRow, graph: Graph) -> Refusa
 
 
 def _tasks_of_round(
-    tx: RunTransaction, command: RetryRun, row: RunRow, graph: Graph
+    tx: RunTransaction, roots: set[int], row: RunRow, graph: Graph
 ) -> dict[int, TaskState]:
     """Returns the tasks to reset with their states, by index in ascending order."""
     if row.ruled and not graph.is_dynamic:
-        return _tasks_by_rule(tx, command, row, graph)
+        return _tasks_by_rule(tx, roots, row, graph)
     again: set[int] = set(graph.index.values()) if graph.is_dynamic else set()
-    if command.task:
-        root = graph.index[command.task]
-        again = {root, *graph.all_downstream([root])}
+    if roots:
+        again = {*roots, *graph.all_downstream(sorted(roots))}
     return {
         index: TaskState(state)
         for index, state in tx.db.query(
@@ -229,7 +263,7 @@ def _tasks_of_round(
 
 
 def _tasks_by_rule(
-    tx: RunTransaction, command: RetryRun, row: RunRow, graph: Graph
+    tx: RunTransaction, roots: set[int], row: RunRow, graph: Graph
 ) -> dict[int, TaskState]:
     """Returns the same as `_tasks_of_round`, for a ruled run."""
     rows = list(
@@ -242,7 +276,7 @@ def _tasks_by_rule(
     again = graph.rules.next_round(
         ends,
         lambda index: rows[index][2] == BY_RULE,
-        graph.index[command.task] if command.task else None,
+        roots,
         by_hand={index for index, row in enumerate(rows) if row[2] in (BY_HAND, BY_EDIT)},
         edited={index for index, row in enumerate(rows) if row[2] == BY_EDIT},
     )
@@ -289,17 +323,17 @@ def _reset_tasks(
 
 
 def _renewed_tasks(
-    tx: RunTransaction, command: RetryRun, row: RunRow, graph: Graph, reset: dict[int, TaskState]
+    tx: RunTransaction, tasks: list[str], row: RunRow, graph: Graph, reset: dict[int, TaskState]
 ) -> set[int]:
     """Returns the tasks with elements, a sub-run or checkpoints that run again completely, and not
-    only their failed parts. These are the task that the command names, and tasks that have an
+    only their failed parts. These are the selected `tasks`, and tasks that have an
     upstream task which runs again or whose state a user has set, or a cleanup task that has
     started."""
     if not graph.maps and not graph.starts and not graph.booked:
         return set()
     edited = "SELECT idx FROM task_run WHERE run = ? AND mark = ? ORDER BY idx"
     changed = {*reset, *(index for (index,) in tx.db.query(edited, (row.id, BY_EDIT)))}
-    named = {command.task}
+    named = set(tasks)
     if tx.version >= PARTIAL_VERSION and graph.cleaned:
         started = "SELECT idx FROM task_run WHERE run = ? AND started IS NOT NULL"
         named.update(graph.tasks[i].cleanup or "" for (i,) in tx.db.query(started, (row.id,)))
@@ -313,6 +347,7 @@ def _renewed_tasks(
 
 def _leave_sub_run(tx: RunTransaction, run: str, element: int) -> None:
     tx.db.execute("DELETE FROM sub_run WHERE run = ? AND idx = ?", (run, element))
+    unlink_children(tx, run, element)
 
 
 def _leave_sub_runs(tx: RunTransaction, run: str, left: list[int]) -> None:
@@ -321,6 +356,8 @@ def _leave_sub_runs(tx: RunTransaction, run: str, left: list[int]) -> None:
         "DELETE FROM sub_run WHERE run = ? AND (idx = ? OR (idx >= ? AND idx < ?))",
         [(run, i, element_index(i, 0), element_index(i + 1, 0)) for i in left],
     )
+    for index in left:
+        unlink_children(tx, run, index)
 
 
 def _set_by_hand(tx: RunTransaction, run: str) -> list[int]:

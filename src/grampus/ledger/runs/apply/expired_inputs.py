@@ -12,6 +12,7 @@ from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
 
 #: `keep` replaces a result with a pickle that holds the text of `describe_expired`.
 _RESULTS = (
@@ -26,19 +27,29 @@ _FILES = (
 )
 
 
+def read_expired(db: Database, run: str) -> tuple[set[int], set[int]]:
+    """Returns the tasks and elements whose results have expired, and those whose files have."""
+    results = {index for (index,) in db.query(_RESULTS, (run,))}
+    return results, {index for (index,) in db.query(_FILES, (run, EXPIRED_FILES))}
+
+
 def refuse_expired(
-    tx: RunTransaction, run: str, graph: Graph, again: Collection[int], element: int | None = None
+    tx: RunTransaction,
+    run: str,
+    graph: Graph,
+    again: Collection[int],
+    elements: Collection[int] = (),
 ) -> Refusal | None:
-    """The tasks `again` of `graph` are to run with the other results of `run`. Of the task that
-    `element` belongs to, only that element runs."""
+    """The tasks `again` of `graph` are to run with the other results of `run`. Of the tasks that
+    `elements` belong to, only those elements run."""
     if tx.version < LARGE_VALUE_VERSION or graph.is_dynamic:
         return None
     row = read_run(tx, run)
     assert row is not None
     before = tx.graph(row.workflow, row.version)
-    gone = [index for (index,) in tx.db.query(_RESULTS, (run,))]
+    gone, gone_files = read_expired(tx.db, run)
     results = {before.label(index) for index in gone}
-    files = {before.task(index).name for (index,) in tx.db.query(_FILES, (run, EXPIRED_FILES))}
+    files = {before.task(index).name for index in gone_files}
     if not (results or files):
         return None
 
@@ -48,8 +59,7 @@ def refuse_expired(
         return sorted(graph.index[name] for name in names)
 
     missing = {up for index in again for up in expired_inputs(index) if up not in again}
-    if element is not None and (task := task_index(element)) in gone:
-        missing.add(task)
+    missing |= gone.intersection(map(task_index, elements))
     if not missing:
         return None
     first = min(missing)

@@ -1,5 +1,6 @@
 """Handler for runs that begin with a task in the middle of the graph. The tasks before it count as
-they ended in an earlier run."""
+they ended in an earlier run. Since apply version 10, `reruns/` plans them; the rules in this file
+apply to older ledgers."""
 
 from __future__ import annotations
 
@@ -16,16 +17,18 @@ from grampus.domain.flow.reused_results import (
     used_params,
 )
 from grampus.domain.flow.rules import TaskEnd
+from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.domain.workflow import Task
-from grampus.ledger.apply_versions import WARNING_VERSION
+from grampus.ledger.apply_versions import RERUN_VERSION, WARNING_VERSION
 from grampus.ledger.runs.apply import runs
 from grampus.ledger.runs.apply.control import planned_tick
 from grampus.ledger.runs.apply.expired_inputs import refuse_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.progress import check_queue
-from grampus.ledger.runs.apply.rows.booking_rows import copy_files
-from grampus.ledger.runs.apply.rows.run_rows import finish_tasks, read_run
+from grampus.ledger.runs.apply.reruns.reused_tasks import copy_outcomes, warn_of_params
+from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
+from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial, submit_trial
@@ -97,6 +100,11 @@ def submit_trial_part(tx: RunTransaction, command: SubmitTrialPart) -> str | Ref
 
 def _plan_part(tx: RunTransaction, command: _AnyPart, graph: Graph) -> runs.Part | Refusal:
     """Decides which tasks the new run takes from the earlier one. Changes nothing yet."""
+    if tx.version >= RERUN_VERSION:
+        selection = Selection.parse(command.task)
+        return prepare_rerun(
+            tx, command.at, command.run, command.source, graph, selection, command.params
+        )
     earlier = _read_earlier(tx, command, graph)
     if isinstance(earlier, Refusal):
         return earlier
@@ -165,7 +173,7 @@ def _tasks_to_run(graph: Graph, first: str, earlier: Sequence[_Earlier]) -> set[
     return graph.rules.next_round(
         [each.end for each in earlier],
         lambda index: earlier[index].mark == BY_RULE,
-        graph.index[first],
+        [graph.index[first]],
         by_hand={i for i, each in enumerate(earlier) if each.mark in (BY_HAND, BY_EDIT)},
     )
 
@@ -215,37 +223,10 @@ def _take_over(
     taken: Sequence[int],
 ) -> None:
     """Ends the tasks that the new run takes from the earlier run, and copies their outputs."""
-    db, run, source = tx.db, command.run, command.source
-    db.execute("UPDATE run SET ruled = 1 WHERE id = ?", (run,))
-    row = read_run(tx, run)
-    assert row is not None
-    ended = [(index, TaskState.WAITING, earlier[index].end.state) for index in taken]
-    finish_tasks(tx, command.at, row, graph, ended, f"as in run {source}")
-    for index in taken:
-        there, _, mark = earlier[index]
-        db.execute(
-            "UPDATE task_run SET mark = ?, (started, ended) = (SELECT started, ended FROM task_run"
-            " WHERE run = ? AND idx = ?) WHERE run = ? AND idx = ?",
-            (BY_HAND if mark == BY_EDIT else mark, source, there, run, index),
-        )
-        db.execute(
-            "INSERT INTO output (run, task, encoding, data, blob, size)"
-            " SELECT ?, ?, encoding, data, blob, size FROM output WHERE run = ? AND task = ?",
-            (run, index, source, there),
-        )
-        copy_files(tx, (source, there), run, index)
+    reused = {index: earlier[index].there for index in taken}
+    copy_outcomes(tx, command.at, command.run, command.source, graph, reused)
     if tx.version >= WARNING_VERSION:
-        _warn_of_reuse(tx, command, graph, {index: earlier[index].there for index in taken})
-    # States that users have set take effect when the run begins.
-    over = {index for index in taken if earlier[index].mark not in (BY_HAND, BY_EDIT)}
-    db.executemany(
-        "UPDATE task_run SET waits = ? WHERE run = ? AND idx = ?",
-        [
-            (sum(up not in over for up in graph.upstream[index]), run, index)
-            for index in range(len(graph.tasks))
-            if index not in over
-        ],
-    )
+        _warn_of_reuse(tx, command, graph, reused)
 
 
 def _warn_of_reuse(
@@ -270,10 +251,4 @@ def _warn_of_reuse(
             add_warning(tx, run, text, index=index)
         elif changed and may_read_params(old):
             unsure.append(old.name)
-    if unsure:
-        names = ", ".join(unsure[:5]) + (", …" if len(unsure) > 5 else "")
-        text = (
-            f"reuses the results of {names} from run {source}, which had a different"
-            f" {', '.join(changed)}. This only matters if they read it from context().params"
-        )
-        add_warning(tx, run, text)
+    warn_of_params(tx, run, source, unsure, changed)

@@ -22,6 +22,7 @@ from grampus.ledger.apply_versions import (
     FREE_ID_VERSION,
     LARGE_VALUE_VERSION,
     PACKAGE_VERSION,
+    RERUN_VERSION,
     WARNING_VERSION,
     WINDOW_VERSION,
 )
@@ -322,6 +323,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
     if tx.version >= LARGE_VALUE_VERSION:
         drop_blob_refs_of_run(tx, run)
         newer = (*newer, "output_expiry")
+    if tx.version >= RERUN_VERSION:
+        newer = (*newer, "rerun", "rerun_child", "rerun_offer")
     if tx.version >= DYNAMIC_VERSION:
         newer = (*newer, "call", "call_history")
     if tx.version >= AIRFLOW_VERSION:

@@ -120,6 +120,15 @@ class OpenMaps:
         else:
             emit_ready(tx, at, self._row, graph, element, attempts + 1, at, state)
 
+    def add_ended_element(self, element: int, state: TaskState, reason: str) -> None:
+        """Records a call that takes its outcome from an earlier run."""
+        self._db.execute(
+            "INSERT INTO element (run, idx, state, reason, attempt, failures, lost, round)"
+            " SELECT id, ?, 'WAITING', '', 0, 0, 0, round FROM run WHERE id = ?",
+            (element, self._run),
+        )
+        self._end_element(element, state, reason)
+
     def end(self, end: End, reason: str, ended_at: int | None) -> RunRow:
         """Ends the driver or a call."""
         index, before, state = end

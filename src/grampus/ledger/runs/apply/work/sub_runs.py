@@ -31,6 +31,7 @@ from grampus.ledger.runs.apply.progress import (
     end_task,
     is_running,
 )
+from grampus.ledger.runs.apply.reruns.starting import prepare_child
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     begin_task,
@@ -130,7 +131,11 @@ def _create(
 ) -> None:
     """Creates the sub-run. Whatever the overlap policy is, the sub-run waits in the queue if
     necessary, and cancels no other run."""
-    id = _new_id(tx, row.id, index)
+    id, callee = _new_id(tx, row.id, index), tx.graph(name, start.version)
+    part = prepare_child(tx, at, (row.id, index), id, callee, start.params)
+    if isinstance(part, Refusal):
+        end_task(tx, at, row, graph, (index, TaskState.WAITING, TaskState.FAILED), part.reason)
+        return
     # The sub-run has the `request` of its parent, which identifies the origin of both, such as an
     # alert.
     tick, priority, request = tx.db.one(
@@ -144,7 +149,7 @@ def _create(
     params = _record_call(tx, row.id, id, start.params) if graph.callees else start.params
     submit = SubmitRun(at, id, name, start.version, params, request, priority, tick)
     create_run(
-        tx, submit, tx.graph(name, start.version), check_queue(tx, name).reason,
+        tx, submit, callee, check_queue(tx, name).reason, part=part,
         owner=(row.id, graph.label(index)), trial=_is_tried(tx, name, start.version),
     )  # fmt: skip
 

@@ -1,0 +1,132 @@
+"""Plans a rerun together with its sub-runs, without starting anything."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import msgspec
+
+from grampus.api.backend import Backend
+from grampus.domain.access.visible import Visible
+from grampus.domain.flow.elements import element_name, task_index
+from grampus.domain.reruns.plan import Obstacle, Step
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.workflow import Task
+from grampus.errors import NotFound, Refused
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.runs.apply.reruns.offers import inherited_offers
+from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
+from grampus.ledger.runs.apply.rows.rerun_rows import read_children
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: Further sub-runs are only planned when they start.
+_MAX_SUB_RUNS = 200
+
+
+class Line(NamedTuple):
+    """A step whose name is the path from the top run."""
+
+    step: Step
+    #: For a reused result: its task, and the bundles of the earlier and the new version.
+    task: Task | None = None
+    bundles: tuple[str | None, str | None] = (None, None)
+
+
+@dataclass
+class Preview:
+    lines: list[Line] = field(default_factory=list)
+    #: The first one, with paths from the top run.
+    obstacle: Obstacle | None = None
+    sub_runs: int = 0
+
+
+def preview_rerun(
+    queries: RunQueries,
+    source: str,
+    version: int,
+    selection: Selection,
+    params: dict[str, Any] | None,
+    visible: Visible,
+) -> Preview:
+    """Plans a new run with `params`, or a new round of the same run if they are None."""
+    preview, db = Preview(), queries.database
+    with db.transaction():
+        row = db.one("SELECT workflow, version, state FROM run WHERE id = ?", (source,))
+        before, graph = (
+            row and queries.graph(row[0], row[1]),
+            row and queries.graph(row[0], version),
+        )
+        if before is None or graph is None:
+            return Preview(obstacle=Obstacle(f"there is no run {source}", is_unknown_name=True))
+        encoded = None if params is None else msgspec.json.encode(params)
+        rerun = Rerun(source, before, graph, selection, encoded, in_place=params is None)
+        _add(preview, queries, rerun, version, visible, "")
+    is_idle = all(line.step.action in ("reuse", "drop") for line in preview.lines)
+    if row[2] == "SUCCEEDED" and not selection.names and (is_idle or graph.is_dynamic):
+        preview.obstacle = Obstacle(
+            f"run {source} succeeded. Select what to rerun with --from TASK"
+        )
+    return preview
+
+
+async def check_plan(
+    backend: Backend,
+    source: str,
+    version: int,
+    selection: Selection,
+    params: dict[str, Any] | None,
+    visible: Visible,
+) -> None:
+    """Raises Refused or NotFound before anything starts, also for an obstacle in a sub-run."""
+    if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
+        plan = await backend.reads.query(preview_rerun, source, version, selection, params, visible)
+        if (obstacle := plan.obstacle) is not None:
+            raise (NotFound if obstacle.is_unknown_name else Refused)(obstacle.message())
+
+
+def _add(
+    preview: Preview, queries: RunQueries, rerun: Rerun, version: int, visible: Visible, path: str
+) -> None:
+    db, graph = queries.database, rerun.graph
+    plan = plan_rerun(db, rerun)
+    if plan.obstacle is not None and preview.obstacle is None:
+        preview.obstacle = plan.obstacle._replace(add=tuple(path + x for x in plan.obstacle.add))
+    bundles = rerun.before.workflow.bundle, graph.workflow.bundle
+    for step in plan.steps:
+        index = graph.index.get(step.name.partition(".")[0])
+        task = graph.tasks[index] if index is not None and step.action == "reuse" else None
+        preview.lines.append(Line(step._replace(name=path + step.name), task, bundles))
+        if step.action != "continue" or step.earlier is None:
+            continue
+        for earlier, child in read_children(db, rerun.source, step.earlier).items():
+            is_whole = step.earlier == task_index(step.earlier)
+            label = element_name(step.name, earlier) if is_whole else step.name
+            inside = rerun.selection.inside(label)
+            row = db.one("SELECT workflow, version, state FROM run WHERE id = ?", (child,))
+            if inside is None or row is None or not visible.has(row[0]):
+                continue
+            if (row[2] == "SUCCEEDED" and not inside.names) or preview.sub_runs == _MAX_SUB_RUNS:
+                continue
+            in_place = rerun.in_place and not inside.names
+            new_version = row[1] if in_place else _callee_version(queries, graph, version, row[0])
+            before, new = queries.graph(row[0], row[1]), queries.graph(row[0], new_version)
+            if before is not None and new is not None:
+                preview.sub_runs += 1
+                sub_run = Rerun(child, before, new, inside, in_place=in_place)
+                _add(preview, queries, sub_run, new_version, visible, f"{path}{label}/")
+    if graph.is_dynamic and plan.obstacle is None:
+        for offer in inherited_offers(db, rerun):
+            if offer.action == "reuse":
+                step = Step(path + offer.name, "reuse", f"from run {offer.source}")
+                preview.lines.append(Line(step))
+
+
+def _callee_version(queries: RunQueries, caller: Graph, version: int, callee: str) -> int:
+    found: int | None = queries.database.value(
+        "SELECT coalesce((SELECT callee_version FROM version_callee WHERE workflow = ?"
+        " AND version = ? AND callee = w.name), w.version) FROM workflow w WHERE w.name = ?",
+        (caller.workflow.name, version, callee),
+    )
+    return found or 0

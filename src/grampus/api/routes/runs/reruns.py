@@ -1,0 +1,66 @@
+"""Route that shows the plan of a rerun."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.problems import WRITES, responses
+from grampus.api.requests.bodies import json_body
+from grampus.api.requests.version_support import require_version
+from grampus.api.reruns.edits import Edits
+from grampus.api.reruns.preview import preview_rerun
+from grampus.api.rights.rights import TheRights
+from grampus.api.routes.runs.runs import no_workflow, not_published
+from grampus.api.routes.runs.starts import find_source, find_taken, window_and_params
+from grampus.api.schemas.runs.reruns import RerunPlanAnswer, RerunPlanRequest, RerunStepAnswer
+from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.runs.queries.queries import RunQueries
+
+router = new_router("/api/v1", wait_until_current, tags=["runs"])
+
+_MAX_STEPS = 10_000
+
+
+@router.post(
+    "/runs:plan",
+    operation_id="planRerun",
+    summary="Show what a rerun would do",
+    description="Lists what is reused, what runs, and why. It starts nothing.",
+    responses=responses(*WRITES, "not-found", "conflict"),
+)
+async def plan_rerun(
+    backend: TheBackend, rights: TheRights, body: Annotated[RerunPlanRequest, json_body()]
+) -> RerunPlanAnswer:
+    rights.require_visible("workflow", body.workflow)
+    if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
+        raise NotFound(f"there is no run {body.like}")
+    await require_version(backend, RERUN_VERSION, "the plan of a rerun")
+    source = await find_source(backend, body, body.workflow)
+    if source is None or not body.reuses:
+        raise InvalidInput([Problem("is needed, with `from` or `unfinished`", field="like")])
+    version = source.version if body.in_place else body.version
+    workflow = await backend.reads.query(RunQueries.workflow, body.workflow, version)
+    if workflow is None:
+        raise no_workflow(body.workflow, version)
+    params = None
+    if not body.in_place:
+        if workflow.trial:
+            raise not_published(workflow)
+        now = backend.clock.now()
+        _, params = await window_and_params(backend, workflow.definition, body, source, now)
+    preview = await backend.reads.query(
+        preview_rerun, source.id, workflow.version, body.selection, params, rights.visible
+    )
+    edits, obstacle = Edits(backend), preview.obstacle
+    return RerunPlanAnswer(
+        source=source.id,
+        workflow=source.workflow,
+        version=workflow.version,
+        dynamic=bool(workflow.definition.tasks[0].dynamic),
+        steps=[RerunStepAnswer.of(await edits.step_of(x)) for x in preview.lines[:_MAX_STEPS]],
+        omitted=max(len(preview.lines) - _MAX_STEPS, 0),
+        obstacle=None if obstacle is None else obstacle.message(),
+        add=[] if obstacle is None else list(obstacle.add),
+    )

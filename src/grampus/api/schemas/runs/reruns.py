@@ -1,0 +1,37 @@
+"""Bodies for the plan of a rerun."""
+
+from __future__ import annotations
+
+from pydantic import Field
+
+from grampus.api.schemas.base import Answer
+from grampus.api.schemas.runs.runs import StartRequest
+from grampus.domain.reruns.plan import Action
+
+
+class RerunPlanRequest(StartRequest):
+    """The request that would start the rerun. It needs `like`, and `from` or `unfinished`."""
+
+    in_place: bool = Field(
+        default=False, description="Plan a retry within the same run, which keeps its version."
+    )
+
+
+class RerunStepAnswer(Answer):
+    name: str = Field(description="A task or recorded call. In a sub-workflow: `etl/load`.")
+    action: Action = Field(
+        description="`continue`: a map or sub-workflow reuses its finished parts. `stop`: it would"
+        " repeat finished work, but isn't selected. `drop`: the new version doesn't have it."
+    )
+    reason: str
+
+
+class RerunPlanAnswer(Answer):
+    source: str = Field(description="The earlier run.")
+    workflow: str
+    version: int = Field(description="The version that would run.")
+    dynamic: bool = Field(description="If true, a call is only reused if it is made again.")
+    steps: list[RerunStepAnswer]
+    omitted: int = Field(description="How many more steps there are.")
+    obstacle: str | None = Field(description="Why the rerun can't start, or null if it can.")
+    add: list[str] = Field(description="Select these too, to remove the obstacle.")

@@ -1,0 +1,54 @@
+"""Prints the plan of a rerun."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from grampus.cli.options import Format
+from grampus.cli.output import escape, note, print_json, print_table
+from grampus.errors import Refused, UsageError
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers import RerunPlan
+
+DryRun = Annotated[
+    bool, typer.Option("--dry-run", help="Only show what is reused, what runs, and why.")
+]
+_MAX_NAMED = 8
+
+
+def selected_tasks(names: list[str] | None) -> str | None:
+    """Joins the values of a repeated option, as the API takes them."""
+    if names and not all(name.strip(", ") for name in names):
+        raise UsageError("the name of a task is empty")
+    return ",".join(names) if names else None
+
+
+def print_plan(plan: RerunPlan, output: Format) -> None:
+    """Raises Refused afterwards if the rerun couldn't start."""
+    if output is Format.json:
+        print_json(plan)
+    elif plan.steps or plan.obstacle is None:
+        note(f"plan for run {plan.source}, with version {plan.version} of {plan.workflow}:")
+        rows = [(step.name, step.action, step.reason) for step in plan.steps]
+        print_table(("CALL" if plan.dynamic else "TASK", "PLAN", "WHY"), rows)
+        if plan.omitted:
+            note(f"and {plan.omitted:,} more")
+        if plan.dynamic:
+            note("A call is reused if the function makes it again with the same arguments.")
+    if plan.obstacle is not None:
+        raise Refused(plan.obstacle)
+
+
+def summarize_plan(plan: RerunPlan) -> None:
+    """Says in a few lines what a rerun that has started does."""
+    note(f"continuing run {plan.source} in a new run, with version {plan.version}")
+    for verb, actions in (("rerunning", ("run", "continue")), ("reusing", ("reuse",))):
+        if names := [step.name for step in plan.steps if step.action in actions]:
+            more = f" and {len(names) - _MAX_NAMED} more" if names[_MAX_NAMED:] else ""
+            note(f"{verb}: {', '.join(names[:_MAX_NAMED])}{more}")
+    remarks = [step for step in plan.steps if step.action == "reuse" and step.reason]
+    for step in remarks[:_MAX_NAMED]:
+        note(f"  {step.name}: {escape(step.reason)}")

@@ -1,0 +1,1 @@
+"""Plans reruns: which calls of an earlier run are reused, which run again, and why."""

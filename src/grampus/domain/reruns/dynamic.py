@@ -1,0 +1,111 @@
+"""Plans the rerun of a dynamic run, whose new calls are only known once its function runs.
+
+The plan offers recorded calls for reuse. Each new call takes the first unused offer with the same
+task and arguments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from grampus.domain.flow.calls import DRIVER, NOW, TIMER
+from grampus.domain.reruns.plan import SELECTED, Obstacle, Plan, Step
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.run import TaskState
+from grampus.domain.scalars.suggestions import did_you_mean
+from grampus.domain.workflow import StartWorkflow, Task
+
+
+class RecordedCall(NamedTuple):
+    #: Such as `load.0`, or `now()`.
+    name: str
+    task: str
+    element: int | None
+    state: str
+    #: How many outcomes the function had received, and the position of this call's own.
+    made_after: int
+    end_order: int
+    #: Its result is no longer stored.
+    is_gone: bool
+
+
+class EarlierHistory(NamedTuple):
+    run: str
+    calls: Sequence[RecordedCall]
+    #: The position of the outcome at which the run failed or was cancelled.
+    failed_at: int | None
+
+
+def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Selection) -> Plan:
+    """Returns one step for each recorded call. `tasks` belong to the new version."""
+    heads, driver = set(selection.heads()), tasks[DRIVER].name
+    workflows = {task.name for task in tasks if isinstance(task.action, StartWorkflow)}
+    names = {task.name for task in tasks}
+    known = names.union(*((call.name, call.task) for call in earlier.calls))
+    for name in selection.names:
+        head, slash, _ = name.partition("/")
+        if head not in known or (slash and head.partition(".")[0] not in workflows):
+            text = f"has no task or recorded call {name}{did_you_mean(name, sorted(names))}"
+            return Plan(obstacle=Obstacle(text, is_unknown_name=True))
+    selected = [call for call in earlier.calls if call.name in heads or call.task in heads]
+    cuts = [(call.end_order, f"it was made after {call.name} ended") for call in selected]
+    if earlier.failed_at is not None:
+        cuts.append((earlier.failed_at, "it was made after the run had failed or was cancelled"))
+    if driver in heads:
+        cuts.append((-1, "the workflow starts over"))
+    cut, downstream = min(cuts, default=(len(earlier.calls) + 1, ""))
+    # A timer that ran out may be the reason why a call was cancelled. Both get another chance.
+    cancelled = {
+        position
+        for call in earlier.calls
+        if call.state == TaskState.CANCELLED and call.element is not None
+        for position in range(call.made_after, min(call.end_order, cut))
+    }
+
+    def step_of(call: RecordedCall) -> Step:
+        step = Step(call.name, "run", earlier=call.element)
+        is_selected = call.name in heads or call.task in heads
+        if selection.inside(call.name) is None:
+            return step._replace(reason=SELECTED)
+        if call.made_after > cut and not is_selected:
+            return step._replace(reason=downstream)
+        if call.task == TIMER and (call.end_order in cancelled or call.end_order >= cut):
+            return step._replace(reason="it may limit a call that runs again")
+        is_handled = call.state in (TaskState.FAILED, TaskState.TIMED_OUT) and call.end_order < cut
+        if is_selected or not (call.state == TaskState.SUCCEEDED or is_handled):
+            reason = "you selected a part of it" if is_selected else f"it was {call.state}"
+            continues = call.task in workflows and call.made_after <= cut
+            return step._replace(action="continue" if continues else "run", reason=reason)
+        if call.task not in names and call.task not in (NOW, TIMER):
+            return step._replace(action="drop", reason="the new version doesn't have this task")
+        reason = "it failed, and the function handled that" if is_handled else ""
+        return step._replace(action="reuse", reason=reason)
+
+    steps = tuple(map(step_of, earlier.calls))
+    obstacle = _expired_result(earlier, steps) or (None if heads else _cleanup(earlier))
+    return Plan(steps, obstacle)
+
+
+def _expired_result(earlier: EarlierHistory, steps: Sequence[Step]) -> Obstacle | None:
+    pairs = zip(earlier.calls, steps, strict=True)
+    if not (gone := [call for call, step in pairs if call.is_gone and step.action == "reuse"]):
+        return None
+    text = f"the result of {gone[0].name} in run {earlier.run} is no longer stored"
+    return Obstacle(text, tuple(dict.fromkeys(call.task for call in gone)))
+
+
+def _cleanup(earlier: EarlierHistory) -> Obstacle | None:
+    """After a `finally`, only the user knows where it is safe to resume."""
+    if (cut := earlier.failed_at) is None:
+        return None
+    calls = [call for call in earlier.calls if call.element is not None]
+    if not (later := [call for call in calls if call.made_after > cut]):
+        return None
+    failed = (c for c in calls if c.end_order >= cut and c.state != TaskState.SUCCEEDED)
+    first = next(failed, later[0]).name
+    text = (
+        f"run {earlier.run} called {later[0].name} after its failure, which may have undone"
+        f" earlier work. Resume at {first}, or at an earlier call"
+    )
+    return Obstacle(text, (first,))

@@ -1,0 +1,281 @@
+"""Plans the rerun of a graph."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from grampus.domain.flow.reused_results import used_params
+from grampus.domain.flow.rules import FlowRules, TaskEnd
+from grampus.domain.graph import references_of
+from grampus.domain.reruns.matching import Matches, is_expression
+from grampus.domain.reruns.plan import SELECTED, Obstacle, Plan, Step
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.run import TaskState
+from grampus.domain.scalars.suggestions import did_you_mean
+from grampus.domain.workflow import Approve, StartWorkflow, Task
+
+
+class Outcome(NamedTuple):
+    """How a task ended in the earlier run."""
+
+    end: TaskEnd
+    #: A condition or rule has decided its state.
+    is_settled: bool = False
+    #: A user has set its state, and has done so after the run ended.
+    by_hand: bool = False
+    is_edited: bool = False
+    #: How many elements it has.
+    elements: int = 0
+    #: What `keep` has released.
+    lacks_result: bool = False
+    lacks_files: bool = False
+
+    @property
+    def has_succeeded(self) -> bool:
+        return self.end.state == TaskState.SUCCEEDED
+
+
+class EarlierGraph(NamedTuple):
+    run: str
+    tasks: Sequence[Task]
+    outcomes: Sequence[Outcome]
+    #: The params that have another value in the new run.
+    changed_params: Sequence[str]
+    #: The run continues itself, so its approvals still count.
+    in_place: bool = False
+
+
+#: A new task counts as done while the planner finds out what the selection alone covers.
+_ASSUMED = Outcome(TaskEnd(TaskState.SUCCEEDED))
+
+
+def plan_graph(
+    earlier: EarlierGraph,
+    tasks: Sequence[Task],
+    rules: FlowRules,
+    matches: Matches,
+    selection: Selection,
+) -> Plan:
+    """`tasks` and `rules` belong to the new version."""
+    return _Planner(earlier, tasks, rules, matches, selection).plan()
+
+
+class _Planner:
+    def __init__(
+        self,
+        earlier: EarlierGraph,
+        tasks: Sequence[Task],
+        rules: FlowRules,
+        matches: Matches,
+        selection: Selection,
+    ) -> None:
+        self._earlier, self._tasks, self._rules = earlier, tasks, rules
+        self._matches, self._selection = matches, selection
+        self._index = {task.name: index for index, task in enumerate(tasks)}
+        self._outcomes = [
+            earlier.outcomes[matches.same[index]] if index in matches.same else _ASSUMED
+            for index in range(len(tasks))
+        ]
+        heads = (head.partition(".")[0] for head in selection.heads())
+        self._selected = {self._index[name] for name in heads if name in self._index}
+        self._covered = self._next_round(self._selected)
+        undecided = {index for index in matches.edited if self._outcomes[index].is_settled}
+        self._again = self._next_round({*self._selected, *matches.similar, *undecided})
+
+    def _next_round(self, named: Collection[int]) -> set[int]:
+        outcomes, resumes = self._outcomes, self._selection.unfinished
+        return self._rules.next_round(
+            [each.end for each in outcomes],
+            lambda index: outcomes[index].is_settled,
+            named,
+            by_hand={index for index, each in enumerate(outcomes) if each.by_hand},
+            edited={index for index, each in enumerate(outcomes) if each.is_edited and resumes},
+        )
+
+    def plan(self) -> Plan:
+        for name in self._selection.names:
+            if fault := self._fault_in(name):
+                return Plan(obstacle=Obstacle(fault, is_unknown_name=True))
+        steps = [self._step(index) for index in range(len(self._tasks))]
+        obstacle = (
+            self._unfinished_upstream()
+            or self._earlier_approval()
+            or self._repeated_call(steps)
+            or self._changed_param()
+            or self._expired_input(steps)
+        )
+        kept = set(self._matches.same.values())
+        steps += [
+            Step(task.name, "drop", "the new version doesn't make this call", index)
+            for index, task in enumerate(self._earlier.tasks)
+            if index not in kept and self._index.get(task.name) not in self._matches.similar
+        ]
+        return Plan(tuple(steps), obstacle)
+
+    def _fault_in(self, name: str) -> str:
+        head, slash, _ = name.partition("/")
+        task, dot, number = head.partition(".")
+        if (index := self._index.get(task)) is None:
+            return f"has no task {task}{did_you_mean(task, self._index)}"
+        if slash and not isinstance(self._tasks[index].action, StartWorkflow):
+            return f"has no task {name}, because {task} isn't a sub-workflow"
+        count = self._outcomes[index].elements
+        if dot and not (number.isdecimal() and len(number) < 9 and int(number) < count):
+            return f"has no element {head} to rerun. To run all of them, use --from {task}"
+        return ""
+
+    def _step(self, index: int) -> Step:
+        name, there = self._tasks[index].name, self._matches.same.get(index)
+        if index not in self._again:
+            return self._reuse(index, self._matches.same[index])
+        if name in self._selection.names:
+            return Step(name, "run", SELECTED, there)
+        is_asked = index in self._covered and (there is not None or index not in self._selected)
+        if not is_asked and (reason := self._why_repeated(index)):
+            return Step(name, "stop", reason, there)
+        if cause := self._changed_upstream(index):
+            return Step(name, "run", f"it is downstream of {cause}", there)
+        if there is None:
+            return Step(name, "run", "it is new, or its arguments have changed")
+        outcome = self._outcomes[index]
+        if self._was_cleaned_up(index):
+            return Step(name, "run", "a cleanup task has removed what it made", there)
+        reason = (
+            "you selected a part of it"
+            if index in self._selected
+            else f"it was {outcome.end.state}"
+        )
+        has_parts = outcome.elements or isinstance(self._tasks[index].action, StartWorkflow)
+        return Step(name, "continue" if has_parts else "run", reason, there)
+
+    def _reuse(self, index: int, there: int) -> Step:
+        name, old = self._tasks[index].name, self._earlier.tasks[there]
+        notes, warning = [], ""
+        reuses = f"reuses its result from run {self._earlier.run}"
+        if old.name != name:
+            notes.append(f"it was named {old.name}")
+        if not self._outcomes[index].has_succeeded:
+            notes.append(f"it stays {self._outcomes[index].end.state}")
+        if index in self._matches.edited:
+            notes.append("its definition has changed")
+            warning = f"{reuses}, although its definition has changed"
+        if used := ", ".join(used_params(old, self._earlier.changed_params)):
+            notes.append(f"it had a different {used}")
+            warning = f"{reuses}, which had a different {used}"
+        return Step(name, "reuse", "; ".join(notes), there, warning)
+
+    def _changed_upstream(self, index: int) -> str:
+        upstream = sorted(self._rules.upstream[index])
+        changed = (up for up in upstream if up in self._again or self._outcomes[up].is_edited)
+        return next((self._tasks[up].name for up in changed), "")
+
+    def _was_cleaned_up(self, index: int) -> bool:
+        return any(
+            self._rules.cleans[cleaner] == index and self._outcomes[cleaner].end.started
+            for cleaner in self._rules.cleaners
+        )
+
+    def _why_repeated(self, index: int) -> str:
+        """Returns why a task would repeat finished work, or ""."""
+        if is_expression(task := self._tasks[index]):
+            return ""
+        if index in self._matches.same:
+            if not self._outcomes[index].has_succeeded:
+                return ""
+            cause = self._changed_upstream(index)
+            return f"it follows {cause}, which has changed" if cause else "it was cleaned up"
+        for there in self._matches.similar[index]:
+            old, outcome = self._earlier.tasks[there], self._earlier.outcomes[there]
+            if outcome.has_succeeded and not is_expression(old):
+                if old.name == task.name:
+                    return "its arguments have changed"
+                return f"it may be {old.name} with another name or other arguments"
+        return ""
+
+    def _repeated_call(self, steps: Sequence[Step]) -> Obstacle | None:
+        stops = {index for index, step in enumerate(steps) if step.action == "stop"}
+        if not stops:
+            return None
+        below = self._rules.follow(down for each in stops for down in self._rules.downstream[each])
+        first = [steps[index] for index in sorted(stops - below)]
+        text = (
+            f"{first[0].name} would repeat work that run {self._earlier.run} has finished:"
+            f" {first[0].reason}"
+        )
+        return Obstacle(text, tuple(step.name for step in first))
+
+    def _unfinished_upstream(self) -> Obstacle | None:
+        if self._selection.unfinished:
+            return None
+        below, above, left = self._rules.follow(self._selected), set[int](), list(self._selected)
+        while left:
+            new = self._rules.upstream[left.pop()] - above
+            above |= new
+            left += new
+        for index in sorted((above - below) & self._again):
+            name, outcome = self._tasks[index].name, self._outcomes[index]
+            if not outcome.has_succeeded and not self._changed_upstream(index):
+                state, first = outcome.end.state, ", ".join(self._selection.names)
+                text = f"{name} is {state} in run {self._earlier.run}, and {first} needs it"
+                return Obstacle(text, (name,))
+        return None
+
+    def _earlier_approval(self) -> Obstacle | None:
+        """A yes counts only for its own run, because the new one may have other params or code."""
+        for index, task in enumerate(self._tasks):
+            if self._earlier.in_place or not isinstance(task.action, Approve):
+                continue
+            for taken in self._rules.follow([index]) - self._again:
+                if (
+                    self._outcomes[taken].has_succeeded
+                    and self._again & self._rules.downstream[taken]
+                ):
+                    text = (
+                        f"an approval counts only for its own run, so {task.name} has to ask again"
+                    )
+                    return Obstacle(text, (task.name,))
+        return None
+
+    def _changed_param(self) -> Obstacle | None:
+        if self._selection.keeps_results or not self._earlier.changed_params:
+            return None
+        for index, there in sorted(self._matches.same.items()):
+            used = used_params(self._earlier.tasks[there], self._earlier.changed_params)
+            if used and self._step(index).action in ("reuse", "continue"):
+                name = self._tasks[index].name
+                text = (
+                    f"{name} uses {', '.join(used)}, which had a different value in run"
+                    f" {self._earlier.run}, so its result doesn't fit the new run. To reuse the"
+                    " result anyway, pass --keep-results"
+                )
+                return Obstacle(text, (name,))
+        return None
+
+    def _expired_input(self, steps: Sequence[Step]) -> Obstacle | None:
+        if not any(each.lacks_result or each.lacks_files for each in self._outcomes):
+            return None
+        needed = {
+            index
+            for index, each in enumerate(self._outcomes)
+            if steps[index].action == "continue" and each.elements
+            if each.lacks_result or each.lacks_files
+        }
+        again = self._again
+        while more := {up for each in again for up in self._expired_inputs_of(each)} - again:
+            needed |= more
+            again = self._next_round(again | more)
+        if not needed:
+            return None
+        names = tuple(self._tasks[index].name for index in sorted(needed))
+        text = f"the output of {', '.join(names)} in run {self._earlier.run} has expired"
+        return Obstacle(f"{text} because of `keep`", names)
+
+    def _expired_inputs_of(self, index: int) -> list[int]:
+        used = references_of(self._tasks[index])
+        results = [self._index[name] for name in used.outputs if name in self._index]
+        folders = [self._index[name] for name in used.folders if name in self._index]
+        return [
+            *(up for up in results if self._outcomes[up].lacks_result),
+            *(up for up in folders if self._outcomes[up].lacks_files),
+        ]

@@ -1,0 +1,145 @@
+"""Finds the task of an earlier graph that makes the same call as a task of a new one.
+
+Names can't decide that: removing the first of three calls turns `fetch_2` into `fetch`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from heapq import heappop, heappush
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.cache.keys import definition_of
+from grampus.domain.flow.rules import FlowRules
+from grampus.domain.flow.workflow_calls import RESULT_CALL
+from grampus.domain.workflow import Python, StartWorkflow, Task
+
+_REFERENCE = re.compile(r"""(\btasks(?:\.|\[\\?['"]))([\w-]+)""")
+_NUMBER = re.compile(r"_\d+$")
+
+
+class Matches(NamedTuple):
+    """The keys are indexes in the new graph, and the values in the earlier one."""
+
+    same: dict[int, int]
+    #: The tasks in `same` whose command, settings or packages differ.
+    edited: set[int]
+    #: For the others, the leftover tasks that they may be a changed or renamed form of.
+    similar: dict[int, list[int]]
+
+
+class _Call(NamedTuple):
+    function: str
+    arguments: str
+    body: str
+
+
+def function_of(task: Task) -> str:
+    """Returns the name of the function or workflow that a task calls, or its kind."""
+    match task.action:
+        case Python(call=call):
+            return call.rpartition(":")[2]
+        case StartWorkflow(name=name):
+            return f"workflow {name}"
+    return f"a {type(task.action).__name__} task"
+
+
+def is_expression(task: Task) -> bool:
+    """Returns True for a task that Grampus has added to compute a value. It has no side effects."""
+    return isinstance(task.action, Python) and task.action.call == RESULT_CALL
+
+
+def match_tasks(before: Sequence[Task], tasks: Sequence[Task], rules: FlowRules) -> Matches:
+    """`rules` belong to `tasks`. Identical calls match in order, each once."""
+    by_name = {task.name: index for index, task in enumerate(before)}
+    calls = [_call_of(task, {}) for task in before]
+    unused = defaultdict[_Call, dict[int, None]](dict)
+    for index, call in enumerate(calls):
+        unused[call][index] = None
+    names, numbered = {task.name for task in tasks}, _numbered(before) | _numbered(tasks)
+    found, unmatched = Matches({}, set(), {}), dict[int, _Call]()
+    earlier_names: dict[str, str] = {}
+    for index in _in_order(rules):
+        task = tasks[index]
+        call, family = _call_of(task, earlier_names), _family(task)
+        namesake = by_name.get(task.name)
+        if namesake is None or (family in numbered and task.airflow is None):
+            is_free = (
+                each
+                for each in unused[call]
+                if _family(before[each]) == family or before[each].name not in names
+            )
+            match = namesake if namesake in unused[call] else next(is_free, None)
+        else:
+            is_same = calls[namesake][:2] == call[:2] and namesake in unused[calls[namesake]]
+            match = namesake if is_same else None
+        if match is None:
+            earlier_names[task.name], unmatched[index] = f"new {task.name}", call
+            continue
+        del unused[calls[match]][match]
+        earlier_names[task.name], found.same[index] = before[match].name, match
+        if (calls[match], _settings(before[match])) != (call, _settings(task)):
+            found.edited.add(index)
+    leftover = defaultdict[tuple[str, str], list[int]](list)
+    for index in sorted(set(by_name.values()).difference(found.same.values())):
+        for likeness in _likenesses(before[index], calls[index]):
+            leftover[likeness].append(index)
+    for index, call in unmatched.items():
+        lists = (leftover[likeness] for likeness in _likenesses(tasks[index], call))
+        found.similar[index] = next(filter(None, lists), [])
+    return found
+
+
+def _call_of(task: Task, earlier_names: Mapping[str, str]) -> _Call:
+    """Refers to other tasks by their names in the earlier graph."""
+
+    def text(*values: object) -> str:
+        encoded = msgspec.json.encode(values).decode()
+        return _REFERENCE.sub(lambda m: m[1] + earlier_names.get(m[2], m[2]), encoded)
+
+    if task.airflow is not None:
+        return _Call(task.name, text(task.airflow.expand), "")
+    arguments: Mapping[str, object] = {}
+    body: object = task.action
+    match definition_of(task).action:
+        case Python(args=arguments, call=body) | StartWorkflow(params=arguments, name=body):
+            pass
+    given = text(sorted(arguments.items()), task.map)
+    return _Call(
+        function_of(task), given, text(body, sorted(task.env.items()), task.cwd, task.when)
+    )
+
+
+def _settings(task: Task) -> tuple[object, ...]:
+    """Leaves out the digests of the project's own packages, which change with every edit."""
+    return task.files, task.image, [line.partition("#")[0] for line in task.requires]
+
+
+def _likenesses(task: Task, call: _Call) -> list[tuple[str, str]]:
+    return [("name", _family(task)), ("function", call.function), ("arguments", call.arguments)]
+
+
+def _family(task: Task) -> str:
+    return _NUMBER.sub("", task.name)
+
+
+def _numbered(tasks: Sequence[Task]) -> set[str]:
+    """Returns the names that several calls share, as in `fetch`, `fetch_2` and `fetch_3`."""
+    counts = Counter(map(_family, tasks))
+    return {task.name for task in tasks if counts[task.name] > 1}
+
+
+def _in_order(rules: FlowRules) -> Iterator[int]:
+    """Yields each task after its upstream tasks, and otherwise in the order of the program."""
+    waits = [len(each) for each in rules.upstream]
+    ready = [index for index, count in enumerate(waits) if not count]
+    while ready:
+        yield (index := heappop(ready))
+        for down in rules.downstream[index]:
+            waits[down] -= 1
+            if not waits[down]:
+                heappush(ready, down)

@@ -1,0 +1,48 @@
+"""The result of planning a rerun, for graphs and dynamic runs alike."""
+
+from __future__ import annotations
+
+from typing import Literal, NamedTuple
+
+#: "continue": a map or sub-workflow reuses its finished parts. "stop": a finished call would have
+#: to run again, but isn't selected. "drop": the new version doesn't have it.
+Action = Literal["reuse", "run", "continue", "stop", "drop"]
+SELECTED = "you selected it"
+
+
+class Step(NamedTuple):
+    """What happens to one task of a graph, or to one recorded call."""
+
+    name: str
+    action: Action
+    reason: str = ""
+    #: Its index in the earlier run.
+    earlier: int | None = None
+    #: For the new run, if it reuses a result that it might not have produced itself.
+    warning: str = ""
+
+
+class Obstacle(NamedTuple):
+    """Why a rerun can't start."""
+
+    text: str
+    #: Selecting these as well removes the obstacle.
+    add: tuple[str, ...] = ()
+    is_unknown_name: bool = False
+
+    def message(self, prefix: str = "") -> str:
+        """`prefix` is the path of a sub-workflow, such as `etl/`."""
+        if not self.add:
+            return self.text
+        names = ",".join(prefix + name for name in self.add)
+        return f"{self.text}. To run {'them' if self.add[1:] else 'it'}, add --from {names}"
+
+
+class Plan(NamedTuple):
+    #: For a graph, the new version's tasks in their order, followed by the dropped ones.
+    steps: tuple[Step, ...] = ()
+    obstacle: Obstacle | None = None
+
+
+def describe_cancelled(run: str) -> str:
+    return f"run {run} was cancelled. To continue it in a new run: grampus run retry {run} --latest"

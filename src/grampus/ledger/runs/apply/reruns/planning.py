@@ -1,0 +1,115 @@
+"""Reads an earlier run for the planner. Previews and `apply` both plan through this module."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import NamedTuple
+
+import msgspec
+
+from grampus.domain.flow.elements import element_name, task_index
+from grampus.domain.flow.reused_results import changed_params
+from grampus.domain.flow.rules import TaskEnd
+from grampus.domain.reruns.dynamic import EarlierHistory, RecordedCall, plan_dynamic
+from grampus.domain.reruns.graphs import EarlierGraph, Outcome, plan_graph
+from grampus.domain.reruns.matching import Matches, match_tasks
+from grampus.domain.reruns.plan import Obstacle, Plan, describe_cancelled
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.run import FINAL_RUN, RunState, TaskState
+from grampus.ledger.runs.apply.expired_inputs import read_expired
+from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+
+class Rerun(NamedTuple):
+    """The earlier run with its graph, and what the new run is to be."""
+
+    source: str
+    before: Graph
+    graph: Graph
+    selection: Selection
+    #: The params of the new run as JSON, or None if they stay the same.
+    params: bytes | None = None
+    #: It is a new round of the same run.
+    in_place: bool = False
+
+
+def plan_rerun(db: Database, rerun: Rerun) -> Plan:
+    """Changes nothing. The earlier run must exist."""
+    source, before, graph, selection, _, in_place = rerun
+    state = db.value("SELECT state FROM run WHERE id = ?", (source,))
+    if state not in FINAL_RUN and (selection.unfinished or before.is_dynamic):
+        text = f"run {source} is still {state}. Wait until it ends, or cancel it"
+        return Plan(obstacle=Obstacle(text))
+    if in_place and state == RunState.CANCELLED:
+        return Plan(obstacle=Obstacle(describe_cancelled(source)))
+    if (before.is_dynamic, before.is_airflow) != (graph.is_dynamic, graph.is_airflow):
+        text = (
+            f"{graph.workflow.name} has become another kind of workflow, so it can't reuse results"
+        )
+        return Plan(obstacle=Obstacle(f"{text}. Start over: grampus run start --like {source}"))
+    if graph.is_dynamic:
+        plan = plan_dynamic(read_history(db, source), graph.tasks, selection)
+    else:
+        earlier = EarlierGraph(
+            source,
+            before.tasks,
+            _read_outcomes(db, source),
+            read_changed_params(db, rerun),
+            in_place,
+        )
+        plan = plan_graph(earlier, graph.tasks, graph.rules, _matches(before, graph), selection)
+    if plan.obstacle is not None and plan.obstacle.is_unknown_name:
+        text = f"{graph.workflow.name} {plan.obstacle.text}"
+        return Plan(obstacle=plan.obstacle._replace(text=text))
+    return plan
+
+
+@lru_cache(maxsize=8)
+def _matches(before: Graph, graph: Graph) -> Matches:
+    """All runs of a backfill compare the same few versions."""
+    return match_tasks(before.tasks, graph.tasks, graph.rules)
+
+
+def read_changed_params(db: Database, rerun: Rerun) -> list[str]:
+    if rerun.params is None:
+        return []
+    old = db.value("SELECT params FROM run WHERE id = ?", (rerun.source,))
+    return changed_params(msgspec.json.decode(old), msgspec.json.decode(rerun.params))
+
+
+def _read_outcomes(db: Database, run: str) -> list[Outcome]:
+    results, files = (set(map(task_index, each)) for each in read_expired(db, run))
+    rows = db.query(
+        "SELECT t.idx, t.state, t.started IS NOT NULL, t.mark, coalesce(m.total, 0) FROM task_run t"
+        " LEFT JOIN map m ON m.run = t.run AND m.idx = t.idx WHERE t.run = ? ORDER BY t.idx",
+        (run,),
+    )
+    return [
+        Outcome(
+            TaskEnd(TaskState(state), bool(started)), mark == BY_RULE, mark in (BY_HAND, BY_EDIT),
+            mark == BY_EDIT, elements, index in results, index in files,
+        )
+        for index, state, started, mark, elements in rows
+    ]  # fmt: skip
+
+
+def read_history(db: Database, run: str) -> EarlierHistory:
+    """Returns the calls of a dynamic run that has ended, in the order in which it made them."""
+    state, cut = db.one(
+        "SELECT state, cut FROM run LEFT JOIN call_history h ON h.run = id WHERE id = ?", (run,)
+    )
+    expired, _ = read_expired(db, run)
+    calls = []
+    for task, element, stored, is_cancelled, made_after, end_order in db.query(
+        "SELECT c.task, c.idx, e.state, c.cancelled, c.made_after, coalesce(c.end_order, ?2)"
+        " FROM call c LEFT JOIN element e ON e.run = c.run AND e.idx = c.idx"
+        " WHERE c.run = ?1 ORDER BY c.number",
+        (run, cut or 0),
+    ):
+        ended = stored or (TaskState.CANCELLED if is_cancelled else TaskState.SUCCEEDED)
+        is_gone = element is not None and (stored is None or element in expired)
+        name = element_name(task, element or 0)
+        calls.append(RecordedCall(name, task, element, ended, made_after, end_order, is_gone))
+    return EarlierHistory(run, calls, None if state == RunState.SUCCEEDED else cut)

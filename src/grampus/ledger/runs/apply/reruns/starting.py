@@ -1,0 +1,67 @@
+"""Turns the plan of a rerun into the `Part` with which `create_run` begins."""
+
+from __future__ import annotations
+
+from grampus.domain.reruns.selection import Selection
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.runs.apply.reruns.offers import offer_calls
+from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
+from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks
+from grampus.ledger.runs.apply.rows.rerun_rows import path_of
+from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.runs import Part
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.graph import Graph
+
+
+def prepare_rerun(
+    tx: RunTransaction,
+    at: int,
+    run: str,
+    source: str,
+    graph: Graph,
+    selection: Selection,
+    params: bytes,
+    prefix: str = "",
+) -> Part | Refusal:
+    """Plans the new `run`, and changes nothing yet. `prefix` is the path of a sub-run."""
+    row = read_run(tx, source)
+    if row is None:
+        return Refusal("not-found", f"there is no run {source}")
+    if row.workflow != graph.workflow.name:
+        text = f"run {source} is one of {row.workflow}, not of {graph.workflow.name}"
+        return Refusal("conflict", text)
+    rerun = Rerun(source, tx.graph(row.workflow, row.version), graph, selection, params)
+    plan = plan_rerun(tx.db, rerun)
+    if (obstacle := plan.obstacle) is not None:
+        text = obstacle.message(prefix)
+        return Refusal("not-found" if obstacle.is_unknown_name else "conflict", text)
+
+    def take_over() -> None:
+        tx.db.execute("INSERT INTO rerun VALUES (?, ?, ?)", (run, source, selection.text()))
+        if graph.is_dynamic:
+            offer_calls(tx.db, run, rerun, plan)
+        else:
+            reuse_tasks(tx, at, run, rerun, plan)
+
+    running = (step.name for step in plan.steps if step.action in ("run", "continue"))
+    return Part(",".join(selection.names) or next(running, graph.tasks[0].name), source, take_over)
+
+
+def prepare_child(
+    tx: RunTransaction, at: int, owner: tuple[str, int], run: str, graph: Graph, params: bytes
+) -> Part | Refusal | None:
+    """Plans the sub-run of a task or element. Returns None if it starts from the beginning."""
+    if tx.version < RERUN_VERSION:
+        return None
+    sql = "SELECT source, selection FROM rerun_child WHERE run = ? AND idx = ? AND selection != ''"
+    if (link := tx.db.one(sql, owner)) is None:
+        return None
+    parent = read_run(tx, owner[0])
+    assert parent is not None
+    path = path_of(tx, parent.id) + tx.graph(parent.workflow, parent.version).label(owner[1])
+    if read_run(tx, link[0]) is None:
+        text = f"its earlier run {link[0]} was deleted. To start it over, add --from {path}"
+        return Refusal("not-found", text)
+    return prepare_rerun(tx, at, run, link[0], graph, Selection.parse(link[1]), params, f"{path}/")

@@ -1,0 +1,52 @@
+"""Links the tasks of a rerun to their earlier sub-runs. Needs apply version 10."""
+
+from __future__ import annotations
+
+from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
+from grampus.domain.reruns.selection import Selection
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.storage.sqlite import Database
+
+_OF_TASK = "run = ?1 AND (idx = ?2 OR idx >= ?3 AND idx < ?4)"
+
+
+def _key(run: str, index: int) -> tuple[str, int, int, int]:
+    if index >= FIRST_ELEMENT:
+        return run, index, 0, 0
+    return run, index, element_index(index, 0), element_index(index + 1, 0)
+
+
+def read_children(db: Database, run: str, index: int) -> dict[int, str]:
+    """Returns the sub-runs behind a task and its elements, or behind one element, by index."""
+    key = _key(run, index)
+    reused = list(db.query(f"SELECT idx, source FROM rerun_child WHERE {_OF_TASK}", key))
+    own = list(db.query(f"SELECT idx, child FROM sub_run WHERE {_OF_TASK}", key))
+    return dict(sorted({**dict(reused), **dict(own)}.items()))
+
+
+def link_child(
+    db: Database, run: str, index: int, source: str, selection: Selection | None
+) -> None:
+    """With a `selection`, the next sub-run of the task or element is a rerun of `source`."""
+    text = "" if selection is None else selection.text()
+    db.execute("INSERT OR REPLACE INTO rerun_child VALUES (?, ?, ?, ?)", (run, index, source, text))
+
+
+def unlink_children(tx: RunTransaction, run: str, index: int) -> None:
+    """Makes the sub-runs of a task or element start over."""
+    if tx.version >= RERUN_VERSION:
+        tx.db.execute(f"DELETE FROM rerun_child WHERE {_OF_TASK}", _key(run, index))
+
+
+def path_of(tx: RunTransaction, run: str) -> str:
+    """Returns what precedes the names of a sub-run's tasks in a selection, such as `etl/`."""
+    path = ""
+    while owner := tx.db.one(
+        "SELECT r.id, r.workflow, r.version, o.idx FROM origin o JOIN run r ON r.id = o.owner"
+        " WHERE o.run = ?",
+        (run,),
+    ):
+        run, workflow, version, index = owner
+        path = f"{tx.graph(workflow, version).label(index)}/{path}"
+    return path

@@ -1,0 +1,38 @@
+"""The plans of reruns."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class RerunStep(Struct, frozen=True, kw_only=True):
+    """What a rerun does with one task or recorded call.
+
+    `name`: such as `load`, `fit.3`, or `etl/load` in a sub-workflow.
+    `action`: "reuse" or "run"; "continue" if a map or sub-workflow reuses its finished parts;
+        "stop" if it would repeat finished work but isn't selected; "drop" if it no longer exists.
+    """
+
+    name: str
+    action: str
+    reason: str = ""
+
+
+class RerunPlan(Struct, frozen=True, kw_only=True):
+    """What a rerun of the run `source` would do.
+
+    `version`: the version that would run.
+    `dynamic`: if True, a recorded call is only reused if the function makes it again.
+    `omitted`: how many more steps there are.
+    `obstacle`: why the rerun can't start, or None if it can.
+    `add`: the tasks that you have to select as well, to remove the obstacle.
+    """
+
+    source: str
+    workflow: str
+    version: int
+    dynamic: bool = False
+    steps: tuple[RerunStep, ...] = ()
+    omitted: int = 0
+    obstacle: str | None = None
+    add: tuple[str, ...] = ()

@@ -1,0 +1,68 @@
+"""Operations that rerun a part of an earlier run with the newest code."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from grampus.errors import NotFound, VersionMismatch
+from grampus.sdk.answers import RerunPlan, Started
+from grampus.sdk.http.naming import AnyRun
+from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
+from grampus.sdk.operations.starts import StartOperations
+from grampus.sdk.tracing.param_values import param_json
+
+_APPLY_VERSION = 10
+_NEEDS = f"this rerun needs apply version {_APPLY_VERSION}"
+
+
+class RerunOperations(StartOperations):
+    """Reruns and their plans."""
+
+    def rerun(
+        self, run: AnyRun, tasks: str | Sequence[str] = (), *, key: str | None = None
+    ) -> Started:
+        """Continues a finished run in a new run with the newest version.
+
+        It runs `tasks`, whatever didn't succeed, and everything downstream, and reuses the other
+        results. Raises Refused if another finished task would have to run again.
+
+        `key`: repeating the call with the same key starts no second run.
+        """
+        body = self._rerun_request(run, tasks) | {"unfinished": True}
+        with needing(self._api, _APPLY_VERSION, _NEEDS):
+            return self._submit("/runs", body, key)
+
+    def plan_rerun(
+        self,
+        run: AnyRun,
+        tasks: str | Sequence[str] = (),
+        params: Mapping[str, Any] | None = None,
+        *,
+        version: int | None = None,
+        unfinished: bool = True,
+        keep_results: bool = False,
+        in_place: bool = False,
+    ) -> RerunPlan:
+        """Returns what `rerun` would reuse and run, without starting anything.
+
+        With `in_place=True` it plans `retry` instead, and with `unfinished=False`, `start_like`.
+        """
+        body = self._rerun_request(run, tasks) | {
+            "params": param_json(dict(params or {})),
+            "version": version,
+            "unfinished": unfinished,
+            "keep_results": keep_results,
+            "in_place": in_place,
+        }
+        try:
+            return self._api.post("/runs:plan", RerunPlan, body=body)
+        except NotFound as error:
+            if cluster_version(self._api) >= _APPLY_VERSION:
+                raise
+            raise VersionMismatch(f"{_NEEDS}, {UPGRADE}") from error
+
+    def _rerun_request(self, run: AnyRun, tasks: str | Sequence[str]) -> dict[str, Any]:
+        source = self.run(run)
+        names = tasks if isinstance(tasks, str) else ",".join(tasks)
+        return {"workflow": source.workflow, "like": source.id, "from": names or None}

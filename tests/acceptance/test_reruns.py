@@ -1,0 +1,298 @@
+"""Fix the code and continue, on a real node. The tests follow the advice that errors give."""
+
+import json
+import os
+import re
+from collections import Counter
+
+import pytest
+
+from grampus.errors import Refused
+from tests.acceptance.node import Ground
+from tests.differential import plain_grampus
+from tests.differential.edits import EDITS, generated_edit
+from tests.differential.running import imported
+from tests.waiting import until
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    ground = Ground(tmp_path_factory.mktemp("reruns"))
+    with ground.up(slots=2):
+        yield ground
+
+
+HEAD = """
+import grampus
+from grampus import task, workflow
+
+def log(text):
+    with open(DIARY, "a") as diary:
+        print(text, file=diary)
+    return text
+
+@task
+def fetch(x):
+    return log(f"fetch:{x}")
+
+@task
+def load(x):
+    assert x != BAD
+    return log(f"load:{x}")
+
+@task
+def report(x):
+    log("report")
+    return x
+
+BAD = "bad"
+"""
+
+
+class Project:
+    def __init__(self, ground, client, folder):
+        self.ground, self.client, self.name = ground, client, folder.name
+        self.path, self.diary = folder / "program.py", folder.parent / f"{folder.name}.diary"
+
+    def start(self, source):
+        source = f"DIARY = {str(self.diary)!r}\n{HEAD}{source}"
+        self.path.write_text(source.replace("FLOW", self.name))
+        self.edit()
+        run = self.client.start(self.name, wait=True)
+        self.calls()
+        return run
+
+    def edit(self, old="", new=""):
+        assert old in self.path.read_text()
+        self.path.write_text(self.path.read_text().replace(old, new))
+        assert (done := self.ground.cli("workflow", "apply", str(self.path))).returncode == 0, done
+
+    def fix(self):
+        self.edit('BAD = "bad"', "BAD = None")
+
+    def calls(self):
+        """Returns the calls that have run since the last look."""
+        lines = self.diary.read_text().splitlines()
+        self.diary.write_text("")
+        return sorted(lines)
+
+    def rerun(self, run, *tasks):
+        return self.client.wait(self.client.rerun(run, tasks).id, timeout=120)
+
+    def retry(self, run, tasks):
+        self.client.retry(run, tasks)
+        return self.client.wait(run.id, timeout=120)
+
+    def failures(self, run):
+        return " ".join(task.reason for task in self.client.tasks(run) if task.state == "FAILED")
+
+    def report(self, run):
+        assert run.state == "SUCCEEDED", self.failures(run)
+        names = {task.name for task in self.client.tasks(run)}
+        return self.client.result(run, self.name if self.name in names else "report")
+
+
+@pytest.fixture
+def project(ground, tmp_path):
+    with ground.client(timeout=60) as client:
+        yield Project(ground, client, tmp_path)
+
+
+def advised(text):
+    return re.search(r"add --from (\S+)", str(text))[1].split(",")
+
+
+both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
+
+
+@both_kinds
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(seed, marks=[pytest.mark.more_seeds] if seed >= 10 else [])
+        for seed in range(200 if "SOAK" in os.environ else 11)
+    ],
+)
+def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
+    old, new = generated_edit(seed)
+    client, diary = project.client, str(project.diary)
+    project.path.write_text(old.source(project.name, dynamic, diary))
+    first = client.start(project.path, wait=True)
+    finished = Counter(project.calls())
+    project.path.write_text(new.source(project.name, dynamic, diary))
+    client.apply(project.path)
+    with imported(project.path, plain_grampus.__name__) as module:
+        expected = getattr(module, project.name)()
+    needed = Counter(project.calls())
+
+    edited = [task.name for task in client.tasks(first) if task.name[0] == new.edited]
+    selected = ["report", *edited]
+    for _ in range(8):
+        try:
+            run = project.rerun(first, *selected)
+        except Refused as error:
+            selected += advised(error)
+            continue
+        repeated = Counter(project.calls()) - (needed - finished)
+        if selected == ["report"]:
+            assert all(call.startswith("report") for call in repeated)
+        if run.state == "SUCCEEDED":
+            break
+        selected += advised(project.failures(run))
+    assert project.report(run) == expected
+    was_stopped = len(selected) > 1 + len(edited)
+    if (kind := EDITS[seed % len(EDITS)]) in ("body", "reorder", "argument"):
+        assert was_stopped == (kind == "argument")
+
+
+@both_kinds
+def test_results_follow_their_arguments(project, dynamic):
+    run = project.start(f"""
+@workflow(dynamic={dynamic})
+def FLOW():
+    return report({{r: load(fetch(r)) for r in ["eu", "uk", "us"]}})
+""")
+    project.edit('"eu", ', "")
+    project.edit('f"fetch:{x}"', 'f"new:{x}"')
+    like = "run", "start", "--like", run.id, "--from", "report"
+    steps = json.loads(project.ground.cli(*like, "--dry-run", "-o", "json").stdout)["steps"]
+    edited = {step["name"][:4] for step in steps if "its code was edited" in step["reason"]}
+    assert (edited, project.calls()) == ({"fetc"}, [])
+    again = project.client.run(project.ground.cli(*like, "--wait").stdout.split()[0])
+    assert project.report(again) == {"uk": "load:fetch:uk", "us": "load:fetch:us"}
+    assert (project.calls(), again.warnings) == (["report"], ())
+
+
+@both_kinds
+def test_only_failed_and_selected_elements_run(project, dynamic):
+    run = project.start(f"""
+@workflow(dynamic={dynamic}{"" if dynamic else ", on_failure='continue'"})
+def FLOW():
+    return report(load.map(["a", "bad", "c"]))
+""")
+    project.fix()
+    expected = ["load:a", "load:bad", "load:c"]
+    fixed = project.rerun(run)
+    assert (project.report(fixed), project.calls()) == (expected, ["load:bad", "report"])
+    third = project.rerun(project.rerun(fixed, "report"), "load.2")
+    assert (project.report(third), project.calls()) == (expected, ["load:c", "report", "report"])
+    assert project.report(project.retry(third, "load.0,load.1")) == expected
+    assert project.calls() == ["load:a", "load:bad", "report"]
+    with pytest.raises(Refused, match="Select what to rerun"):
+        project.rerun(third)
+
+
+@both_kinds
+@pytest.mark.parametrize("inner", [False, True])
+def test_sub_workflows_continue(project, dynamic, inner):
+    run = project.start(f"""
+@workflow(dynamic={inner}, name="FLOW_etl")
+def etl(x: str):
+    fetched = fetch(x)
+    return load{"" if inner else ".options(after=fetched)"}(x)
+
+@workflow(dynamic={dynamic}{"" if dynamic else ", on_failure='continue'"})
+def FLOW():
+    return report(etl.map(["a", "bad"]))
+""")
+    project.fix()
+    (etl,) = (task.name for task in project.client.tasks(run) if task.name.endswith("etl"))
+    plan = {step.name: step.action for step in project.client.plan_rerun(run).steps}
+    assert plan[f"{etl}.1/fetch{'.0' * inner}"] == "reuse"
+    fixed = project.rerun(run)
+    expected = ["load:a", "load:bad"]
+    assert (project.report(fixed), project.calls()) == (expected, ["load:bad", "report"])
+    third = project.rerun(fixed, f"{etl}/load")
+    assert (project.report(third), project.calls()) == (expected, [*expected, "report"])
+    assert project.report(project.retry(third, f"{etl}.0/load")) == expected
+    assert project.calls() == ["load:a", "report"]
+    assert project.report(project.retry(third, f"{etl}.0")) == expected
+    assert project.calls() == ["fetch:a", "load:a", "report"]
+
+
+@both_kinds
+def test_a_renamed_task_is_not_repeated_unasked(project, dynamic):
+    run = project.start(f"@workflow(dynamic={dynamic})\ndef FLOW(): return report(load(fetch(1)))")
+    project.edit("load(", "store(")
+    try:
+        why = project.failures(project.rerun(run, "report"))
+    except Refused as error:
+        why = error
+    assert (advised(why), project.calls()) == (["store"], [])
+    assert project.report(project.rerun(run, "report", "store")) == "load:fetch:1"
+    assert project.calls() == ["load:fetch:1", "report"]
+
+
+@both_kinds
+def test_selected_tasks_bypass_the_cache(project, dynamic):
+    run = project.start(f"""
+import os
+
+@task(cache=True)
+def draw():
+    return os.urandom(8).hex()
+
+@workflow(dynamic={dynamic})
+def FLOW():
+    return report(draw())
+""")
+    assert project.report(project.client.start(project.name, wait=True)) == project.report(run)
+    assert project.report(project.rerun(run, "draw")) != project.report(run)
+
+
+def test_calls_after_a_new_selected_task_run_again(project):
+    run = project.start("@workflow(dynamic=True)\ndef FLOW(): fetch(1); return report(2)")
+    project.edit("fetch(1);", "fetch(1); load(3);")
+    assert project.report(project.rerun(run, "load")) == 2
+    assert project.calls() == ["load:3", "report"]
+
+
+def test_times_handled_failures_and_futures_are_reused(project):
+    run = project.start("""
+@workflow(dynamic=True)
+def FLOW():
+    stamped = load(fetch.submit(grampus.now().isoformat()))
+    try:
+        load("bad")
+    except AssertionError:
+        fetch("backup")
+    return report(stamped)
+""")
+    project.fix()
+    project.edit("    stamped =", "    grampus.sleep('1ms')\n    stamped =")
+    assert project.report(project.rerun(run, "report")) == project.report(run)
+    assert project.calls() == ["report"]
+
+
+def test_a_rerun_that_fails_early_still_knows_what_was_finished(project):
+    run = project.start("""
+@workflow(dynamic=True)
+def FLOW():
+    fetch(1)
+    try:
+        return load("bad")
+    finally:
+        fetch("unlock")
+""")
+    project.edit("    fetch(1)", "    1 / 0; fetch(1)")
+    with pytest.raises(Refused, match="may have undone") as raised:
+        project.rerun(run)
+    broken = project.rerun(run, *advised(raised.value))
+    project.edit("1 / 0; ", "")
+    project.fix()
+    assert project.report(project.rerun(broken)) == "load:bad"
+    assert project.calls() == ["fetch:unlock", "load:bad"]
+
+
+def test_a_cancelled_run_continues_once_in_a_new_one(project):
+    project.start("@workflow(dynamic=True)\ndef FLOW(n: int = 0): fetch(1); grampus.sleep(f'{n}h')")
+    client, cli = project.client, project.ground.cli
+    run = client.start(project.name, {"n": 1})
+    until(lambda: len(list(client.calls(run))) == 2)
+    assert "is still RUNNING" in client.plan_rerun(run).obstacle
+    client.wait(client.cancel(run.id))
+    project.edit("{n}h", "{n}ms")
+    advice = cli("run", "retry", run.id).stderr.partition("grampus ")[2].split()
+    first, second = (cli(*advice, "--key", "once").stdout.strip() for _ in range(2))
+    assert first == second != run.id
+    assert (client.wait(first).state, project.calls()) == ("SUCCEEDED", ["fetch:1"])
