@@ -15,8 +15,7 @@ import msgspec
 
 from grampus.domain.cache.keys import definition_of
 from grampus.domain.flow.rules import FlowRules
-from grampus.domain.flow.workflow_calls import RESULT_CALL
-from grampus.domain.workflow import Python, StartWorkflow, Task
+from grampus.domain.workflow import RESULT_CALL, Python, StartWorkflow, Task
 
 _REFERENCE = re.compile(r"""(\btasks(?:\.|\[\\?['"]))([\w-]+)""")
 _NUMBER = re.compile(r"_\d+$")
