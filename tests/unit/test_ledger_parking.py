@@ -5,15 +5,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from grampus.domain.flow.calls import CLEANUP_MS, DRIVERS_PER_DEPTH, REPLAY_EXIT
+from grampus.domain.flow.calls import CLEANUP_MS, DRIVERS_PER_DEPTH, REPLAY_EXIT, Changes
 from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.parking import MAX_KEPT, SUSPENDED, patience_of
 from grampus.domain.run import AttemptState
 from grampus.ledger.calls import places
-from grampus.ledger.calls.commands import EndTimers, ParkDriver
+from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.runs.apply.workflows.start_checks import MAX_DEPTH
 from grampus.ledger.runs.commands import CancelRun, PauseRun, ReportAttempt, ResumeRun
 from grampus.ledger.runs.flow_commands import EndCleanup
+from grampus.scheduler.core.waiting_reasons.explain import explain
+from grampus.scheduler.work.sub_run_driver import SubRunDriver
 from grampus.scheduler.work.wake_driver import WakeDriver
 from grampus.worker.core.slots import MAX_ENDPOINTS, MAX_WITHOUT_SLOT
 from tests.dynamic_world import DynamicWorld
@@ -138,6 +140,10 @@ def test_kept_drivers_take_no_place_up_to_a_limit(monkeypatch, new_leader):
     for number in range(DRIVERS_PER_DEPTH + 2):
         world.submit("tidy", f"r{number}")
     assert len(drivers(world)) == DRIVERS_PER_DEPTH + 2
+    for run, blocks in ("kept0", False), ("kept2", True):
+        status = world.queries().run_status(run, None)
+        reason = explain(world.scheduler, status, world.now).tasks[0].reasons[-1]
+        assert (reason.code, "other runs" in reason.text) == ("keeps-process", blocks)
     world.end("kept0")
     assert len(drivers(world)) == DRIVERS_PER_DEPTH + 1
     park(world, "kept2", "it read a clock")
@@ -146,6 +152,16 @@ def test_kept_drivers_take_no_place_up_to_a_limit(monkeypatch, new_leader):
 
 def test_a_worker_has_room_for_the_deepest_drivers():
     assert MAX_ENDPOINTS + MAX_KEPT + (MAX_DEPTH + 1) * DRIVERS_PER_DEPTH <= MAX_WITHOUT_SLOT
+
+
+def test_the_leader_hears_that_the_call_of_a_workflow_was_cancelled():
+    world, leader = DynamicWorld(parent, mapped), SubRunDriver(None, None, None)
+    world.add(calls("mapped"))
+    world.decide()
+    world.turn()
+    world.propose(AddCalls(world.now, "top", world.driver().token, Changes(1, cancels=(0,))))
+    leader.on_commit(0, world.pending)
+    assert leader._changed.is_set()
 
 
 def test_a_slow_child_does_not_use_up_the_time_for_its_parents_cleanup():

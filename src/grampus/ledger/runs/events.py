@@ -301,6 +301,10 @@ class CallsChanged(Event, frozen=True, tag="calls.changed", kw_only=True):
     expires: int | None = None
 
 
+class SubRunUnwanted(Event, frozen=True, tag="sub-run.unwanted", kw_only=True):
+    """The call of a workflow was cancelled, so the leader has to cancel its run. Not stored."""
+
+
 class DriverKept(Event, frozen=True, tag="driver.kept", kw_only=True):
     """A waiting driver keeps its process, but no longer takes a place. It is not stored."""
 
@@ -507,6 +511,7 @@ AnyEvent = (
     | AttemptRunning
     | AttemptStopping
     | CallsChanged
+    | SubRunUnwanted
     | DriverKept
     | DriverSuspended
     | AttemptFinished

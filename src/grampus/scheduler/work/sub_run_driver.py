@@ -16,6 +16,7 @@ from grampus.ledger.runs.events import (
     RunCancelling,
     RunPaused,
     RunResumed,
+    SubRunUnwanted,
     TaskBegun,
     TaskCancelling,
 )
@@ -45,7 +46,7 @@ class SubRunDriver:
         self._changed = WakeSignal()
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        changes = (RunCancelling, RunPaused, RunResumed, TaskBegun, TaskCancelling)
+        changes = (RunCancelling, RunPaused, RunResumed, SubRunUnwanted, TaskBegun, TaskCancelling)
         if any(isinstance(event, changes) for event in events):
             self._changed.set()
 

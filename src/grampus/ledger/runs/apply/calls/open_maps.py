@@ -13,6 +13,7 @@ from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
 from grampus.domain.flow.elements import MAX_PLACES, element_number, task_index
 from grampus.domain.run import FINAL_TASK, RunState, TaskState
+from grampus.ledger.apply_versions import PARKING_VERSION
 from grampus.ledger.runs.apply.calls.suspension import forget_parking, wake
 from grampus.ledger.runs.apply.flow import End
 from grampus.ledger.runs.apply.maps import MAX_FAILURE_EVENTS, OPEN
@@ -29,7 +30,13 @@ from grampus.ledger.runs.apply.rows.run_rows import (
 )
 from grampus.ledger.runs.apply.rows.work_rows import open_work
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.events import AttemptStopping, CallsChanged, MapProgress, TaskFinished
+from grampus.ledger.runs.events import (
+    AttemptStopping,
+    CallsChanged,
+    MapProgress,
+    SubRunUnwanted,
+    TaskFinished,
+)
 from grampus.ledger.runs.graph import Graph
 
 NOT_CALLED = "not called"
@@ -224,6 +231,8 @@ class OpenMaps:
             self._end_element(element, TaskState.CANCELLED, reason)
         elif task_index(element) in self._graph.starts:
             mark_passing(self._tx, self._row)
+            if self._tx.version >= PARKING_VERSION:
+                self._tx.emit(SubRunUnwanted, at=self._at, keep=False, run=self._run)
         else:
             self.stop_attempt(element, reason)
 
