@@ -122,6 +122,9 @@ def remove(path): path.unlink()
 @workflow
 def creates(): return create()
 
+@task
+def resolved(): return create() and Path("w.db").resolve()
+
 def helper(rows): return filled(rows)
 @workflow
 def graph_fills(rows: list): return filled(rows)
@@ -153,6 +156,7 @@ BOTH = {
     "rows = load(); pops(rows); show(rows)": "the caller",
     "db = create(); count(db, show(insert(db).name))": "`db` (the file w.db)",
     "db = creates(); insert(db); count(db)": "the file w.db",
+    "db = resolved(); insert(db); count(db)": "the file w.db",
     "publish(write('a'))": "a received path is absolute",
     "joined(write('a'))": "a received path is absolute",
     "show(Path('/lake') / write('a'))": "a received path is absolute",

@@ -276,7 +276,8 @@ class _Worker:
             number += 1
 
     def _run_attempt(self, task: Task, name: str, number: int, item: Mapping[str, Any]) -> Any:
-        checks = Checks(self._uses(task, name), partial(self.differences.warn_of_change, task))
+        warn = partial(self.differences.warn_of_change, task)
+        checks = Checks(self._uses(task, name), warn, uncopied=self.differences.files.uncopied)
         host = CallerHost(
             self._spec(task, name, number),
             folder=self.folder,
@@ -361,7 +362,7 @@ class _Worker:
     def _pass_on(self, task: Task, result: Any, started_ns: int, secrets: SecretValues) -> Any:
         inspection = Inspection(secrets.values)
         result = passed_on(result, started_ns, partial(self._brings_files, task), inspection)
-        self.differences.files.returned.update(inspection.paths)
+        self.differences.files.on_returned(inspection.paths, self.functions.get(task.name))
         if refusal := inspection.refusal():
             self.differences.warn(task, "result", f"it would fail on a worker, because {refusal}")
         return result

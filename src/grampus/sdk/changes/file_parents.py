@@ -20,13 +20,25 @@ def find_escape(footprint: Footprint, root: Path) -> str:
     for tree, namespace in footprint.code.items():
         if isinstance(file := namespace.get("__file__"), str):
             paths = _Paths(file, namespace)
-            # A package from elsewhere is sent whole, so its own top is the limit.
-            depth = str(namespace.get("__name__")).count(".") + file.endswith("__init__.py")
-            top = os.path.abspath(os.path.join(file, *[".."] * (depth + 1)))
             for node, path in paths.within(tree):
-                if not Path(path).is_relative_to(root) and not Path(path).is_relative_to(top):
+                if not _is_sent(path, root, namespace):
                     return f"{os.path.basename(file)}:{node.lineno}"
+    home = next(iter(footprint.code.values()), None)
+    for variable in footprint.reads:  # Such as `config.DATABASE`.
+        file = variable.namespace.get("__file__")
+        if isinstance(variable.value, str | Path) and file and variable.namespace is not home:
+            path = _Paths(file, variable.namespace).known.get(variable.name, "")
+            if path and not _is_sent(path, root, variable.namespace):
+                return Path(file).name
     return ""
+
+
+def _is_sent(path: str, root: Path, namespace: Mapping[str, Any]) -> bool:
+    """A package from elsewhere is sent too, so its own top is another limit."""
+    file = namespace["__file__"]
+    depth = str(namespace.get("__name__")).count(".") + file.endswith("__init__.py")
+    top = os.path.abspath(os.path.join(file, *[".."] * (depth + 1)))
+    return Path(path).is_relative_to(root) or Path(path).is_relative_to(top)
 
 
 class _Paths:

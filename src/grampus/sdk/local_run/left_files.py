@@ -11,9 +11,11 @@ from pathlib import Path
 
 from grampus.domain.workflow import Python, Shell, Task
 from grampus.system.file_reads import watching_opens
+from grampus.tasks.annotations import unwrapped
 
 #: How often to wait a millisecond for the next tick of the clock that stamps files.
 _MAX_WAITS = 20
+_FROM_WORKING_FOLDER = frozenset({"resolve", "absolute", "abspath", "cwd", "getcwd"})
 
 
 class LeftFiles:
@@ -24,6 +26,16 @@ class LeftFiles:
         self._began_ns = file_time()
         #: The paths in results. Their content travels to other tasks.
         self.returned = set[Path]()
+        #: Those that were made like `Path("w.db").resolve()`, so only a worker copies them.
+        self.uncopied = set[Path]()
+
+    def on_returned(self, paths: list[Path], function: object) -> None:
+        self.returned.update(paths)
+        code = getattr(unwrapped(function), "__code__", None)
+        if paths and code and not _FROM_WORKING_FOLDER.isdisjoint(code.co_names):
+            names = (each for each in code.co_consts if isinstance(each, str) and each.strip("."))
+            own = {Path.cwd() / name for name in names if not os.path.isabs(name)}
+            self.uncopied.update(p for p in paths if not own.isdisjoint((p, *p.parents)))
 
     @contextmanager
     def watching(self, task: Task, on_read: Callable[[str], None]) -> Iterator[None]:

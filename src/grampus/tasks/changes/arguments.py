@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from itertools import islice
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import Any
 
 from grampus.domain.values.later_use import EACH, OTHER_ELEMENT, LaterUse, Steps
@@ -21,10 +21,12 @@ SEED_ADVICE = "Pass each call a seed of its own, and create the generator in the
 class WatchedArgument:
     """What a later use sees of an argument, before the call."""
 
-    def __init__(self, use: LaterUse, objects: list[Any], shares: int) -> None:
+    def __init__(
+        self, use: LaterUse, objects: list[Any], shares: int, uncopied: Container[PurePath]
+    ) -> None:
         self.use, self._objects, self._shares = use, objects, shares
         self._before = self._fingerprint()
-        self._files = ReceivedFiles(self._before.paths)
+        self._files = ReceivedFiles(self._before.paths, uncopied)
 
     def _fingerprint(self) -> Fingerprint:
         return Fingerprint([follow(each, self.use.part) for each in self._objects], self._shares)
@@ -50,7 +52,7 @@ class WatchedArgument:
         is_returned = any(id(each) in returned for each in self._objects)
         if is_returned and not self.use.is_certain:
             return ""
-        file = original_name(files[0]) if files else ""
+        file = (original_name(files[0]) or Path(files[0]).name) if files else ""
         return describe_lost_change(name, user, is_returned, file)
 
 
@@ -68,11 +70,15 @@ def describe_lost_change(name: str, user: str, is_returned: bool, file: str = ""
     )
 
 
-def watch(uses: Sequence[LaterUse], arguments: Mapping[str, Any]) -> list[WatchedArgument]:
+def watch(
+    uses: Sequence[LaterUse], arguments: Mapping[str, Any], uncopied: Container[PurePath] = ()
+) -> list[WatchedArgument]:
     with best_effort:
         found = [(use, list(islice(_at(arguments, use.path), _MAX_ELEMENTS))) for use in uses]
         found = [(use, objects) for use, objects in found if objects]
-        return [WatchedArgument(use, objects, (len(found) + 3) // 4) for use, objects in found]
+        return [
+            WatchedArgument(use, objects, (len(found) + 3) // 4, uncopied) for use, objects in found
+        ]
     return []
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from pathlib import PurePath
 from typing import Any
 
 from grampus.domain.values.later_use import LaterUse, decode_uses
@@ -29,9 +30,14 @@ class Checks:
     """The checks of one attempt."""
 
     def __init__(
-        self, later_uses: bytes, warn: Callable[[str], object], is_cached: bool = False
+        self,
+        later_uses: bytes,
+        warn: Callable[[str], object],
+        is_cached: bool = False,
+        uncopied: Container[PurePath] = (),
     ) -> None:
-        self._is_cached = is_cached
+        """`uncopied` is that of `ReceivedFiles`."""
+        self._is_cached, self._uncopied = is_cached, uncopied
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
 
     def joins(self, function: object = None) -> AbstractContextManager[None]:
@@ -55,7 +61,7 @@ class Checks:
         arguments = by_name(function, args, kwargs)
         for value in arguments.values() if has_unpacked() else ():
             check_folders((each for _, each in walk(value)), self._warn_once)
-        watched = watch(decode_uses(self._later_uses), arguments)
+        watched = watch(decode_uses(self._later_uses), arguments, self._uncopied)
         # A cached result may serve a later version of the workflow, which has other uses.
         everything = watch([LaterUse((key,), (), "") for key in arguments if is_cached], arguments)
         result = None

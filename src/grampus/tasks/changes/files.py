@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import zlib
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextlib import suppress
 from itertools import islice
 from pathlib import Path, PurePath
@@ -20,8 +20,10 @@ _TRANSIENT = ("-shm", "-journal", ".lock", ".pyc")
 
 
 class ReceivedFiles:
-    def __init__(self, paths: Iterable[PurePath]) -> None:
-        self._tops = [text for text in map(str, paths) if original_name(text)][:_MAX_FILES]
+    def __init__(self, paths: Iterable[PurePath], uncopied: Container[PurePath]) -> None:
+        """`uncopied` are the paths that a worker would have copied, but a local run has not."""
+        received = (path for path in paths if path in uncopied or original_name(str(path)))
+        self._tops = list(map(str, islice(received, _MAX_FILES)))
         self._before = self._list()
         self._checksums: dict[str, int | None] = {}
         room = _MAX_READ_BYTES
