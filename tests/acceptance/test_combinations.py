@@ -1,0 +1,122 @@
+"""Each generated program gives Python's result, is refused with a fix that works, or warns about
+exactly that difference: as a graph and as a dynamic workflow, on a node and in `local()`."""
+
+import contextlib
+import os
+import tempfile
+
+import pytest
+
+from tests.acceptance.node import Ground
+from tests.differential import shared_grampus
+from tests.differential.combinations import generated_combination, module_source
+from tests.differential.running import imported, write
+
+pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+
+PROGRAMS = [generated_combination(seed) for seed in range(210 if "SOAK" in os.environ else 35)]
+
+
+def cases(in_ci):
+    return [
+        pytest.param(
+            program, dynamic, id=program.name(dynamic),
+            marks=[] if program.seed < in_ci else [pytest.mark.more_seeds],
+        )
+        for program in PROGRAMS
+        for dynamic in (False, True)
+        if dynamic or not program.needs_dynamic
+    ]  # fmt: skip
+
+
+def write_project(folder, workflows):
+    (project := folder / "project").mkdir()
+    path = write(project, "")
+    path.write_text(module_source(workflows, str(folder), os.getpid()))
+    return path
+
+
+@pytest.fixture(scope="module")
+def client(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("combinations")
+    workflows = [program.source(dynamic) for (program, dynamic), _, _ in cases(0)]
+    path = write_project(tmp_path_factory.mktemp("programs"), workflows)
+    ground = Ground(folder)
+    with ground.up(slots=2), ground.client(timeout=60) as client:
+        deployed = ground.cli("deploy", str(path.parent))
+        assert deployed.returncode == 0, deployed.stderr
+        assert "note:" not in deployed.stderr
+        yield client
+
+
+@pytest.fixture
+def path(tmp_path, program, dynamic):
+    return write_project(tmp_path, [program.source(dynamic)])
+
+
+@pytest.fixture
+def expected(tmp_path, path, program, dynamic):
+    print(program.source(dynamic))
+    with imported(path, shared_grampus.__name__) as module:
+        with contextlib.chdir(tempfile.mkdtemp(dir=tmp_path)):
+            return getattr(module, program.name(dynamic))()
+
+
+def assert_right_or_warned(program, result, warnings, expected):
+    if not program.loses_a_change:
+        assert (result, warnings) == (expected, [])
+        return
+    assert warnings
+    for text in warnings:
+        assert text.startswith("change"), "it blames another call"
+        assert "return" in text.lower()
+
+
+@pytest.mark.parametrize(("program", "dynamic"), cases(35))
+def test_locally(tmp_path, path, program, dynamic, expected):
+    with imported(path) as module, contextlib.chdir(tempfile.mkdtemp(dir=tmp_path)):
+        run = getattr(module, program.name(dynamic)).local()
+    result = run.outputs["collect.0" if dynamic else "collect"]
+    assert_right_or_warned(program, result, run.warnings, expected)
+
+
+def warnings_of(client, run):
+    found = []
+    for warning in run.warnings:
+        if "sub-run has warnings" in warning.text:
+            found += warnings_of(client, client.run(warning.text.split()[-1]))
+        else:
+            found.append(f"{warning.task}: {warning.text}")
+    return found
+
+
+@pytest.mark.parametrize(("program", "dynamic"), cases(10))
+def test_on_a_node(client, program, dynamic, expected):
+    for _ in range(2 if "_cached" in program.body else 1):  # The second run uses the cache.
+        run = client.wait(client.start(program.name(dynamic)), timeout=120)
+        assert run.state == "SUCCEEDED", run.reason
+        result = client.result(run, "collect.0" if dynamic else "collect")
+        assert_right_or_warned(program, result, warnings_of(client, run), expected)
+
+
+@pytest.mark.parametrize("dynamic", [False])
+@pytest.mark.parametrize("program", [each for each in PROGRAMS if each.needs_dynamic])
+def test_a_refused_graph_suggests_the_dynamic_form(path, program, dynamic):
+    with imported(path) as module:
+        problems = getattr(module, program.name(dynamic)).trace().problems
+    assert any("dynamic=True" in each.message for each in problems), problems
+
+
+def test_a_run_shows_changed_types_and_invented_zeros(client, tmp_path):
+    (path := tmp_path / "single.py").write_text(
+        "from grampus import shell, task, workflow\n"
+        "@task\ndef kind(x): return type(x).__name__\n"
+        "@workflow\ndef single():\n"
+        "    kind((1, 2))\n"
+        "    shell('test {{ tasks.kind.output | int }} = 0')\n"
+    )
+    run = client.start(path, wait=True)
+    assert (run.state, client.result(run, "kind")) == ("SUCCEEDED", "list")
+    retyped, zero = warnings_of(client, run)
+    assert "gets the tuple in `x` as plain JSON" in retyped
+    assert "`| int` replaced a value" in zero
