@@ -170,6 +170,7 @@ def _with_whole_project(
     if is_service and read.include:
         files = sorted(set(files).intersection(whole.files_to_install(read.workflow)))
     needed = WholeFiles(whole, [*files, path], location, read.task_places)
+    needed.defined_names = project.defined_names
     if is_service and not read.include:
         needed.add_note("", "any change in the project restarts it: list its files in `include`")
     for pattern in read.include:
