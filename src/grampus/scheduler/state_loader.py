@@ -15,11 +15,12 @@ from grampus.ledger.apply_versions import DYNAMIC_VERSION, LEASE_VERSION
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
-from grampus.ledger.runs.apply.rows.driver_rows import driver_depth, read_parking
+from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.large_inputs import definitions_for
+from grampus.ledger.runs.queries.parking import read_parking
 from grampus.ledger.runs.retries import longest_wait
 from grampus.scheduler.core.inputs import (
     LiveAttempt,

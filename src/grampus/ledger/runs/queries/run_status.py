@@ -19,12 +19,12 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_inde
 from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, TaskState
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
-from grampus.ledger.runs.apply.rows.driver_rows import read_parking
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.flow_status import read_flow_status
 from grampus.ledger.runs.queries.gate import find_active, read_gate, schedule_of_alone
+from grampus.ledger.runs.queries.parking import read_parking
 from grampus.ledger.runs.queries.sub_runs import read_sub_run
 from grampus.ledger.runs.run_status import (
     Health,
