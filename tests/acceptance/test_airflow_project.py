@@ -170,3 +170,65 @@ class Own(AirflowPlugin):
     (dag,) = client.deploy(tmp_path, dry_run=True, skip_refused=True).dags
     assert not dag.deployable
     assert dag.findings[0].text.count("on_dag_run_failed, task_instance_mutation_hook") == 1
+
+
+REPAIRED = """
+from airflow.sdk import DAG, TaskGroup, task
+
+def log(text):
+    with open(LOG, "a") as file:
+        print(text, file=file)
+
+with DAG(
+    "repaired", schedule="@daily", default_args={"retries": 1, "retry_delay": 0},
+    on_success_callback=lambda context: log("success"),
+):
+    @task
+    def step(ti): log(ti.task_id)
+    @task
+    def numbers(): log("numbers"); return [1, 2]
+    @task
+    def double(n): log("double"); return 2 * n
+    @task.branch
+    def choose(): return "load.the-rows"
+    @task(task_id="the-rows")
+    def rows(n, ti, run_id, ds):
+        log(f"{n} try {ti.try_number}/{ti.max_tries + 1} {run_id} {ds}")
+        assert n == 2 or FIXED
+
+    up, other, down = (step.override(task_id=id)() for id in ("up", "other", "down"))
+    doubled = double.expand(n=(first := numbers()))
+    with TaskGroup("load"):
+        loaded = rows.expand(n=doubled)
+    up >> first >> choose() >> [loaded, other]
+    loaded >> down.as_teardown(setups=up)
+"""
+
+
+def test_a_rerun_is_like_clearing_with_downstream(client, tmp_path):
+    log, root = tmp_path / "log", tmp_path / "repaired"
+    (root / "dags").mkdir(parents=True)
+    (root / "airflow.yaml").write_text(f"airflow: 3\npython: {PYTHON}\n")
+
+    def deploy(fixed):
+        (root / "dags/dag.py").write_text(f"LOG, FIXED = {str(log)!r}, {fixed}{REPAIRED}")
+        client.deploy(root)
+
+    def logged(run, state="SUCCEEDED"):
+        assert finish(client, run, state)["other"].state == "SKIPPED"
+        text = log.read_text().replace(" scheduled__2026-09-22T00:00:00+00:00 2026-09-22", "")
+        log.unlink()
+        return text.splitlines()
+
+    deploy(False)
+    run = client.start("repaired", tick="2026-09-22")
+    assert "4 try 2/2" in logged(run, "FAILED")
+    client.retry(run)
+    assert logged(run, "FAILED") == ["up", "4 try 3/4", "4 try 4/4", "down"]
+    deploy(True)
+    run = client.rerun(run, ["other"])
+    assert logged(run) == ["up", "4 try 5/6", "down", "success"]
+    run = client.rerun(run, ["load.the-rows.0", "other"])
+    assert logged(run) == ["up", "2 try 2/3", "down", "success"]
+    client.retry(run, "load")
+    assert sorted(logged(run)) == ["2 try 3/4", "4 try 6/7", "down", "success", "up"]

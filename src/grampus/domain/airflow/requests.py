@@ -25,6 +25,8 @@ class Position(Struct, frozen=True):
     run_started: int = 0
     #: The run belongs to a tick of a schedule.
     is_planned: bool = False
+    #: The tries before the task was rerun, which `try_number` doesn't count.
+    earlier_tries: int = 0
 
 
 class Declare(Struct, frozen=True, tag=True):

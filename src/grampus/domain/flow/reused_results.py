@@ -20,8 +20,8 @@ def changed_params(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
 
 def used_params(task: Task, changed: Sequence[str]) -> list[str]:
     """Returns those of the changed params that the templates of a task use."""
-    if not changed:
-        return []
+    if not changed or task.airflow is not None:  # Only Airflow sees an operator's templates.
+        return list(changed)
     used = references_of(task)
     return [name for name in changed if used.all_params or name in used.params]
 

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from grampus.domain.flow.reused_results import used_params
 from grampus.domain.flow.rules import FlowRules, TaskEnd
 from grampus.domain.graph import references_of
+from grampus.domain.reruns.dags import newly_expanded, setups_and_teardowns
 from grampus.domain.reruns.matching import Matches, is_expression
 from grampus.domain.reruns.plan import SELECTED, Obstacle, Plan, Step
 from grampus.domain.reruns.selection import Selection
@@ -82,6 +83,7 @@ class _Planner:
         self._covered = self._next_round(self._selected)
         undecided = {index for index in matches.edited if self._outcomes[index].is_settled}
         self._again = self._next_round({*self._selected, *matches.similar, *undecided})
+        self._setups = setups_and_teardowns(tasks, self._again)
 
     def _next_round(self, named: Collection[int]) -> set[int]:
         outcomes, resumes = self._outcomes, self._selection.unfinished
@@ -104,6 +106,7 @@ class _Planner:
             or self._repeated_call(steps)
             or self._changed_param()
             or self._expired_input(steps)
+            or self._unknown_length(steps)
         )
         kept = set(self._matches.same.values())
         steps += [
@@ -127,6 +130,8 @@ class _Planner:
 
     def _step(self, index: int) -> Step:
         name, there = self._tasks[index].name, self._matches.same.get(index)
+        if index in self._setups and not self._outcomes[index].by_hand:
+            return Step(name, "run", self._setups[index], there)
         if index not in self._again:
             return self._reuse(index, self._matches.same[index])
         if name in self._selection.names:
@@ -179,6 +184,8 @@ class _Planner:
     def _why_repeated(self, index: int) -> str:
         """Returns why a task would repeat finished work, or ""."""
         if is_expression(task := self._tasks[index]):
+            return ""
+        if task.airflow and (task.airflow.empty or task.airflow.role in ("teardown", "callbacks")):
             return ""
         if index in self._matches.same:
             if not self._outcomes[index].has_succeeded:
@@ -250,6 +257,13 @@ class _Planner:
                     " result anyway, pass --keep-results"
                 )
                 return Obstacle(text, (name,))
+        return None
+
+    def _unknown_length(self, steps: Sequence[Step]) -> Obstacle | None:
+        for name in newly_expanded(self._earlier.tasks, self._tasks):
+            if steps[self._index[name]].action in ("reuse", "continue"):
+                text = f"run {self._earlier.run} didn't record the length that expand() needs from"
+                return Obstacle(f"{text} {name}", (name,))
         return None
 
     def _expired_input(self, steps: Sequence[Step]) -> Obstacle | None:

@@ -14,6 +14,7 @@ from grampus.domain.airflow.requests import (
 )
 from grampus.domain.flow.elements import element_number, partial_index, task_index
 from grampus.domain.run import Value
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.airflow_rows import read_ending, read_instances
 from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.run_rows import table_of
@@ -30,6 +31,14 @@ _STATES = {
 _IS_PLANNED = "EXISTS (SELECT 1 FROM run_tick t WHERE t.run = run.id)"
 #: How many runs from a time on are searched for an interval that starts then.
 _MAX_FOLLOWING = 1_000
+#: A sensor's checks count once, because each replaces the attempt before it.
+_TRIES = "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND ended IS NOT NULL"
+_RELATED_RUNS = (
+    "WITH RECURSIVE related (id) AS (SELECT ?1"
+    " UNION SELECT source FROM related JOIN rerun ON run = id"
+    " UNION SELECT run FROM related JOIN rerun ON source = id LIMIT 1000)"
+    " SELECT id FROM related WHERE id != ?1"
+)
 
 
 def find_dag(queries: RunQueries, run: str) -> Graph | None:
@@ -52,9 +61,24 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
         (*key, round, failures),
     ) or (0, "")
     total = db.value("SELECT total FROM map WHERE run = ? AND idx = ?", (run, task_index(index)))
+    earlier = _tries_in_other_runs(queries, run, index)
+    if round > 1:
+        earlier += max(db.value(_TRIES, key) - failures, 0)
     return Position(
-        _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned)
-    )
+        _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned),
+        earlier,
+    )  # fmt: skip
+
+
+def _tries_in_other_runs(queries: RunQueries, run: str, index: int) -> int:
+    """To Airflow, a run and all its reruns are the same run."""
+    if not queries.has_version(RERUN_VERSION) or (own := find_dag(queries, run)) is None:
+        return 0
+    db, tries = queries.database, 0
+    for (other,) in list(db.query(_RELATED_RUNS, (run,))):
+        if graph := find_dag(queries, other):
+            tries += db.value(_TRIES, (other, graph.find(own.label(index))))
+    return tries
 
 
 def _map_index(index: int) -> int:

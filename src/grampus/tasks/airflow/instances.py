@@ -144,7 +144,8 @@ def _execute(task: Any, supervisor: Supervisor, looks: int) -> tuple[str, BaseEx
     resume: dict[str, Any] = {}
     while True:
         ti = instance_of(
-            task, supervisor.runs.own, attempt.map_index, attempt.try_number, retries,
+            task, supervisor.runs.own, attempt.map_index,
+            attempt.earlier_tries + attempt.try_number, attempt.earlier_tries + retries,
             task_reschedule_count=looks, **resume,
         )  # fmt: skip
         ti.start_date = to_datetime(started)

@@ -163,10 +163,7 @@ async def window_and_params(
 ) -> tuple[Window, dict[str, Any]]:
     """Returns the tick and the params of a new run. `source` is the run in `like`."""
     if source is not None and body.reuses and workflow.tasks[0].airflow:
-        raise Refused(
-            "a new run of an Airflow DAG can't begin in the middle. Start all of it, or use"
-            f" `grampus run retry {source.id} --from {body.first}`"
-        )
+        await require_version(backend, RERUN_VERSION, "continuing an Airflow DAG in a new run")
     earlier = None if source is None else await backend.reads.query(find_window, source.id)
     if earlier is not None and body.reuses:
         window = earlier

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.flow.rules import TaskEnd
+from grampus.domain.reruns.dags import setups_and_teardowns, with_task_names
 from grampus.domain.reruns.plan import describe_cancelled
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
@@ -107,6 +108,7 @@ def retry_run(
     heads = list(selection.names)
     if tx.version >= RERUN_VERSION:
         selection = Selection(Selection.parse(command.task).names, unfinished=True)
+        selection = with_task_names(selection, graph.tasks)
         heads = selection.heads()
     named = {} if graph.is_dynamic else {x: _named_element(tx, row.id, graph, x) for x in heads}
     tasks = [name for name, element in named.items() if element is None]
@@ -133,6 +135,8 @@ def retry_run(
         waiting = waiting._replace(refusal="", cancel_oldest=False)
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
+    cleared, setups = reset, _setups_of_round(tx, row.id, graph, reset)
+    reset = dict(sorted((cleared | setups).items()))
     number = _begin_round(tx, command, row, reset, waiting.reason)
     tx.emit(
         RunRetried, at=command.at, run=row.id, by=command.by, round=number,
@@ -145,7 +149,7 @@ def retry_run(
     names = [graph.tasks[index].name for index in reset]
     if cut is not None:
         names = rewind(tx, row.id, graph, cut)
-    renewed = _renewed_tasks(tx, tasks, row, graph, reset)
+    renewed = _renewed_tasks(tx, tasks, row, graph, cleared).union(setups)
     _reset_tasks(tx, command.at, row.id, graph, reset)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
     for index in graph.maps:
@@ -281,6 +285,18 @@ def _tasks_by_rule(
         edited={index for index, row in enumerate(rows) if row[2] == BY_EDIT},
     )
     return {index: ends[index].state for index in sorted(again)}
+
+
+def _setups_of_round(
+    tx: RunTransaction, run: str, graph: Graph, reset: dict[int, TaskState]
+) -> dict[int, TaskState]:
+    """Returns the setup and teardown tasks that Airflow clears together with `reset`."""
+    if tx.version < RERUN_VERSION or not graph.is_airflow:
+        return {}
+    needed = setups_and_teardowns(graph.tasks, reset)
+    sql = "SELECT idx, state FROM task_run WHERE run = ? AND mark NOT IN (?, ?) ORDER BY idx"
+    rows = tx.db.query(sql, (run, BY_HAND, BY_EDIT))
+    return {index: TaskState(state) for index, state in rows if index in needed}
 
 
 def _begin_round(

@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 
-from grampus.domain.flow.rules import TaskEnd, waits_for_leader
+from grampus.domain.flow.rules import FINAL, TaskEnd, waits_for_leader
 from grampus.domain.run import RunState, TaskState
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.airflow import AirflowJudge, Ruling
 from grampus.ledger.runs.apply.maps import CANCELLED, STOPPED, begin_map, halt_map, running_maps
 from grampus.ledger.runs.apply.rows.run_rows import (
@@ -104,6 +105,8 @@ class Flow:
             breaks = self._graph.rules.breaks(index, state)
             for down in self._graph.downstream[index]:
                 self._pass_on(index, down, breaks)
+            if self._airflow is not None and self._tx.version >= RERUN_VERSION:
+                self._end_setup(index)
             fails = breaks and self._graph.rules.decides(index)
             if fails and not self._row.failed and self._row.state != RunState.CANCELLING:
                 self._fail(index, state)
@@ -137,7 +140,8 @@ class Flow:
     def _judge(self, index: int) -> None:
         """Decides about a WAITING task whose upstream tasks have all ended."""
         if self._airflow is not None:
-            self._follow(index, self._airflow.judge(index))
+            if self._tx.version < RERUN_VERSION or self._is_set_up(index):
+                self._follow(index, self._airflow.judge(index))
             return
         ends = self._read_ends(self._graph.upstream[index])
         verdict = self._graph.rules.judge(index, ends.__getitem__)
@@ -146,6 +150,27 @@ class Flow:
         else:
             mark = BY_RULE if verdict.state == TaskState.SKIPPED else ""
             self.end([(index, TaskState.WAITING, verdict.state)], verdict.reason, mark=mark)
+
+    def _is_set_up(self, index: int) -> bool:
+        """In a rerun, `waits` misses a setup task if the tasks in between keep their results."""
+        step = self._graph.tasks[index].airflow
+        if step is None or not step.setups:
+            return True
+        sql = "SELECT state FROM task_run WHERE run = ? AND idx = ?"
+        indexes = index, *(self._graph.index[name] for name in step.setups)
+        own, *setups = (self._tx.db.value(sql, (self._row.id, each)) for each in indexes)
+        return bool(own == TaskState.WAITING) and FINAL.issuperset(setups)
+
+    def _end_setup(self, index: int) -> None:
+        """Decides about the tasks that `_is_set_up` has held back."""
+        setup = self._graph.tasks[index]
+        if setup.airflow is None or setup.airflow.role != "setup":
+            return
+        sql = "SELECT idx, waits FROM task_run WHERE run = ? AND state = 'WAITING' ORDER BY idx"
+        for other, waits in list(self._tx.db.query(sql, (self._row.id,))):
+            step = self._graph.tasks[other].airflow
+            if step and setup.name in step.setups and self._waits.get(other, waits) == 0:
+                self._judge(other)
 
     def _follow(self, index: int, ruling: Ruling) -> None:
         """Carries out the decision about a task of an Airflow DAG."""

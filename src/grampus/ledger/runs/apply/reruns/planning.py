@@ -10,6 +10,7 @@ import msgspec
 from grampus.domain.flow.elements import element_name, task_index
 from grampus.domain.flow.reused_results import changed_params
 from grampus.domain.flow.rules import TaskEnd
+from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.dynamic import EarlierHistory, RecordedCall, plan_dynamic
 from grampus.domain.reruns.graphs import EarlierGraph, Outcome, plan_graph
 from grampus.domain.reruns.matching import Matches, match_tasks
@@ -49,6 +50,8 @@ def plan_rerun(db: Database, rerun: Rerun) -> Plan:
             f"{graph.workflow.name} has become another kind of workflow, so it can't reuse results"
         )
         return Plan(obstacle=Obstacle(f"{text}. Start over: grampus run start --like {source}"))
+    if graph.is_airflow:
+        selection = with_task_names(selection, graph.tasks)
     if graph.is_dynamic:
         plan = plan_dynamic(read_history(db, source), graph.tasks, selection)
     else:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.reused_results import may_read_params
+from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
+from grampus.ledger.runs.apply.reruns.dags import copy_endings, keep_timetable
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_changed_params
 from grampus.ledger.runs.apply.rows.booking_rows import copy_files, delete_of_elements
 from grampus.ledger.runs.apply.rows.rerun_rows import link_child, read_children
@@ -25,6 +27,10 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
     }
     reused = {index: there for index, there in kept.items() if plan.steps[index].action == "reuse"}
     copy_outcomes(tx, at, run, rerun.source, rerun.graph, reused)
+    if rerun.graph.is_airflow:
+        rerun = rerun._replace(selection=with_task_names(rerun.selection, rerun.graph.tasks))
+        keep_timetable(tx.db, run, rerun.source)
+        copy_endings(tx.db, run, rerun, kept)
     for index, there in kept.items():
         if index in rerun.graph.maps:
             _copy_elements(tx, (rerun.source, there), run, index)

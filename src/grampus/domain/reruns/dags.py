@@ -1,0 +1,56 @@
+"""What makes the rerun of a DAG work like Airflow's "clear with downstream"."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from grampus.domain.airflow.tasks import parts_of
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.workflow import Task
+
+
+def with_task_names(selection: Selection, tasks: Sequence[Task]) -> Selection:
+    """Replaces Airflow's IDs of tasks, mapped instances and groups. Other names stay."""
+    by_id = {task.airflow.task: task.name for task in tasks if task.airflow}
+
+    def names_of(id: str) -> list[str]:
+        if id in by_id:
+            return [by_id[id]]
+        mapped, _, number = id.rpartition(".")
+        if mapped in by_id and number.isdecimal():
+            return [f"{by_id[mapped]}.{number}"]
+        return [name for each, name in by_id.items() if each.startswith(f"{id}.")] or [id]
+
+    names = (name for id in selection.names for name in names_of(id))
+    return selection._replace(names=tuple(dict.fromkeys(names)))
+
+
+def setups_and_teardowns(tasks: Sequence[Task], again: Collection[int]) -> dict[int, str]:
+    """Returns the other tasks that have to run with `again`, and why. Tasks that are only
+    downstream of those keep their results."""
+    users = {
+        setup: tasks[index].name
+        for index in sorted(again, reverse=True)
+        if (step := tasks[index].airflow)
+        for setup in step.setups
+    }
+    found = {}
+    for index, task in enumerate(tasks if users else ()):
+        if index in again or task.airflow is None:
+            continue
+        if task.name in users:
+            found[index] = f"it is a setup task of {users[task.name]}"
+        elif task.airflow.role == "teardown" and (setups := users.keys() & set(task.after)):
+            found[index] = f"it is a teardown task of {min(setups)}"
+    return found
+
+
+def newly_expanded(before: Sequence[Task], tasks: Sequence[Task]) -> list[str]:
+    """Returns the tasks with an XCom that only the new version expands. Airflow didn't record
+    its length."""
+    return sorted({name for name, _ in _expanded(tasks) - _expanded(before)})
+
+
+def _expanded(tasks: Sequence[Task]) -> set[tuple[str, str]]:
+    parts = (part for task in tasks if task.airflow for part in parts_of(task.airflow.expand))
+    return {(part.task, part.key) for part in parts if part.op == "xcom"}
