@@ -1,7 +1,10 @@
 """`grampus submit` on a real node."""
 
+import shutil
 import signal
 import subprocess
+
+import pytest
 
 from tests.acceptance.node import Ground
 
@@ -42,3 +45,87 @@ def test_jobs_print_their_output_and_pass_on_their_exit_code(tmp_path):
             assert "continues" in waiting.stderr.read()
         assert waiting.returncode == 130
         assert not client.run("last").final
+
+
+TRAIN = """[ -e "$1/last" ] || { echo best >best.txt; ln -s "$1/steps" "$1/last"; }
+printf '%s ' "VERSION$2$MARK" >>"$1/last"; cat "$1/steps"; echo
+[ VERSION = new ] || [ "$2" = ok ]
+"""
+
+
+class TestResuming:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def ground(tmp_path_factory):
+        ground = Ground(tmp_path_factory.mktemp("node"))
+        (ground.folder / "project").mkdir()
+        with ground.up():
+            yield ground
+
+    @pytest.fixture
+    def client(self, ground):
+        with ground.client() as client:
+            yield client
+
+    @pytest.fixture
+    def submit(self, ground):
+        def submit(version, *arguments, code=0):
+            ground.write("project/train.sh", TRAIN.replace("VERSION", version))
+            done = ground.cli("submit", "--folder", str(ground.folder / "project"), *arguments)
+            assert done.returncode == code, done.stderr
+            return done
+
+        return submit
+
+    def test_a_job_continues_from_a_copy(self, ground, client, submit):
+        options = "-e", "MARK=!", "--memory", "200M", "--timeout", "1h"
+        submit("old", *options, "sh", "train.sh", "{checkpoints}", "", code=1)
+        first = client.run("last").id
+        advice = advised(ground.cli("run", "retry", first, "--latest").stderr)
+        assert submit("new", *advice[1:], "--cpu", "0.5").stdout == "old! new! \n"
+        run = client.run("last")
+        task = client.workflow(run.workflow, run.version).definition["tasks"][0]
+        assert (task["timeout"], set(task["resources"])) == (3_600_000, {"cpu", "memory"})
+        assert "best.txt" in str(client.files(run.id, "job").items)
+        done = submit("new", "--resume", run.id, "sh", "train.sh", "{checkpoints}", "er")
+        assert done.stdout == "old! new! newer! \n"
+
+        (steps,) = ground.folder.glob(f"**/checkpoints/{first}/*/steps")
+        assert steps.read_text() == "old! "
+        for each in steps.parent.iterdir():
+            each.unlink()
+        assert "left no checkpoints" in submit("new", "--resume", first, code=125).stderr
+        shutil.rmtree(steps.parent)
+        assert "are gone" in submit("new", "--resume", first, code=125).stderr
+        assert "are gone" in submit("new", "--resume", "last", code=125).stderr
+        assert ground.cli(*advised(client.task("last", "job").reason), "--wait").returncode == 0
+
+    def test_a_sweep_continues_its_unfinished_parts(self, submit):
+        submit("old", "--each", "x=ok,2", "sh", "train.sh", "{checkpoints}", "{x}", code=1)
+        assert "--each" in submit("new", "--resume", "last", "--each", "x=2", code=125).stderr
+        assert "{x}" in submit("new", "--resume", "last", "true", code=125).stderr
+        assert submit("new", "--resume", "last").stdout == "job.1 | old2 new2 \n"
+        lines = sorted(submit("new", "--resume", "last").stdout.splitlines())
+        assert lines == ["job.0 | oldok newok ", "job.1 | old2 new2 new2 "]
+
+    def test_a_job_without_checkpoints_is_refused(self, submit):
+        submit("old", "true")
+        assert "nothing to resume" in submit("new", "--resume", "last", code=125).stderr
+
+    def test_a_workflow_continues_unless_the_task_is_selected(self, ground, client, submit):
+        def publish(command):
+            task = f"{{checkpoints: true, shell: 'cd $GRAMPUS_CHECKPOINTS; {command}'}}"
+            client.apply(ground.write("fit.yaml", f"workflow: fit\ntasks: {{fit: {task}}}"))
+
+        publish("touch saved; false")
+        first = client.wait(client.start("fit"), 60).id
+        publish("rm saved")
+        advice = advised(submit("new", "--resume", first, code=125).stderr)
+        assert "resumes from its checkpoints" in ground.cli(*advice, "--dry-run").stdout
+        assert ground.cli(*advice, "--wait").returncode == 0
+        assert ground.cli(*advice, "--wait", "--from", "fit").returncode == 1
+
+
+def advised(text):
+    """Returns the arguments of the command that ends a message."""
+    return text.rpartition(": grampus ")[2].split()

@@ -115,6 +115,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     passes_exception: bool = False
     #: Which of its arguments other code uses afterward (`domain.values.later_use`).
     later_uses: bytes = b""
+    #: If the folder `checkpoints` doesn't exist yet, it begins as a copy of this one.
+    checkpoint_origin: str = ""
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.

@@ -174,6 +174,10 @@ def retry(
         raise UsageError("--key needs --latest, because only that starts a new run")
     with connect() as client:
         view = find_run(client, run)
+        if latest and view.trial:
+            from grampus.cli.submit.resuming import refuse_job
+
+            refuse_job(client, view)
         if dry_run:
             print_plan(client.plan_rerun(view, task or (), in_place=not latest), output)
             return

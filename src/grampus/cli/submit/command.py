@@ -10,8 +10,9 @@ import typer
 
 from grampus.cli.command_group import LeafCommand
 from grampus.cli.errors import INTERRUPTED, run_guarded
-from grampus.cli.options import Connect, Format, Output
+from grampus.cli.options import Connect, Format, Output, find_run
 from grampus.cli.output import escape, note, print_data, print_json
+from grampus.errors import UsageError
 
 #: Exit code for errors of Grampus, as in `docker run`. Lower ones belong to the job's command.
 OWN_ERROR = 125
@@ -58,8 +59,8 @@ Count = int | None
 def submit(
     connect: Connect,
     command: Annotated[
-        list[str], typer.Argument(metavar="COMMAND", help="The program and its arguments.")
-    ],
+        Texts, typer.Argument(metavar="COMMAND", help="The program and its arguments.")
+    ] = None,
     each: Annotated[
         Texts,
         _option("NAME=A,B", "Run once for each value, in place of {NAME}. Repeat it for a grid."),
@@ -115,6 +116,12 @@ def submit(
         bool,
         typer.Option("--checkpoints", help="Keep the folder {checkpoints} across all attempts."),
     ] = False,
+    resume: Annotated[
+        Text,
+        _option(
+            "RUN", "Continue from this job's checkpoints. Its command and options are the defaults."
+        ),
+    ] = None,
     preemptible: Annotated[
         Text, _option("NOTICE", "Give way to other jobs after this notice, such as 2m or 0.")
     ] = None,
@@ -130,8 +137,8 @@ def submit(
     max_lost: Annotated[Count, _option("N", "Restarts after the loss of a worker.")] = None,
     files: Annotated[Texts, _option("PATTERN", "Keep only these output files.")] = None,
     max_kept: Annotated[
-        str, _option("SIZE", "Limit for new files and checkpoints that are kept (default: 10G).")
-    ] = "10G",
+        Text, _option("SIZE", "Limit for new files and checkpoints that are kept (default: 10G).")
+    ] = None,
     mlflow: Annotated[
         bool, typer.Option("--mlflow", help="Record what MLflow's client logs.")
     ] = False,
@@ -154,9 +161,10 @@ def submit(
       grampus submit --gpu 1 --requires requirements.txt -- python train.py
       grampus submit --each lr=1e-3,3e-4 -- python train.py --lr {lr}
       grampus submit --nodes 4 --gpu 8 -- torchrun train.py --out {checkpoints}
+      grampus submit --resume last
     """
     from grampus.cli.publishing import warn_of_groups
-    from grampus.cli.submit import definition, job_project, sent_files
+    from grampus.cli.submit import definition, job_project, resuming, sent_files
     from grampus.cli.submit.follow import follow_job, warn_if_impossible
 
     resources = {
@@ -173,8 +181,21 @@ def submit(
         "preemptible": True if preemptible in ("0", "true") else preemptible, "lease": lease,
         "max_lost": max_lost, "files": files, "mlflow": mlflow or None,
     }  # fmt: skip
-    task = definition.job_task(command, each or [], env or [], secret or [], options)
-    task = definition.with_kept_files(task, max_kept)
+    earlier = None
+    if resume is not None:
+        with connect() as client:
+            earlier = resuming.job_to_resume(client, find_run(client, resume), name)
+        name = earlier.run.workflow
+        task = definition.job_task(
+            command or [], each or [], env or [], secret or [], options, earlier.grid()
+        )
+        task, command = earlier.fill(task), command or earlier.words()
+    elif command:
+        task = definition.job_task(command, each or [], env or [], secret or [], options)
+    else:
+        raise UsageError("name the command to run, as in: grampus submit -- python train.py")
+    if max_kept is not None or earlier is None:
+        task = definition.with_kept_files(task, "10G" if max_kept is None else max_kept)
     root = sent_files.choose_folder(folder, no_folder, has_patterns=bool(include or exclude))
     sent = sent_files.select(root, include or [], exclude or [])
     task, remarks = job_project.with_packages(task, sent, command[0])
@@ -183,19 +204,34 @@ def submit(
         loaded = definition.load_job(name, task, sent, description)
         for remark in (*sent.remarks(command), *remarks, *(each.message for each in loaded.notes)):
             note(f"note: {escape(remark)}")
-        if gpu is None and any(word.partition("=")[0] == "--gpu" for word in command):
+        if (
+            gpu is None
+            and not earlier
+            and any(word.partition("=")[0] == "--gpu" for word in command)
+        ):
             note("note: the job gets no GPU. To ask for one, put --gpu before the command")
-        default = -1 if each else 0
-        started = client.submit_trial(loaded, priority=default if priority is None else priority)
+        if earlier is None:
+            default = -1 if each else 0
+            started = client.submit_trial(
+                loaded, priority=default if priority is None else priority
+            )
+        else:
+            loaded = earlier.with_options(loaded, task)
+            started = earlier.resume(client, loaded, priority)
+            note(f"resuming {earlier.run.id}: {escape(' '.join(command))}")
         note(f"run {started.id} of {name}: {sent.summary()}")
         warn_of_groups(client, loaded)
         if not detach:
-            raise typer.Exit(follow_job(client, started.id, nodes or 1, task.get("map"), output))
+            raise typer.Exit(
+                follow_job(
+                    client, started.id, loaded.workflow.tasks[0].nodes, task.get("map"), output
+                )
+            )
         warn_if_impossible(client, started.id)
     if output is Format.json:
         print_json(started)
     else:
         print_data(started.id)
     note(f"  follow it:  grampus run wait {started.id}")
-    note(f"  read logs:  grampus run logs {started.id} {'job.0' if each else 'job'} -f")
+    note(f"  read logs:  grampus run logs {started.id} {'job.0' if 'map' in task else 'job'} -f")
     note(f"  cancel it:  grampus run cancel {started.id}")

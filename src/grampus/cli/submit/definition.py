@@ -73,13 +73,20 @@ def job_task(
     env: Sequence[str],
     secrets: Sequence[str],
     options: Mapping[str, Any],
+    earlier_grid: dict[str, list[str | float]] | None = None,
 ) -> dict[str, Any]:
-    """Returns the task as a workflow file has it. `options` are further fields, None if unset."""
-    _check_program(command[0])
+    """Returns the task as a workflow file has it. `options` are further fields, None if unset.
+    A resumed job has an `earlier_grid`, and may have no command."""
+    if command:
+        _check_program(command[0])
     task = {field: value for field, value in options.items() if value is not None}
     grid, texts = _grid(each), _variables(env)
     used = {name for text in (*command, *texts.values()) for name in _PLACEHOLDER.findall(text)}
-    if unused := [name for name in grid if name not in used]:
+    if earlier_grid is not None:
+        if grid and grid != earlier_grid:
+            raise UsageError("a resumed job keeps the values that it had: leave out --each")
+        grid = earlier_grid
+    elif unused := [name for name in grid if name not in used]:
         raise UsageError(
             f"--each {unused[0]} is not used: write {{{unused[0]}}} in the command or in --env"
         )
@@ -100,7 +107,8 @@ def job_task(
     task |= {field: number(task[field]) for field in _DURATIONS if isinstance(task.get(field), str)}
     if _CHECKPOINTS in used:
         task["checkpoints"] = True
-    task["shell"] = "exec " + " ".join(_word(word, grid) for word in command)
+    if command:
+        task["shell"] = "exec " + " ".join(_word(word, grid) for word in command)
     variables = {name: _text(text, grid) for name, text in texts.items()}
     for pair in secrets:
         variable, _, secret = pair.partition("=")
@@ -120,7 +128,8 @@ def job_task(
 def with_kept_files(task: dict[str, Any], limit: str) -> dict[str, Any]:
     """Lets the job keep what it writes. The parts of a sweep share the limit."""
     if limit == "0":
-        return task
+        env = {name: text for name, text in task.get("env", {}).items() if name != MAX_KEPT}
+        return task | {"env": env} if "env" in task else task
     try:
         size = parse_size(limit) // len(task.get("map", [None]))
     except ValueError:
@@ -212,7 +221,7 @@ def _word(word: str, names: Collection[str]) -> str:
         # beginning a template.
         written += shlex.quote(plain).replace("{", "{''") if plain else ""
         if name:
-            written += '"$GRAMPUS_CHECKPOINTS"' if name == _CHECKPOINTS else _item(name)
+            written += '"$GRAMPUS_CHECKPOINTS"' if name == _CHECKPOINTS else item_template(name)
     return written or "''"
 
 
@@ -220,11 +229,11 @@ def _text(text: str, names: Collection[str]) -> str:
     """Returns the value of a variable as a template."""
     parts = _parts(text, names)
     return "".join(
-        plain.replace("{", '{{ "{" }}') + (name and _item(name)) for plain, name in parts
+        plain.replace("{", '{{ "{" }}') + (name and item_template(name)) for plain, name in parts
     )
 
 
-def _item(name: str) -> str:
+def item_template(name: str) -> str:
     return f'{{{{ item["{name}"] }}}}' if hasattr({}, name) else f"{{{{ item.{name} }}}}"
 
 

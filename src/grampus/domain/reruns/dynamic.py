@@ -41,6 +41,7 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
     """Returns one step for each recorded call. `tasks` belong to the new version."""
     heads, driver = set(selection.heads()), tasks[DRIVER].name
     workflows = {task.name for task in tasks if isinstance(task.action, StartWorkflow)}
+    with_checkpoints = {task.name for task in tasks if task.checkpoints}
     names = {task.name for task in tasks}
     known = names.union(*((call.name, call.task) for call in earlier.calls))
     for name in selection.names:
@@ -75,6 +76,8 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
         is_handled = call.state in (TaskState.FAILED, TaskState.TIMED_OUT) and call.end_order < cut
         if is_selected or not (call.state == TaskState.SUCCEEDED or is_handled):
             reason = "you selected a part of it" if is_selected else f"it was {call.state}"
+            if call.task in with_checkpoints:
+                reason += "; a new run doesn't get its checkpoints"
             continues = call.task in workflows and call.made_after <= cut
             return step._replace(action="continue" if continues else "run", reason=reason)
         if call.task not in names and call.task not in (NOW, TIMER):

@@ -31,6 +31,7 @@ class Outcome(NamedTuple):
     #: What `keep` has released.
     lacks_result: bool = False
     lacks_files: bool = False
+    has_checkpoints: bool = False
 
     @property
     def has_succeeded(self) -> bool:
@@ -99,7 +100,7 @@ class _Planner:
         for name in self._selection.names:
             if fault := self._fault_in(name):
                 return Plan(obstacle=Obstacle(fault, is_unknown_name=True))
-        steps = [self._step(index) for index in range(len(self._tasks))]
+        steps = [self._with_checkpoints(index) for index in range(len(self._tasks))]
         obstacle = (
             self._unfinished_upstream()
             or self._earlier_approval()
@@ -107,6 +108,7 @@ class _Planner:
             or self._changed_param()
             or self._expired_input(steps)
             or self._unknown_length(steps)
+            or self._missing_checkpoints(steps)
         )
         kept = set(self._matches.same.values())
         steps += [
@@ -127,6 +129,21 @@ class _Planner:
         if dot and not (number.isdecimal() and len(number) < 9 and int(number) < count):
             return f"has no element {head} to rerun. To run all of them, use --from {task}"
         return ""
+
+    def _with_checkpoints(self, index: int) -> Step:
+        """Checkpoints only count if the task has the same inputs as before."""
+        step = self._step(index)
+        if step.action not in ("run", "continue") or not self._tasks[index].checkpoints:
+            return step
+        if (
+            self._outcomes[index].has_checkpoints
+            and (step.reason != SELECTED or self._selection.keeps_checkpoints)
+            and not (self._changed_upstream(index) or self._was_cleaned_up(index))
+            and not used_params(self._tasks[index], self._earlier.changed_params)
+        ):
+            reason = f"{step.reason}; it resumes from its checkpoints"
+            return step._replace(reason=reason, resumes=True)
+        return step._replace(reason=f"{step.reason}; it starts without checkpoints")
 
     def _step(self, index: int) -> Step:
         name, there = self._tasks[index].name, self._matches.same.get(index)
@@ -257,6 +274,11 @@ class _Planner:
                     " result anyway, pass --keep-results"
                 )
                 return Obstacle(text, (name,))
+        return None
+
+    def _missing_checkpoints(self, steps: Sequence[Step]) -> Obstacle | None:
+        if self._selection.keeps_checkpoints and not any(step.resumes for step in steps):
+            return Obstacle(f"run {self._earlier.run} has no checkpoints to resume from")
         return None
 
     def _unknown_length(self, steps: Sequence[Step]) -> Obstacle | None:

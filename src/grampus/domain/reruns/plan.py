@@ -20,6 +20,8 @@ class Step(NamedTuple):
     earlier: int | None = None
     #: For the new run, if it reuses a result that it might not have produced itself.
     warning: str = ""
+    #: It gets the checkpoints of the earlier task.
+    resumes: bool = False
 
 
 class Obstacle(NamedTuple):

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 #: The most characters in the text of a selection.
 MAX_SELECTION = 8_000
-_UNFINISHED, _KEEP = "+unfinished", "+keep"
+_UNFINISHED, _KEEP, _CHECKPOINTS = _FLAGS = "+unfinished", "+keep", "+checkpoints"
 
 
 class Selection(NamedTuple):
@@ -16,16 +16,22 @@ class Selection(NamedTuple):
     unfinished: bool = False
     #: Reuse results although the params that they depend on have changed.
     keeps_results: bool = False
+    #: The tasks in `names` continue from their checkpoints too, instead of starting over.
+    keeps_checkpoints: bool = False
 
     @classmethod
     def parse(cls, text: str) -> Selection:
         """Reads the result of `text`. A task's name alone is a selection too."""
         words = dict.fromkeys(filter(None, map(str.strip, text.split(","))))
-        names = tuple(word for word in words if word not in (_UNFINISHED, _KEEP))
-        return cls(names, _UNFINISHED in words, _KEEP in words)
+        names = tuple(word for word in words if word not in _FLAGS)
+        return cls(names, _UNFINISHED in words, _KEEP in words, _CHECKPOINTS in words)
 
     def text(self) -> str:
-        flags = {_UNFINISHED: self.unfinished, _KEEP: self.keeps_results}
+        flags = {
+            _UNFINISHED: self.unfinished,
+            _KEEP: self.keeps_results,
+            _CHECKPOINTS: self.keeps_checkpoints,
+        }
         return ",".join([*self.names, *(word for word, is_set in flags.items() if is_set)])
 
     def heads(self) -> list[str]:

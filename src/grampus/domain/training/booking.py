@@ -57,3 +57,5 @@ class Restart(Struct, frozen=True, omit_defaults=True):
     memory: int = 0
     #: Id of the checkpoint directory that its workers must have; "" for any.
     folder: str = ""
+    #: Its worker has to copy the checkpoints of another run.
+    copies: bool = False

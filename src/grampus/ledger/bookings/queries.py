@@ -8,6 +8,7 @@ import msgspec
 
 from grampus.domain.flow.elements import element_number, task_index
 from grampus.domain.training.booking import Booking
+from grampus.domain.training.checkpoint_paths import CheckpointPaths
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.tasks import read_members
@@ -31,6 +32,7 @@ class Membership(NamedTuple):
     rank: int
     checkpoints: str
     fencing_token: int
+    checkpoint_origin: str = ""
 
 
 def read_booking(db: Database, session: int, n: int) -> LiveBooking | None:
@@ -62,7 +64,10 @@ def read_membership(
     if live is None or row is None:
         return None
     members = tuple(msgspec.json.decode(row[0]))
-    return Membership(live.booking.gpus, live.booking.memory, members, rank, row[1], row[2])
+    own_path, origin = CheckpointPaths.parse(row[1])
+    return Membership(
+        live.booking.gpus, live.booking.memory, members, rank, own_path, row[2], origin
+    )
 
 
 def tasks_and_members(queries: RunQueries, run: str) -> list[TaskView]:

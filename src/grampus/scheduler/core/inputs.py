@@ -15,6 +15,7 @@ from grampus.domain.resources.quota import Quota
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH
 from grampus.domain.training.booking import Booking, Gpu, Restart
+from grampus.domain.training.checkpoint_paths import COPYING_VERSION
 from grampus.domain.workflow import PoolClaim
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import Preempt, StartBooked
@@ -237,9 +238,11 @@ class ReadyTask(Struct, frozen=True):
     def booked_line(self) -> BookedLine:
         """The line of an endpoint or a booked task."""
         endpoint, needs = self.endpoint, self.needs
+        copies = self.restart is not None and self.restart.copies
+        definitions = max(self.definitions, COPYING_VERSION) if copies else self.definitions
         workers = PartialLine(
             self.group, self.spark, needs_jupyter(endpoint) if endpoint else self.notebook,
-            self.environment, self.secrets, self.definitions, self.claims, owner=self.owner,
+            self.environment, self.secrets, definitions, self.claims, owner=self.owner,
         )  # fmt: skip
         if needs is None:
             assert endpoint is not None

@@ -279,7 +279,7 @@ class AssignmentBuilder:
         )
         if found.checkpoints and (task.files or task.mlflow or max_kept(task.env)):
             archive, lost = files_before_resume(
-                self._queries, order.run, order.index, found.checkpoints
+                self._queries, order.run, order.index, found.checkpoints, found.checkpoint_origin
             )
             invocation = replace(invocation, earlier_files=archive, lost_attempts=lost)
         return replace(assign, invocation=invocation)

@@ -213,9 +213,11 @@ class StartOperations(WorkflowOperations, RunOperations):
         task: str | None = None,
         keep_results: bool = False,
         fresh: bool = False,
+        resume: bool = False,
     ) -> Started:
         """Runs a workflow that `grampus.sdk.loading.load` has returned, without applying it.
-        Uploads its files first. `like` is an earlier run: see `start_like`.
+        Uploads its files first. `like` is an earlier run: see `start_like`. With `resume`, its
+        unfinished tasks and `task` continue from their checkpoints.
 
         The workflows that it calls as functions are tried with it. Raises
         VersionMismatch while a server of the cluster has a version without trials."""
@@ -238,6 +240,7 @@ class StartOperations(WorkflowOperations, RunOperations):
             "priority": priority,
             "tick": _text(tick),
             "fresh": fresh or None,
+            "resume": resume or None,
         }
         if like is not None:
             body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}

@@ -266,6 +266,12 @@ class Preparation:
         """Fetches inputs and bundle, and takes a working directory."""
         invocation = staged.invocation
         assert invocation is not None
+        if origin := invocation.checkpoint_origin:
+            self._shared.set_waiting(staged.n, "copying the checkpoints of the earlier run")
+            size = await asyncio.to_thread(self._checkpoints.size, origin)
+            if (due := limit.when()) is not None and not limit.expired():
+                limit.reschedule(due + size / SLOWEST_DISK)
+            await asyncio.to_thread(self._checkpoints.copy, origin, invocation.checkpoints)
         if invocation.checkpoints:
             self._shared.set_waiting(staged.n, "opening the folder of its checkpoints")
             await asyncio.to_thread(self._checkpoints.create, invocation.checkpoints)

@@ -102,7 +102,11 @@ def request_hash(body: RunRequest) -> str:
     if body.tick is not None:
         asked = (*asked, body.tick)
     if isinstance(body, StartRequest) and body.like is not None:
-        asked = (*asked, body.like, body.selection.text() if body.unfinished else body.first)
+        asked = (
+            *asked,
+            body.like,
+            body.selection.text() if body.selection.unfinished else body.first,
+        )
     mark = FRESH if isinstance(body, StartRequest) and body.fresh else ""
     return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
@@ -149,7 +153,7 @@ async def selection_text(backend: Backend, body: StartRequest | TrialRequest) ->
     """Returns the selection for the ledger. Older ledgers only take the name of one task."""
     if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
         return body.selection.text()
-    if body.unfinished or {",", "/"} & set(body.first or ""):
+    if body.selection.unfinished or {",", "/"} & set(body.first or ""):
         await require_version(backend, RERUN_VERSION, "this rerun")
     return body.first or ""
 

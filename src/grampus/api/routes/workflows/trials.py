@@ -48,7 +48,11 @@ def request_hash(workflow: Workflow, body: TrialRequest) -> str:
     if body.tick is not None:
         asked = (*asked, body.tick)
     if body.like is not None:
-        asked = (*asked, body.like, body.selection.text() if body.unfinished else body.first)
+        asked = (
+            *asked,
+            body.like,
+            body.selection.text() if body.selection.unfinished else body.first,
+        )
     if body.callees:
         asked = (*asked, body.callees)
     mark = FRESH if body.fresh else ""

@@ -76,6 +76,11 @@ class LikeOptions(Request):
         description="With `from`: reuse earlier results even if they depend on a param that has"
         " changed. The run gets a warning. Otherwise such a request is a conflict.",
     )
+    resume: bool = Field(
+        default=False,
+        description="Like `unfinished`, but the tasks in `from` also continue from a copy of their"
+        " checkpoints. It is a conflict if no task has any.",
+    )
     fresh: bool = Field(
         default=False, description="Run tasks with `cache` too, and replace their cached results."
     )
@@ -83,12 +88,12 @@ class LikeOptions(Request):
     @property
     def reuses(self) -> bool:
         """True if the new run takes results from the run in `like`."""
-        return self.first is not None or self.unfinished
+        return self.first is not None or self.unfinished or self.resume
 
     @property
     def selection(self) -> Selection:
         names = Selection.parse(self.first or "").names
-        return Selection(names, self.unfinished, self.keep_results)
+        return Selection(names, self.unfinished or self.resume, self.keep_results, self.resume)
 
 
 class StartRequest(LikeOptions, RunRequest):

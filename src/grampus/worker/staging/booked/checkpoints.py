@@ -6,6 +6,7 @@ all later attempts of a task only on workers with that id, so no job begins at s
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
 import shutil
@@ -13,6 +14,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
+from grampus.domain.training.checkpoint_paths import owner_of
 from grampus.errors import FolderError
 from grampus.ids import is_run_id
 from grampus.tasks.failure import TaskFailure
@@ -63,6 +65,32 @@ class CheckpointDirectory:
         except OSError as error:
             raise TaskFailure(f"the folder for checkpoints cannot be created: {error}") from error
 
+    def size(self, folder: str) -> int:
+        """Returns the bytes in a task's folder, or 0 if it can't be read."""
+        with suppress(OSError):
+            return sum(each.lstat().st_size for each in self.path(folder).rglob("*"))
+        return 0
+
+    def copy(self, origin: str, folder: str) -> None:
+        """Creates the folder of a task as a copy, unless it exists. Raises TaskFailure.
+
+        Hard links would be faster, but many programs overwrite their checkpoints in place."""
+        (run, label), source, target = owner_of(folder), self.path(origin), self.path(folder)
+        self.create(run)
+        try:
+            with open(f"{target}.lock", "w") as lock:
+                # Without locks, each member of a gang makes a copy, and the first one counts.
+                with suppress(OSError):
+                    fcntl.flock(lock, fcntl.LOCK_EX)
+                if target.exists():
+                    return
+                if not source.is_dir():
+                    fix = f"run: grampus run retry {run} --from {label.partition('.')[0]}"
+                    raise TaskFailure(f"the checkpoints in {source} are gone. To start over, {fix}")
+                _copy_at_once(source, target)
+        except OSError as error:
+            raise TaskFailure(f"the checkpoints in {source} can't be copied: {error}") from error
+
     def _has_id(self) -> bool:
         with suppress(FileNotFoundError):
             return (self.root / ID_FILE).read_text(errors="replace").strip() == self.id
@@ -77,6 +105,25 @@ class CheckpointDirectory:
     def remove_runs(self, runs: Iterable[str]) -> None:
         for run in filter(is_run_id, runs):
             shutil.rmtree(self.root / run, ignore_errors=True)
+
+
+def _copy_at_once(source: Path, target: Path) -> None:
+    """Nobody sees half a copy, and links such as `last.ckpt` don't lead back to the original."""
+    draft = Path(f"{target}.{os.urandom(8).hex()}")
+    try:
+        shutil.copytree(source, draft, symlinks=True)
+        for link in [each for each in draft.rglob("*") if each.is_symlink()]:
+            for root in (source, source.resolve()):
+                if (linked := link.readlink()).is_relative_to(root):
+                    link.unlink()
+                    link.symlink_to(target / linked.relative_to(root))
+        if not target.exists():
+            draft.rename(target)
+    except OSError:
+        if not target.exists():
+            raise
+    finally:
+        shutil.rmtree(draft, ignore_errors=True)
 
 
 def _create_id(path: Path) -> None:

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from grampus.domain.client_variables import CLIENT_VARIABLES
 from grampus.domain.spark import bare_submit_warning
+from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.training.job_files import max_kept
 from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.workflow import Python, Task
@@ -155,6 +156,8 @@ class LaunchSteps:
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:
         path = self.checkpoints.path(attempt.invocation.checkpoints)
         process.env[CHECKPOINTS_VARIABLE] = str(path)
+        if attempt.invocation.checkpoint_origin:
+            process.env[RESUMED_VARIABLE] = "1"
         return process
 
     def _add_api(self, attempt: _Attempt, process: Process) -> Process:

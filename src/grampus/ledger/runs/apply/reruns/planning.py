@@ -19,6 +19,7 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.ledger.runs.apply.expired_inputs import read_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
+from grampus.ledger.runs.apply.rows.booking_rows import read_checkpoints
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -84,6 +85,7 @@ def read_changed_params(db: Database, rerun: Rerun) -> list[str]:
 
 def _read_outcomes(db: Database, run: str) -> list[Outcome]:
     results, files = (set(map(task_index, each)) for each in read_expired(db, run))
+    saved = set(map(task_index, read_checkpoints(db, run)))
     rows = db.query(
         "SELECT t.idx, t.state, t.started IS NOT NULL, t.mark, coalesce(m.total, 0) FROM task_run t"
         " LEFT JOIN map m ON m.run = t.run AND m.idx = t.idx WHERE t.run = ? ORDER BY t.idx",
@@ -92,7 +94,7 @@ def _read_outcomes(db: Database, run: str) -> list[Outcome]:
     return [
         Outcome(
             TaskEnd(TaskState(state), bool(started)), mark == BY_RULE, mark in (BY_HAND, BY_EDIT),
-            mark == BY_EDIT, elements, index in results, index in files,
+            mark == BY_EDIT, elements, index in results, index in files, index in saved,
         )
         for index, state, started, mark, elements in rows
     ]  # fmt: skip

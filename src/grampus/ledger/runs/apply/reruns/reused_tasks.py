@@ -8,6 +8,7 @@ from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
+from grampus.ledger.runs.apply.reruns.checkpoints import inherit_checkpoints
 from grampus.ledger.runs.apply.reruns.dags import copy_endings, keep_timetable
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_changed_params
 from grampus.ledger.runs.apply.rows.booking_rows import copy_files, delete_of_elements
@@ -42,6 +43,7 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
         copy_warnings(tx, (rerun.source, there), run, index)
         if warning := plan.steps[index].warning:
             add_warning(tx, run, warning, index=index)
+    inherit_checkpoints(tx, at, run, rerun, plan)
     unsure = [
         plan.steps[index].name
         for index in kept

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable
 from grampus.domain.flow.elements import element_index
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.booking import Restart
+from grampus.domain.training.checkpoint_paths import CheckpointPaths
 from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
@@ -17,9 +18,29 @@ _WITH_ELEMENTS = "run = ? AND (idx = ? OR idx >= ? AND idx < ?)"
 def read_restart(db: Database, run: str, index: int) -> Restart | None:
     """Returns what a booked task keeps, or None before its first attempt."""
     row = db.one(
-        "SELECT since, memory, folder FROM restart WHERE run = ? AND idx = ?", (run, index)
+        "SELECT since, memory, folder, checkpoints FROM restart WHERE run = ? AND idx = ?",
+        (run, index),
     )
-    return None if row is None else Restart(*row)
+    if row is None:
+        return None
+    since, memory, folder, paths = row
+    return Restart(since, memory, folder, bool(CheckpointPaths.parse(paths).origin))
+
+
+def read_checkpoints(db: Database, run: str) -> dict[int, tuple[str, str]]:
+    """Returns the directory's id and the path for each task and element that has checkpoints."""
+    found = {}
+    for index, folder, stored, has_run in db.query(
+        "SELECT idx, folder, checkpoints, EXISTS (SELECT 1 FROM attempt a WHERE a.run = r.run"
+        " AND a.task = r.idx AND coalesce(a.running, a.exit) IS NOT NULL)"
+        " FROM restart r WHERE run = ? ORDER BY idx",
+        (run,),
+    ):
+        paths = CheckpointPaths.parse(stored)
+        # A task that never ran may not have created its own folder.
+        if path := paths.own if has_run else paths.origin:
+            found[index] = folder, path
+    return found
 
 
 def reset_restarts(

@@ -8,6 +8,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, element_n
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import TaskState
 from grampus.domain.tracking.summary import join_summaries
+from grampus.domain.training.checkpoint_paths import owner_of
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.attempt_outcomes import decode_part, read_outcomes
@@ -135,10 +136,11 @@ def file_archives(
 
 
 def files_before_resume(
-    queries: RunQueries, run: str, index: int, checkpoints: str
+    queries: RunQueries, run: str, index: int, checkpoints: str, origin: str = ""
 ) -> tuple[str, tuple[int, ...]]:
     """Returns `Invocation.earlier_files` and `lost_attempts`. Only attempts that share the folder
-    `checkpoints` count, whose name ends with the fencing token of the first of them."""
+    `checkpoints` count, whose name ends with the fencing token of the first of them. Before
+    them come those of `origin`, the folder that a rerun has copied."""
     rows = queries.database.query(
         "SELECT a.attempt, a.state, o.hash FROM attempt a"
         " LEFT JOIN outcome o USING (run, task, attempt)"
@@ -151,4 +153,9 @@ def files_before_resume(
             return hash, tuple(lost)
         if state == "LOST":
             lost.append(attempt)
-    return "", tuple(lost)
+    source, label = owner_of(origin)
+    inputs = queries.run_inputs(source) if origin else None
+    graph = None if inputs is None else queries.graph(*inputs[:2])
+    if graph is None or (there := graph.find(label)) is None:
+        return "", tuple(lost)
+    return files_before_resume(queries, source, there, origin)[0], tuple(lost)
