@@ -239,13 +239,25 @@ def test_a_skipped_task_is_none_in_a_returned_collection() -> None:
     assert branches.local().outputs["result"] == (1, {"part": None, "later": None}, True)
 
 
-def test_a_workflow_that_returns_too_many_results_stays_valid() -> None:
+def test_a_workflow_returns_more_results_than_one_task_can_name() -> None:
     @workflow
     def wide() -> Any:
-        return [shell("true", name=f"{'x' * 50}{number}") for number in range(300)]
+        results = [same.options(name=f"{'x' * 50}{number}")(number) for number in range(301)]
+        return results, {"by number": dict(enumerate(results))}
+
+    run, numbers = wide.local(), list(range(301))
+    assert run.warnings == []
+    assert repr(run.outputs["result"]) == repr((numbers, {"by number": dict(enumerate(numbers))}))
+
+
+def test_a_workflow_that_returns_too_much_stays_valid() -> None:
+    @workflow
+    def wide() -> Any:
+        return [shell("true"), "x" * 40_000]
 
     traced = wide.trace()
     assert traced.problems == ()
+    assert len(traced.workflow.tasks) == 1
     assert "too many parts" in traced.workflow.warnings[0]
 
 

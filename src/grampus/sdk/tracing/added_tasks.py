@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from grampus.domain.flow.workflow_calls import whole_input
 from grampus.domain.graph import otherwise_named, references_of
 from grampus.domain.templates.template import references_in
+from grampus.domain.validation.size import TASKS_LIMIT
 from grampus.domain.workflow import RESULT_CALL, Python, Task
 from grampus.tasks.expressions import Tree, result
 
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 #: A task can have 32 KiB, with its options.
 _MAX_RESULT_BYTES = 28 * 1024
+#: Up to this size, several tasks share a longer expression.
+_MAX_SPLIT_BYTES = 1024 * 1024
 _ENVIRONMENT = ("requires", "python", "image")
 
 
@@ -55,11 +58,42 @@ class AddedTasks:
 
     def add_result(self, tree: Tree) -> str:
         """Adds a task that computes what the workflow returns, and returns its name. Raises
-        ValueError if that doesn't fit into a task."""
+        ValueError if that is too large."""
         tree = _with_defaults(tree, self._conditional_tasks())
-        if len(msgspec.json.encode([tree, references_in(tree).outputs])) > _MAX_RESULT_BYTES:
+        before = len(self._trace.tasks)
+        if len(msgspec.json.encode(tree)) <= _MAX_SPLIT_BYTES:
+            tree = self._in_parts(tree)
+        if not _fits(tree) or len(self._trace.tasks) >= TASKS_LIMIT:
+            del self._trace.tasks[before:]
             raise ValueError("it has too many parts")
-        task = self._new("result", tree, "Computes the result of the workflow")
+        return self._add_final("result", tree, "Computes the result of the workflow")
+
+    def _in_parts(self, tree: Tree) -> Tree:
+        """Shortens a long expression, by letting other tasks build parts of its collections."""
+        if _fits(tree):
+            return tree
+        match tree:
+            case ["[]", _, _, *_]:
+                join, middle = "add", 1 + len(tree) // 2
+            case ["{}", _, _, _, *_]:
+                join, middle = "or_", 1 + len(tree) // 4 * 2
+            case ["at", place, inner]:
+                return ["at", place, self._part(inner)]
+            case ["[]" | "{}" | "tuple" | "new" | "dataclass" as name, *operands]:
+                return [name, *map(self._in_parts, operands)]
+            case _:
+                return tree
+        return [join, self._part(tree[:middle]), self._part([tree[0], *tree[middle:]])]
+
+    def _part(self, tree: Tree) -> Tree:
+        if not _fits(tree):
+            return self._in_parts(tree)
+        name = self._add_final("result_part", tree, "Computes a part of the workflow's result")
+        self._producers[name] = self._trace.tasks[-1], []
+        return ["value", f"{{{{ tasks.{name}.output }}}}"]
+
+    def _add_final(self, base: str, tree: Tree, description: str) -> str:
+        task = self._new(base, tree, description)
         used = references_of(task)
         task = replace(task, ended=tuple((x,) for x in used.replaced if x not in used.needed))
         self._trace.tasks.append(self._placed(task, self._first_task() or task))
@@ -142,6 +176,10 @@ class AddedTasks:
         if like.name in self._trace.with_requires:
             self._trace.with_requires.add(task.name)
         return replace(task, requires=like.requires, python=like.python, image=like.image)
+
+
+def _fits(tree: Tree) -> bool:
+    return len(msgspec.json.encode([tree, references_in(tree).outputs])) <= _MAX_RESULT_BYTES
 
 
 def _with_defaults(tree: Tree, tasks: set[str], is_member: bool = False) -> Tree:
