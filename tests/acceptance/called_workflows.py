@@ -1,5 +1,6 @@
 """Workflows that call workflows. Each caller also runs as plain Python."""
 
+import zlib
 from collections import Counter
 from dataclasses import dataclass
 from datetime import date
@@ -85,6 +86,32 @@ def from_graph():
 @workflow(dynamic=True)
 def from_function():
     return calls() + repr(dynamic_leaf([], Counter("aab")))
+
+
+@task
+def chunks(extra=None):
+    return {"parts": [list(range(30_000)), [7], list(range(5, 40_000))], "extra": extra}
+
+
+@task
+def digest(value):
+    return zlib.crc32(repr(value).encode())
+
+
+@workflow
+def digest_of(part: list[int]):
+    return digest(part)
+
+
+@workflow
+def large_elements():
+    plain, pickled = chunks(), chunks(make()["model"])
+    return [
+        digest.map([numbers(), {"inside": plain}]),
+        digest.map(plain["parts"]),
+        digest.map(pickled["parts"]),
+        digest_of.map(plain["parts"]),
+    ]
 
 
 @workflow

@@ -42,7 +42,7 @@ def plain(function=None, **_):
     return function
 
 
-@pytest.mark.parametrize("name", ["from_graph", "from_function", "catches"])
+@pytest.mark.parametrize("name", ["from_graph", "from_function", "catches", "large_elements"])
 def test_an_unpublished_trial_and_local_give_what_python_gives(client, tmp_path, monkeypatch, name):
     path = tmp_path / "code/calling.py"
     path.parent.mkdir()

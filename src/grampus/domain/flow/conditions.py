@@ -20,6 +20,7 @@ from grampus.domain.templates.expressions.comparison import strict_types
 from grampus.domain.templates.references import ITEM, STRICT, TemplateError
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.templates.value_text import json_of, to_plain
+from grampus.domain.values.references import Reference
 from grampus.errors import InvalidInput
 
 #: Maximum size of the outputs that one condition reads, in bytes.
@@ -52,6 +53,8 @@ class Scope(Struct, frozen=True):
     outlined: tuple[str, ...] = ()
     #: The tasks whose entries in `outputs` have the tags of `database_values`.
     tagged: tuple[str, ...] = ()
+    #: The blobs of those `outputs` to which the large elements of a list should refer.
+    blobs: dict[str, Reference] = {}
 
     def values(self, reader: OutlineReader | None = None) -> dict[str, Any]:
         """Raises TemplateError if an outline is invalid."""
@@ -61,6 +64,8 @@ class Scope(Struct, frozen=True):
             if name in self.outlined:
                 output = (reader or OutlineReader()).read(output)
             output = read_tags(output) if name in self.tagged else output
+            if reader is not None and name in self.blobs:
+                output = reader.with_references(output, self.blobs[name])
             if name.endswith(PARAM_INPUT):
                 params = {**params, name.removesuffix(PARAM_INPUT): output}
             elif name == ITEM_INPUT:
@@ -168,7 +173,7 @@ def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList
     if len(found) > MAX_ELEMENTS:
         text = f"map: {len(found)} elements (allowed: at most {MAX_ELEMENTS}): pass them in batches"
         return ItemList(None, text)
-    if not scope.outlined:
+    if not scope.outlined and not scope.blobs:
         return ItemList([item if type(item) in TYPES else to_plain(item) for item in found])
     if reader is None or all(map(reader.is_json, found)):
         return ItemList(json.loads(json_of(list(found), strict=True)))

@@ -36,8 +36,11 @@ from msgspec.structs import replace
 
 from grampus.domain.flow.elements import MAX_OUTLINED_ITEM_BYTES
 from grampus.domain.templates.references import TemplateError
-from grampus.domain.values.references import Reference, pickle_references
+from grampus.domain.values.references import Member, Reference, pickle_references
 from grampus.domain.values.trailer import Description, encode_trailer
+
+#: A smaller member is copied into its element, which saves loading the whole result.
+_MIN_REFERRED_BYTES = 2 * 1024
 
 
 def located(outline: bytes, reference: Reference, is_large: bool = False) -> bytes:
@@ -112,7 +115,7 @@ class OutlineReader:
         #: The values that were read from objects in the outline, each with its node, by their id.
         self._nodes: dict[int, tuple[object, Any]] = {}
         #: The values that stand for others, each with the pickle of the other one, by their id.
-        self._origins: dict[int, tuple[object, str | Reference | None]] = {}
+        self._origins: dict[int, tuple[object, str | Reference | Member | None]] = {}
         #: The blob whose outline is being read.
         self._blob: Reference | None = None
 
@@ -153,13 +156,34 @@ class OutlineReader:
                 return _record_type(tuple(content[0]))(*self._read(content[1]))
         return _READERS[kind](content)
 
-    def _stand_in(self, value: Any, pickled: str | Reference | None) -> Any:
+    def _stand_in(self, value: Any, pickled: str | Reference | Member | None) -> Any:
         if not self._restores or value is None or isinstance(value, bool):
             return value
         if type(value) in _DISTINCT:
             value = _DISTINCT[type(value)](value)
         self._origins[id(value)] = value, pickled
         return value
+
+    def with_references(self, value: Any, source: Reference) -> Any:
+        """Returns an equal value whose large collections and texts are pickled as references."""
+        return self._referring(value, source)[0]
+
+    def _referring(self, value: Any, source: Reference | Member) -> tuple[Any, int]:
+        """Also returns about how many bytes a copy would take."""
+        kind, size = type(value), 8
+        if id(value) in self._origins:
+            return value, len(str(self._origins[id(value)][1]))
+        if kind is str:
+            size += len(value)
+        elif kind in (list, tuple, dict):
+            members = dict(value if kind is dict else enumerate(value))
+            for key, member in members.items():
+                size += 8
+                if type(key) in (str, int) and type(member) not in (int, float):
+                    members[key], own = self._referring(member, Member(source, key))
+                    size += own
+            value = members if kind is dict else kind(members.values())
+        return (value if size < _MIN_REFERRED_BYTES else self._stand_in(value, source)), size
 
     def is_json(self, value: Any) -> bool:
         """Returns True if a result of an expression has only the types of JSON."""
@@ -202,7 +226,7 @@ class OutlineReader:
         if (origin := self._origins.get(id(value))) is not None:
             if origin[1] is None:
                 raise TemplateError("an element is too large (allowed: 64 KiB): pass paths instead")
-            if isinstance(origin[1], Reference):
+            if isinstance(origin[1], Reference | Member):
                 return origin[1]
             return _Pickled(base64.b64decode(origin[1]))
         match value:

@@ -11,6 +11,7 @@ import io
 import json
 import pickle
 from collections.abc import Iterator
+from operator import getitem
 from typing import Any
 
 from msgspec import Struct
@@ -42,6 +43,16 @@ class Reference(Struct, frozen=True):
         if self.part is not None:
             return load_part, (place, self.part)
         return (json.loads if self.encoding == "json" else pickle.loads), (place,)
+
+
+class Member(Struct, frozen=True):
+    """Unpickles as `whole[key]`."""
+
+    whole: Reference | Member
+    key: str | int
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return getitem, (self.whole, self.key)
 
 
 def pickle_references(value: Any, description: Description) -> tuple[bytes, Description]:

@@ -30,7 +30,7 @@ from grampus.domain.scalars.database_values import (
 )
 from grampus.domain.templates.template import is_template
 from grampus.domain.values.references import Reference
-from grampus.domain.workflow import Approve, StartWorkflow
+from grampus.domain.workflow import Approve, Python, StartWorkflow
 from grampus.errors import GrampusError
 from grampus.ledger.apply_versions import BOUND_CALL_VERSION, LARGE_VALUE_VERSION
 from grampus.ledger.proposer import Proposer
@@ -305,17 +305,13 @@ class WorkDriver:
             if not has_list:
                 return Decision(*key, "go")
             scope = await self._scope(work, MAX_LIST_BYTES)
-            is_call = starts is not None and starts.call
-            found = await self._evaluator.ask(
-                ListQuestion(task.map, scope, runs_on_worker(task) or is_call, is_call), _Items
-            )
-            if found.items is None:
-                return Decision(*key, "fail", found.reason)
-            if starts is not None and len(found.items) > MAX_STARTS:
-                text = f"map: {len(found.items)} elements (allowed: at most {MAX_STARTS})"
-                return Decision(*key, "fail", f"{text}: pass them in batches")
-            await add_items(self._proposer, self._clock, epoch, work, found.items, found.pickled)
-            return Decision(*key, "go", total=len(found.items))
+            try:
+                return await self._decide_list(epoch, work, scope)
+            except ItemTooLarge:
+                if scope.tagged or not (isinstance(task.action, Python) or work.bound):
+                    raise
+                blobs = _blobs_of(work.outputs)
+                return await self._decide_list(epoch, work, structs.replace(scope, blobs=blobs))
         except (InputFailed, OutputLost, ExpressionFailed, ItemTooLarge, RecursionError) as error:
             where = "map" if has_list else "when"
             if starts is not None and not has_list:
@@ -327,6 +323,21 @@ class WorkDriver:
             is_deep = isinstance(error, RecursionError)
             why = "a value is nested too deeply" if is_deep else error
             return Decision(*key, "fail", f"{where}: {why}{advice_on_json(work)}")
+
+    async def _decide_list(self, epoch: int, work: OpenWork, scope: Scope) -> Decision:
+        """Stores the elements of a `map`. Raises ItemTooLarge before it stores any."""
+        key, task = (work.run, work.index, work.opened), work.task
+        is_call = isinstance(task.action, StartWorkflow) and task.action.call
+        found = await self._evaluator.ask(
+            ListQuestion(task.map, scope, runs_on_worker(task) or is_call, is_call), _Items
+        )
+        if found.items is None:
+            return Decision(*key, "fail", found.reason)
+        if isinstance(task.action, StartWorkflow) and len(found.items) > MAX_STARTS:
+            text = f"map: {len(found.items)} elements (allowed: at most {MAX_STARTS})"
+            return Decision(*key, "fail", f"{text}: pass them in batches")
+        await add_items(self._proposer, self._clock, epoch, work, found.items, found.pickled)
+        return Decision(*key, "go", total=len(found.items))
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:
         """Returns the values that the expressions of a task can use. Raises InputFailed if the
@@ -380,6 +391,14 @@ class WorkDriver:
         outline = required_outline(name, await self._outputs.read_end(run, name, value))
         msgspec.json.decode(outline, type=msgspec.Raw)  # It becomes part of a question.
         return located(outline, Reference(value.blob, value.size)) if value.blob else outline
+
+
+def _blobs_of(outputs: dict[str, Value]) -> dict[str, Reference]:
+    return {
+        name: Reference(value.blob, value.size, value.encoding)
+        for name, value in outputs.items()
+        if value.blob and value.encoding in ("json", "pickle")
+    }
 
 
 def _check_size(size: int, room: int, limit: int) -> None:
