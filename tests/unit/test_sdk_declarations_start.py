@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import datetime
 from dataclasses import dataclass
+from datetime import date
 from pathlib import Path
 from typing import Any
 
+import pydantic
 import pytest
 
 from grampus import InvalidInput, shell, start, task, workflow
@@ -259,6 +261,47 @@ def test_a_workflow_that_returns_too_much_stays_valid() -> None:
     assert traced.problems == ()
     assert len(traced.workflow.tasks) == 1
     assert "too many parts" in traced.workflow.warnings[0]
+
+
+@dataclass
+class Job:
+    size: int
+
+    def __post_init__(self) -> None:
+        self.steps: list[str] = []
+
+
+class Overrides(pydantic.BaseModel):
+    tags: list[str] = pydantic.Field(default_factory=list)
+
+
+@workflow
+def takes_models(labeled: Job, changed: Job, overrides: Overrides) -> Any:
+    return same([labeled, changed, overrides])
+
+
+def call_with_models() -> Any:
+    labeled, changed = Job(1), Job(2)
+    vars(labeled)["label"] = date(2024, 1, 2)
+    changed.steps.append("clean")
+    return takes_models(labeled, changed, Overrides())
+
+
+@workflow
+def models_from_graph() -> Any:
+    return call_with_models()
+
+
+@workflow(dynamic=True)
+def models_from_function() -> Any:
+    return call_with_models()
+
+
+@pytest.mark.parametrize("flow", [models_from_graph, models_from_function])
+def test_a_model_keeps_what_its_fields_do_not_show(flow: Any) -> None:
+    labeled, changed, overrides = flow.local().outputs[flow.trace().workflow.returns]
+    assert (changed.steps, overrides.model_dump(exclude_unset=True)) == (["clean"], {})
+    assert labeled.label == date(2024, 1, 2)
 
 
 def test_the_copy_of_a_result_expires_with_it() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
 from pathlib import PurePath
 from typing import Any
 
@@ -94,10 +95,23 @@ def _has_path(value: Any) -> bool:
     return isinstance(value, PurePath) or any(map(_has_path, _parts(value)))
 
 
+def _beyond_fields(model: Any) -> object:
+    """Returns the state that `==` ignores. Of an attribute such as a lock, only the type counts."""
+    fields = {field.attribute for field in fields_of(type(model))}
+    others = {
+        name: value if is_json(value) else type(value)
+        for name, value in getattr(model, "__dict__", {}).items()
+        if name not in fields and not isinstance(getattr(type(model), name, None), cached_property)
+    }
+    return others, getattr(model, "model_fields_set", None)
+
+
 def _is_same(first: Any, second: Any) -> bool:
     """`==` alone would take a NamedTuple for a tuple, and a Counter for a dict."""
     if type(first) is not type(second) and not (type(first) is float and type(second) is int):
         return False
     if getattr(first, "tzinfo", None) != getattr(second, "tzinfo", None):
+        return False
+    if is_model(type(first)) and _beyond_fields(first) != _beyond_fields(second):
         return False
     return bool(first == second) and all(map(_is_same, _parts(first), _parts(second)))
