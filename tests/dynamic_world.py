@@ -52,7 +52,7 @@ class DynamicWorld(Family):
         (epoch,) = self.propose(BeginLeadership(self.now, "n1", 1))
         self.scheduler = Scheduler(epoch)
         loaded = StateLoader(self.ledger.database, GraphCache()).load_state()
-        self.pending = [loaded, WorkerConnected(self.session, definitions=9)]
+        self.pending = [loaded, WorkerConnected(self.session, definitions=10)]
         self.turn()
 
     def driver(self, run="top"):

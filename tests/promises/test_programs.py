@@ -10,7 +10,9 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+import sysconfig
 import tarfile
+import venv
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,7 +23,7 @@ from grampus.rpc.address import host_and_port
 from grampus.storage.data_folder import ENTROPY, WORKER_PARTS, DataFolder
 from grampus.worker.joining import ensure_joined
 from tests.acceptance.cluster import Site
-from tests.acceptance.node import COMMAND, until
+from tests.acceptance.node import COMMAND, Ground, until
 from tests.acceptance.test_upgrade import Upgraded
 from tests.promises.make_folders import PYTHON, YAML
 
@@ -166,6 +168,87 @@ def test_a_python_program_of_a_release_works_with_a_server_of_today(
         "SUCCEEDED 5 counting hello", "True", "b'blue' ['/app/colour']", "True True",
         "{b'/backup/where'}", "unlocked",
     ], done.stderr  # fmt: skip
+
+
+def install(release: Path, folder: Path) -> str:
+    """Returns a Python whose tasks also use the release. They don't inherit PYTHONPATH."""
+    venv.create(folder, symlinks=True)
+    (packages,) = folder.glob("lib/*/site-packages")
+    (packages / "release.pth").write_text(f"{release}\n{sysconfig.get_path('purelib')}\n")
+    return str(folder / "bin/python")
+
+
+RECORDED = """
+import os
+from datetime import date
+from pathlib import Path
+from grampus import task, workflow
+
+class Bad(Exception):
+    pass
+
+@task
+def make():
+    Path("file").write_text("content")
+    return Path("file"), bytes(2_000_000), {"a", "b"}
+
+@task
+def check(flag):
+    if not os.path.exists(flag):
+        raise Bad("missing")
+
+@task
+def same(value):
+    return value
+
+@workflow
+def called(day: date):
+    return same(day.year)
+
+@workflow(dynamic=True)
+def recorded(flag: str):
+    print(task.__code__.co_filename)
+    made = make()
+    file = same(made)[0]
+    try:
+        check("/nowhere")
+    except Bad as error:
+        caught = same([error, file, made[0]])[0]
+    year = called(date(2024, 1, 2))
+    check(flag)
+    return [file.read_text(), str(caught), year]
+"""
+
+
+@pytest.mark.parametrize("client_is_new", [False, True])
+def test_the_calls_that_a_release_has_recorded_are_replayed(
+    tmp_path: Path, programs: Path, client_is_new: bool
+) -> None:
+    ground, flag = Ground(tmp_path), tmp_path / "flag"
+    today = ground.base_command
+    ground.base_command = [install(programs / "09e5bd9", tmp_path / "venv"), *COMMAND[1:]]
+    node = ground.start(slots=1)
+    try:
+        node.ready()
+        with ground.client(60) as client:
+            until(lambda: client.cluster().apply_version == 9)
+            if client_is_new:
+                ground.base_command = today
+            done = ground.cli("workflow", "apply", str(ground.write("recorded.py", RECORDED)))
+            assert done.returncode == 0, done.stderr
+            run = client.start("recorded", {"flag": str(flag)}, wait=True)
+            assert client.task(run, "check.1").state == "FAILED"
+            assert any("09e5bd9" in line.text for line in client.logs(run, "recorded"))
+        node.stop()
+    finally:
+        node.kill()
+        ground.kill_all()
+    flag.touch()
+    ground.base_command = today
+    with ground.up(slots=1), ground.client(60) as client:
+        client.retry(run)
+        assert client.wait(run).state == "SUCCEEDED", client.task(run, "recorded").reason
+        assert client.result(run, "recorded") == ["content", "missing", 2024]
 
 
 @pytest.fixture

@@ -2,7 +2,9 @@
 
 from msgspec.structs import replace
 
-from grampus.domain.workflow import Approve, PoolClaim, StartWorkflow, Task, Workflow
+from grampus.domain.flow.downgrade import downgraded
+from grampus.domain.flow.parking import SUSPENDS
+from grampus.domain.workflow import Approve, PoolClaim, Python, StartWorkflow, Task, Workflow
 from grampus.ledger.deployments.commands import RollBackWorkflow
 from grampus.ledger.publishing.commands import TrialGroup, publish_commands, trial_commands
 from grampus.ledger.runs.commands import (
@@ -13,6 +15,8 @@ from grampus.ledger.runs.commands import (
     pack_definition,
 )
 from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
+from grampus.ledger.runs.graph_cache import make_graph
+from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.work.open_work import open_work, read_work
 from tests.family import Family, start, step
 
@@ -113,3 +117,11 @@ def test_a_refused_callee_leaves_nothing_behind():
     assert "there is no pool unknown" in try_out(family, TOP, MIDDLE, leaf).reason
     for table in "workflow_version", "run_callee", "run":
         assert family.value(f"SELECT count(*) FROM {table}") == 0
+
+
+def test_only_a_downgraded_dynamic_function_goes_to_workers_of_the_release():
+    action = Python("flows:flow", {"tasks": {}, SUSPENDS: True})
+    flow = Workflow("flow", (Task("flow", action, dynamic="driver"),))
+    database = Family().ledger.database
+    graphs = make_graph(flow), make_graph(downgraded(flow))
+    assert [definitions_for(database, graph, "top", 0) for graph in graphs] == [10, 9]

@@ -6,8 +6,9 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from grampus.api.backend import Backend
+from grampus.domain.flow.downgrade import downgraded
 from grampus.domain.scalars.suggestions import did_you_mean
-from grampus.domain.workflow import StartWorkflow, Wait, Workflow, called_by, without_calls
+from grampus.domain.workflow import StartWorkflow, Wait, Workflow
 from grampus.ledger.apply_versions import BOUND_CALL_VERSION, SUB_RUN_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -28,9 +29,9 @@ async def without_unknown_returns(backend: Backend, workflow: Workflow) -> Workf
 
 async def without_unknown_calls(backend: Backend, workflow: Workflow) -> Workflow:
     """Until the last server is upgraded, a call starts the newest version, as it used to."""
-    if called_by(workflow) or workflow.tested_params:
+    if (older := downgraded(workflow)) != workflow:
         if not await backend.reads.query(RunQueries.has_version, BOUND_CALL_VERSION):
-            return without_calls(workflow)
+            return older
     return workflow
 
 

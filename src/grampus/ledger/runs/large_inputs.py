@@ -1,9 +1,11 @@
-"""Keeps tasks with large inputs away from workers of earlier releases, which can't read them."""
+"""Keeps large inputs and new dynamic functions away from workers of earlier releases."""
 
 from __future__ import annotations
 
+from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.run import IN_MEMORY_LIMIT
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.domain.workflow import Python, Task
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION, PARKING_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -17,6 +19,8 @@ _ELEMENT_SIZE = (
 def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     """Like `Graph.definitions_of`, but also considers the task's inputs in this run."""
     needed = graph.definitions_of(index)
+    if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:
+        return max(needed, PARKING_VERSION)
     if needed < LARGE_VALUE_VERSION:
         for up in graph.inputs_of(index):
             if _is_large(db, run, up):
@@ -24,11 +28,20 @@ def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     return needed
 
 
+def _is_new_driver(task: Task) -> bool:
+    """An earlier release would record other arguments for its calls, so a replay would fail."""
+    return isinstance(task.action, Python) and SUSPENDS in task.action.args
+
+
+def _version(db: Database) -> int:
+    return int(db.value("SELECT value FROM meta WHERE key = 'apply_version'"))
+
+
 def _is_large(db: Database, run: str, task: int) -> bool:
     sql = "SELECT blob, size FROM output WHERE run = ? AND task = ? AND blob NOT NULL"
     if (row := db.one(sql, (run, task))) is None:
         return False
-    if db.value("SELECT value FROM meta WHERE key = 'apply_version'") < LARGE_VALUE_VERSION:
+    if _version(db) < LARGE_VALUE_VERSION:
         return False
     blob, size = row
     # A list that is much smaller than one of its elements consists of references.

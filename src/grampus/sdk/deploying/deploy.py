@@ -41,7 +41,7 @@ from grampus.sdk.loading.project.tree import Project
 from grampus.sdk.publishing.code_checks import check_code
 from grampus.sdk.publishing.notebook_params import with_written_params
 from grampus.sdk.publishing.refusals import NOTHING, locate_items, refusal, with_outcome
-from grampus.sdk.publishing.server import Server
+from grampus.sdk.publishing.server import Server, for_cluster
 from grampus.system.portable import relative_name
 from grampus.system.project_root import find_root
 
@@ -139,7 +139,7 @@ def _send(
 ) -> Deployment:
     """`stored`: bundles that the cluster is known to have."""
     server = Server(transport)
-    loaded = [with_written_params(transport, each) for each in loaded]
+    loaded = [with_written_params(transport, each) for each in for_cluster(transport, loaded)]
     code = check_code(server, loaded)
     if code.errors:
         raise with_outcome(InvalidInput(code.errors), NOTHING)

@@ -21,13 +21,13 @@ from grampus.sdk.publishing.refusals import (
     refusal,
     with_outcome,
 )
-from grampus.sdk.publishing.server import Server
+from grampus.sdk.publishing.server import Server, for_cluster
 
 
 def publish(transport: Transport, loaded: Sequence[Loaded]) -> list[Applied]:
     """See `Client.apply_all`."""
     server = Server(transport)
-    loaded = [with_written_params(transport, each) for each in loaded]
+    loaded = [with_written_params(transport, each) for each in for_cluster(transport, loaded)]
     code = check_code(server, loaded)
     if len(loaded) > 1:
         answers = _publish_several(server, loaded, code.errors)

@@ -9,8 +9,10 @@ from typing import Any
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus import ids
+from grampus.domain.flow.downgrade import UPGRADED_VERSION, downgraded
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.workflow import Workflow
 from grampus.errors import NotFound, VersionMismatch
@@ -18,7 +20,7 @@ from grampus.http_client.transport import Transport, encode_json, time_to_check
 from grampus.sdk.answers import Applied, WorkflowInfo
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.http.versions import needing
+from grampus.sdk.http.versions import cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
 
 
@@ -33,6 +35,14 @@ class _Bundle(Struct):
 def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManager[None]:
     """Like `needing`, for a request that contains a definition."""
     return needing(api, required_apply_version(workflow), partial(describe_new_features, workflow))
+
+
+def for_cluster(transport: Transport, loaded: Sequence[Loaded]) -> list[Loaded]:
+    """Returns the workflows in a form that the cluster's servers can read."""
+    older = [replace(each, workflow=downgraded(each.workflow)) for each in loaded]
+    if older != list(loaded) and cluster_version(Documents(transport)) < UPGRADED_VERSION:
+        return older
+    return list(loaded)
 
 
 class Server:
