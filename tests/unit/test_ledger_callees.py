@@ -2,10 +2,13 @@
 
 from msgspec.structs import replace
 
+from grampus.domain.definition.origin import Checkout
 from grampus.domain.flow.downgrade import downgraded
 from grampus.domain.flow.parking import SUSPENDS
+from grampus.domain.run import Value
 from grampus.domain.workflow import Approve, PoolClaim, Python, StartWorkflow, Task, Workflow
-from grampus.ledger.deployments.commands import RollBackWorkflow
+from grampus.ledger.deployments import files_versions
+from grampus.ledger.deployments.commands import Deployment, RollBackWorkflow, deploy_commands
 from grampus.ledger.publishing.commands import TrialGroup, publish_commands, trial_commands
 from grampus.ledger.runs.commands import (
     ApplyWorkflow2,
@@ -18,6 +21,7 @@ from grampus.ledger.runs.flow_commands import DecideTasks, Decision, NewRun
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.work.open_work import open_work, read_work
+from grampus.scheduler.work.start_work import prepare_start
 from tests.family import Family, start, step
 
 LEAF = Workflow("leaf", (step("load"),))
@@ -125,3 +129,31 @@ def test_only_a_downgraded_dynamic_function_goes_to_workers_of_the_release():
     database = Family().ledger.database
     graphs = make_graph(flow), make_graph(downgraded(flow))
     assert [definitions_for(database, graph, "top", 0) for graph in graphs] == [10, 9]
+
+
+def test_no_pickle_is_passed_while_a_worker_would_ignore_it():
+    family = together(MIDDLE, LEAF)
+    family.submit("middle")
+    work = replace(work_of(family), arguments={"frame": Value("pickle", b"x", None, 1)})
+    assert [prepare_start(work, can).bound.passed for can in (True, False)] == [("frame",), ()]
+
+
+def test_a_trial_keeps_the_files_of_a_callee_that_has_no_run_yet():
+    family = Family()
+    assert try_out(family, MIDDLE, replace(LEAF, bundle="a" * 64)) == "created"
+    assert family.value("SELECT hash FROM blob_ref") == "a" * 64
+
+
+def test_deployments_keep_an_old_version_that_a_run_may_still_call(monkeypatch):
+    monkeypatch.setattr(files_versions, "KEPT_VERSIONS", 1)
+    family = Family()
+    for version in range(1, 6):
+        deployment = Deployment(
+            source="shop", checkout=Checkout(), prune=False, is_whole=True, files=["a", "b"],
+            members=[applying(MIDDLE), applying(replace(LEAF, bundle=f"{version:064}"))],
+        )  # fmt: skip
+        family.propose(*deploy_commands(family.now, "id", deployment, dry_run=False))
+        if version == 2:
+            family.submit("middle")
+    assert work_of(family).bound.version == 2
+    assert not family.value("SELECT 1 FROM workflow_version WHERE version = 3")
