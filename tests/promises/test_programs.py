@@ -178,6 +178,18 @@ def install(release: Path, folder: Path) -> str:
     return str(folder / "bin/python")
 
 
+#: Today, its definition has a warning about the tuple.
+WARNED = """
+from grampus import task, workflow
+
+@task
+def same(value):
+    return value
+
+@workflow
+def warned():
+    same((1, 2))
+"""
 RECORDED = """
 import os
 from datetime import date
@@ -239,6 +251,8 @@ def test_the_calls_that_a_release_has_recorded_are_replayed(
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
             assert client.task(run, "check.1").state == "FAILED"
             assert any("09e5bd9" in line.text for line in client.logs(run, "recorded"))
+            tried = ground.cli("run", "start", str(ground.write("warned.py", WARNED)), "--wait")
+            assert tried.returncode == 0, tried.stderr
         node.stop()
     finally:
         node.kill()

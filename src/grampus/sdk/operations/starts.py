@@ -222,6 +222,7 @@ class StartOperations(WorkflowOperations, RunOperations):
         The workflows that it calls as functions are tried with it. Raises
         VersionMismatch while a server of the cluster has a version without trials."""
         from grampus.sdk.publishing.notebook_params import with_written_params
+        from grampus.sdk.publishing.server import for_cluster
 
         callees = []
         # After an upgrade, a running task may still have the `Loaded` of an earlier release.
@@ -231,6 +232,8 @@ class StartOperations(WorkflowOperations, RunOperations):
             for each in find_callees(loaded):
                 self._store_bundle(each)
                 callees.append(with_written_params(self._transport, each).workflow.content())
+        if not callees:  # Otherwise, an older cluster would silently run the published ones.
+            (loaded,) = for_cluster(self._transport, [loaded])
         self._store_bundle(loaded)
         definition = with_written_params(self._transport, loaded).workflow.content()
         body: dict[str, Any] = {
