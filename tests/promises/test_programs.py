@@ -251,7 +251,9 @@ def test_the_calls_that_a_release_has_recorded_are_replayed(
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
             assert client.task(run, "check.1").state == "FAILED"
             assert any("09e5bd9" in line.text for line in client.logs(run, "recorded"))
-            tried = ground.cli("run", "start", str(ground.write("warned.py", WARNED)), "--wait")
+            tried = ground.cli(
+                "run", "start", str(ground.write("warned.py", WARNED)), "--trial", "--wait"
+            )
             assert tried.returncode == 0, tried.stderr
         node.stop()
     finally:
