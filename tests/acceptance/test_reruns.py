@@ -296,3 +296,48 @@ def test_a_cancelled_run_continues_once_in_a_new_one(project):
     first, second = (cli(*advice, "--key", "once").stdout.strip() for _ in range(2))
     assert first == second != run.id
     assert (client.wait(first).state, project.calls()) == ("SUCCEEDED", ["fetch:1"])
+
+
+def publish(project, suffix, schedule, wait=None):
+    name = project.name + suffix
+    tasks = {"use": {"shell": f"echo {suffix} >> {project.diary}"}}
+    for number, other in enumerate(wait or ()):
+        tasks[f"w{number}"] = {"wait": {"after": project.name + other}}
+        tasks["use"].setdefault("after", []).append(f"w{number}")
+    path = project.path.with_name("other.yaml")
+    path.write_text(json.dumps({"workflow": name, "schedule": schedule, "tasks": tasks}))
+    project.client.apply(path)
+    return name
+
+
+@both_kinds
+def test_a_repair_covers_dates_and_dependents(project, dynamic):
+    client, cron, day = project.client, "0 0 29 2 *", "2024-02-29"
+    body = "def FLOW(x: str = 'a'):\n    report(load(fetch(x)))"
+    project.start(f"@workflow(dynamic={dynamic}, schedule={cron!r})\n{body}")
+    client.wait(client.start(project.name, {"x": "own"}, tick=day).id, timeout=120)
+    follower = publish(project, "b", {"after": [project.name]})
+    for name in (follower, publish(project, "c", cron, wait=["", "b"])):
+        client.wait(client.start(name, tick=day).id, timeout=120)
+    project.calls()
+    project.fix()
+
+    def repair(*more):
+        span = "--from", "2020-01-01", "--to", day, "--task", "load", "--dependents", "--wait"
+        return project.ground.cli("backfill", "start", project.name, *span, *more)
+
+    refused = repair().stderr
+    assert re.search("reuse +fetch", refused), refused
+    skip, whole = (x.split() for x in re.findall(r"add (--without-run \w+)", refused)[:2])
+    assert (done := repair(*skip)).returncode == 0, done
+    assert project.diary.read_text().split() == ["load:fetch:own", "report", "b", "c"]
+    assert "already repaired" in repair(*skip).stderr
+    project.calls()
+    last = next(iter(client.runs(workflow=project.name))).id
+    latest = ["--latest"] if dynamic else []
+    done = project.ground.cli("run", "retry", last, "--from", "report", "--dependents", *latest)
+    for command in re.findall("afterwards: grampus (.*)", done.stderr):
+        assert project.ground.cli(*command.split()).returncode == 0
+    assert project.diary.read_text().split() == ["report", "b", "c"], done
+    assert (done := repair(*whole)).returncode == 0, done
+    assert "fetch:a" in project.calls()

@@ -20,6 +20,7 @@ UNRELEASED = [
     "unit/test_ledger_callees.py",
     "unit/test_ledger_packages.py",
     "unit/test_ledger_parking.py",
+    "unit/test_ledger_repairs.py",
 ]
 SEEDS = ("1", "2", "3")
 REPLAY = """

@@ -17,6 +17,7 @@ from grampus.ledger.bookings.commands import BookingCommand
 from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.deadlines.commands import DeadlineCommand
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.elastic.commands import ElasticCommand
 from grampus.ledger.experiments.commands import ExperimentCommand
@@ -51,6 +52,7 @@ AnyCommand = (
     | OutputCommand
     | AnswerTask
     | BackfillCommand
+    | WithDependents
     | BookingCommand
     | BucketCommand
     | DeadlineCommand

@@ -31,6 +31,7 @@ from grampus.ledger.bookings import handlers as bookings
 from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.deadlines import handlers as deadlines
+from grampus.ledger.dependents.handlers import DEPENDENTS
 from grampus.ledger.deployments import handlers as deployments
 from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.experiments import handlers as experiments
@@ -65,7 +66,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
-    backfills.BACKFILLS, backfills.REVERSE,
+    backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
     run_models.OF_RUNS,
@@ -92,6 +93,7 @@ SUBJECTS: tuple[Subject, ...] = (
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES,
     windows.WINDOWS,
+    DEPENDENTS,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
     alerts.GPUS,
@@ -170,6 +172,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.packages", "schema_10.sql"),
         ("grampus.ledger.calls", "schema_10.sql"),
         ("grampus.ledger.runs", "schema_10_reruns.sql"),
+        ("grampus.ledger.backfills", "schema_10.sql"),
         ("grampus.ledger.runs", "schema_10_callees.sql"),
         ("grampus.ledger.calls", "schema_10_parking.sql"),
     ),

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from datetime import date
 from typing import Any, Literal
 
@@ -55,6 +56,9 @@ class Backfills:
         max_failed: int = 10,
         version: int | None = None,
         reverse: bool = False,
+        tasks: str | Sequence[str] = (),
+        without_run: Literal["stop", "skip", "run"] = "stop",
+        dependents: bool = False,
     ) -> Backfill:
         """Starts a backfill, and returns it.
 
@@ -69,6 +73,11 @@ class Backfills:
         `max_failed`: pauses the backfill after this many failures.
         `version`: the workflow version to run. Default: the newest.
         `reverse`: run the newest tick first. `first` is still the older end.
+        `tasks`: repairs each tick's run instead, as `Client.rerun` does. "missing" then skips the
+            ticks that this version has already repaired.
+        `without_run`: with `tasks`, whether a tick that has no run raises Refused, is skipped, or
+            runs every task.
+        `dependents`: with `tasks`, also reruns the runs of other workflows that depend on these.
         """
         body = _body(workflow, first, last, params, only, version, reverse) | {
             "max_parallel": max_parallel,
@@ -76,7 +85,8 @@ class Backfills:
             # With an id the request can be repeated.
             "id": BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
-        with needing(self._api, 8, _REVERSE if reverse else ""):
+        body |= _repair_fields(tasks, without_run, dependents)
+        with self._needing(body):
             return self.show(self._api.post("/backfills", _Started, body).id)
 
     def preview(
@@ -89,10 +99,14 @@ class Backfills:
         only: Only = "missing",
         version: int | None = None,
         reverse: bool = False,
+        tasks: str | Sequence[str] = (),
+        without_run: Literal["stop", "skip", "run"] = "stop",
+        dependents: bool = False,
     ) -> BackfillPreview:
         """Returns how many runs `start` would make, and starts none."""
         body = _body(workflow, first, last, params, only, version, reverse)
-        with needing(self._api, 8, _REVERSE if reverse else ""):
+        body |= _repair_fields(tasks, without_run, dependents)
+        with self._needing(body):
             return self._api.post("/backfills:preview", BackfillPreview, body)
 
     def show(self, id: str) -> Backfill:
@@ -136,6 +150,11 @@ class Backfills:
             time.sleep(min(left, INTERVAL_S))
         return view
 
+    def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
+        if "tasks" in body:
+            return needing(self._api, 10, "a backfill of selected tasks needs apply version 10")
+        return needing(self._api, 8, _REVERSE if "reverse" in body else "")
+
     def _steer(self, id: str, action: str) -> Backfill:
         answer = self._api.post(f"/backfills/{segment(id)}/{action}", _Named)
         return self.show(answer.id)
@@ -164,6 +183,18 @@ def _body(
         "reverse": reverse or None,  # Older servers refuse the field.
     }
     return {name: value for name, value in body.items() if value is not None}
+
+
+def _repair_fields(
+    tasks: str | Sequence[str], without_run: str, dependents: bool
+) -> dict[str, Any]:
+    """Leaves out the defaults, because older servers refuse these fields."""
+    fields = {
+        "tasks": [tasks] if isinstance(tasks, str) else list(tasks),
+        "without_run": without_run != "stop" and without_run,
+        "dependents": dependents,
+    }
+    return {name: value for name, value in fields.items() if value}
 
 
 def _text(when: str | date) -> str:

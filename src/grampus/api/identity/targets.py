@@ -6,6 +6,7 @@ from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole,
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.keys.join_token_commands import CreateReusableToken
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.publishing.commands import SubmitTrialGroup
@@ -27,7 +28,7 @@ _FIELDS = (
 def target_of(command: object) -> str:
     """Returns the target, or "" if the command does not name it."""
     match command:
-        case WithWindows():
+        case WithWindows() | WithDependents():
             return target_of(command.command)
         case AddLabeledAlertRule():
             return target_of(command.rule)

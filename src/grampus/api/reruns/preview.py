@@ -15,6 +15,7 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.workflow import Task
 from grampus.errors import NotFound, Refused
 from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.backfills.repair_params import repair_params
 from grampus.ledger.runs.apply.reruns.offers import inherited_offers
 from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
@@ -40,6 +41,13 @@ class Preview:
     #: The first one, with paths from the top run.
     obstacle: Obstacle | None = None
     sub_runs: int = 0
+    is_dynamic: bool = False
+
+    def running(self) -> frozenset[str] | None:
+        """Returns the tasks that run again, or None if that isn't known."""
+        if not self.lines or self.is_dynamic:
+            return None
+        return frozenset(line.step.name for line in self.lines if line.step.action != "reuse")
 
 
 def preview_rerun(
@@ -63,12 +71,30 @@ def preview_rerun(
         encoded = None if params is None else msgspec.json.encode(params)
         rerun = Rerun(source, before, graph, selection, encoded, in_place=params is None)
         _add(preview, queries, rerun, version, visible, "")
+    preview.is_dynamic = graph.is_dynamic
     is_idle = all(line.step.action in ("reuse", "drop") for line in preview.lines)
     if row[2] == "SUCCEEDED" and not selection.names and (is_idle or graph.is_dynamic):
         preview.obstacle = Obstacle(
             f"run {source} succeeded. Select what to rerun with --from TASK"
         )
     return preview
+
+
+def preview_repair(
+    queries: RunQueries,
+    source: str,
+    schedule: str,
+    version: int,
+    selection: Selection,
+    given: dict[str, Any],
+    visible: Visible,
+) -> Preview:
+    """Plans the run that a backfill would make from `source`."""
+    try:
+        params = repair_params(queries, source, schedule, version, given)
+    except ValueError as error:
+        return Preview(obstacle=Obstacle(str(error)))
+    return preview_rerun(queries, source, version, selection, params, visible)
 
 
 async def check_plan(
@@ -78,12 +104,14 @@ async def check_plan(
     selection: Selection,
     params: dict[str, Any] | None,
     visible: Visible,
-) -> None:
+) -> Preview:
     """Raises Refused or NotFound before anything starts, also for an obstacle in a sub-run."""
     if await backend.reads.query(RunQueries.has_version, RERUN_VERSION):
         plan = await backend.reads.query(preview_rerun, source, version, selection, params, visible)
         if (obstacle := plan.obstacle) is not None:
             raise (NotFound if obstacle.is_unknown_name else Refused)(obstacle.message())
+        return plan
+    return Preview()
 
 
 def _add(

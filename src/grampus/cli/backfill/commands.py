@@ -9,12 +9,20 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from grampus.cli.backfill.repair_plan import print_group
 from grampus.cli.backfill.summary import name_newer_version, print_backfill, short_time
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, count_text, note, print_data, print_json, print_table
 from grampus.cli.run.params_file import ParamsFiles
+from grampus.cli.run.rerun_plan import (
+    Dependents,
+    DryRun,
+    name_dependents,
+    print_dependents,
+    selected_tasks,
+)
 
 if TYPE_CHECKING:
     from grampus.errors import Problem
@@ -34,6 +42,12 @@ class Only(StrEnum):
     missing = "missing"
     failed = "failed"
     all = "all"
+
+
+class WithoutRun(StrEnum):
+    stop = "stop"
+    skip = "skip"
+    run = "run"
 
 
 @app.command()
@@ -81,6 +95,21 @@ def start(
         typer.Option(min=1, metavar="N", help="Version to run (default: the newest)."),
     ] = None,
     reverse: Annotated[bool, typer.Option("--reverse", help="Run the newest tick first.")] = False,
+    tasks: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--task",
+            metavar="TASK",
+            help="Repair each date's run from this task on, and reuse the other results; may be"
+            " repeated.",
+        ),
+    ] = None,
+    without_run: Annotated[
+        WithoutRun,
+        typer.Option(help="With --task, if a date has no run: refuse, skip it, or run every task."),
+    ] = WithoutRun.stop,
+    dependents: Dependents = False,
+    dry_run: DryRun = False,
     wait: Wait = False,
     timeout: WaitTimeout = None,
     yes: Yes = False,
@@ -100,16 +129,21 @@ def start(
       grampus backfill start report --from 2026-01-01 --to 2026-01-31
       grampus backfill start report --from 2026-01-01 --max-parallel 4 --wait
       grampus backfill start report --from 2026-01-01 --reverse
+      grampus backfill start report --from 2026-01-01 --task clean --dry-run
     """
     from grampus.cli.run.arguments import definition, given_params, values_for, with_suggestion
-    from grampus.errors import InvalidInput, NotFound
+    from grampus.errors import InvalidInput, NotFound, Refused, UsageError
 
+    selected = selected_tasks(tasks)
+    if selected is None and (dependents or without_run is not WithoutRun.stop):
+        raise UsageError("--dependents and --without-run need --task")
     limit = wait_limit(timeout, wait)
     texts = given_params(param, params_file)
     with connect() as client:
         params = values_for(definition(client, workflow, version), texts) if texts else {}
         what: dict[str, Any] = {"params": params, "only": only.value, "version": version}
         what["reverse"] = reverse
+        what.update(tasks=selected or (), without_run=without_run.value, dependents=dependents)
         try:
             plan = client.backfills.preview(workflow, first, last, **what)
         except NotFound as error:
@@ -120,6 +154,15 @@ def start(
         order = ", the newest first" if reverse else ""
         time = f"from {short_time(plan.first)} to {short_time(plan.last)}"
         note(f"{workflow} has {ticks} {time}: {runs} to start{order}")
+        for group in plan.groups:
+            print_group(group)
+        print_dependents(plan.dependents, dependents)
+        if dry_run and output is Format.json:
+            print_json(plan)
+        if plan.obstacle is not None:
+            raise Refused(plan.obstacle)
+        if dry_run:
+            return
         if plan.runs == 0:
             note("nothing to do; --only all runs every tick again")
             if output is Format.json:
@@ -134,12 +177,16 @@ def start(
         )
         if view.reason == f"workflow {view.workflow} is paused":
             note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
+        following = name_dependents(client, view.id) if dependents else []
         if wait:
             from grampus.cli.backfill.progress import follow_backfill
 
             if output is Format.text:
                 print_data(view.id)
-            raise typer.Exit(follow_backfill(client, view.id, output, limit))
+            code = follow_backfill(client, view.id, output, limit)
+            for each in following:  # Only the first one is printed as JSON.
+                code = code or follow_backfill(client, each.id, output, limit, as_json=False)
+            raise typer.Exit(code)
     if output is Format.json:
         print_json(view)
     else:

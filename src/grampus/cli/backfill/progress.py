@@ -27,7 +27,9 @@ BAR_WIDTH = 40
 EXIT = {"SUCCEEDED": 0, "CANCELLED": 5}
 
 
-def follow_backfill(client: Client, id: str, output: Format, timeout: int | None) -> int:
+def follow_backfill(
+    client: Client, id: str, output: Format, timeout: int | None, *, as_json: bool = True
+) -> int:
     """Prints the progress and then the result. Returns the exit code. `timeout` is in ms."""
     try:
         with deadline(timeout):
@@ -40,10 +42,10 @@ def follow_backfill(client: Client, id: str, output: Format, timeout: int | None
         note(f"  follow it again: grampus backfill show {id} --watch")
         note(f"  cancel it:       grampus backfill cancel {id}")
         return INTERRUPTED
-    if output is Format.json:
-        print_json(view)
-    else:
+    if output is Format.text:
         print_backfill(view)
+    elif as_json:
+        print_json(view)
     if view.state == "PAUSED":
         note(f"  to go on:              grampus backfill resume {id}")
         if view.failed:

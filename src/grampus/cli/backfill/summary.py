@@ -21,6 +21,10 @@ def print_backfill(view: Backfill) -> None:
     time = f"from {short_time(view.first)} to {short_time(view.last)}"
     print(f"ticks     {view.ticks} {time}{order}")
     print(f"done      {progress_text(view)}")
+    if view.tasks:
+        print_line(
+            f"repairs   {escape(', '.join(view.tasks))}{view.cause and ' after '}{view.cause}"
+        )
     if view.next is not None and not view.final:
         print(f"next      {short_time(view.next)}")
     for name, value in view.params.items():
@@ -37,7 +41,7 @@ def print_backfill(view: Backfill) -> None:
 
 def name_newer_version(view: Backfill, newest: int) -> None:
     """Prints how to use a newer version of the workflow, because a backfill keeps its own."""
-    if newest <= view.version:
+    if newest <= view.version or view.cause:
         return
     words = ["grampus", "backfill", "start", view.schedule or view.workflow]
     words += ["--from", view.first.isoformat(), "--to", view.last.isoformat()]
@@ -45,6 +49,12 @@ def name_newer_version(view: Backfill, newest: int) -> None:
         words += ["--only", view.only]
     if view.max_parallel != 1:
         words += ["--max-parallel", str(view.max_parallel)]
+    for task in view.tasks:
+        words += ["--task", task]
+    if view.without_run != "stop":
+        words += ["--without-run", view.without_run]
+    if view.dependents:
+        words.append("--dependents")
     if view.reverse:
         words.append("--reverse")
     for name, value in view.params.items():

@@ -29,7 +29,13 @@ from grampus.cli.run.debug.command import debug
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.parts import check_like, name_reused, plan_like, start_like
-from grampus.cli.run.rerun_plan import DryRun, print_plan, selected_tasks
+from grampus.cli.run.rerun_plan import (
+    Dependents,
+    DryRun,
+    name_dependents,
+    print_plan,
+    selected_tasks,
+)
 from grampus.cli.run.summary import (
     brief_reason,
     find_waits,
@@ -113,6 +119,7 @@ def start(
             "--from", metavar="TASK", help="Begin with this task, as in `run retry`. Needs --like."
         ),
     ] = None,
+    dependents: Dependents = False,
     dry_run: DryRun = False,
     keep_results: Annotated[
         bool,
@@ -151,11 +158,14 @@ def start(
     texts = given_params(param, params_file)
     first = selected_tasks(tasks)
     check_like(like, first, tick)
+    if dependents and (first is None or trial):
+        raise UsageError("--dependents needs --like RUN and --from TASK, and no --trial")
     if dry_run:
         if like is None or first is None or trial:
             raise UsageError("--dry-run needs --like RUN and --from TASK, and no --trial")
         with connect() as client:
-            print_plan(plan_like(client, what, like, first, texts, version, keep_results), output)
+            plan = plan_like(client, what, like, first, texts, version, keep_results, dependents)
+            print_plan(plan, output, dependents)
         return
     if keep_results and first is None:
         raise UsageError("--keep-results needs --like RUN and --from TASK")
@@ -182,6 +192,7 @@ def start(
             started = start_like(
                 client, what, loaded, like, first, texts, key=key, version=version,
                 priority=priority, tick=tick, keep_results=keep_results, trial=trial, fresh=fresh,
+                dependents=dependents,
             )  # fmt: skip
         elif loaded is not None:
             from grampus.sdk.http.naming import idempotency_key
@@ -230,6 +241,8 @@ def start(
             warn_of_groups(client, loaded or name, version)
         if loaded is not None and first is not None:
             name_reused(client, started.id)
+        if dependents:
+            name_dependents(client, started.id)
         if not started.created:
             note(f"run {started.id} was already started by the same request")
         if tick is not None and not trial:

@@ -21,7 +21,15 @@ from grampus.cli.options import (
     find_run,
 )
 from grampus.cli.output import note, print_json
-from grampus.cli.run.rerun_plan import DryRun, print_plan, selected_tasks, summarize_plan
+from grampus.cli.run.rerun_plan import (
+    Dependents,
+    DryRun,
+    name_dependents,
+    print_dependents,
+    print_plan,
+    selected_tasks,
+    summarize_plan,
+)
 from grampus.cli.run.summary import print_retry_advice
 from grampus.domain.run import FINAL_TASK
 from grampus.errors import UsageError
@@ -147,6 +155,7 @@ def retry(
     latest: Annotated[
         bool, typer.Option("--latest", help="Continue in a new run, with the newest version.")
     ] = False,
+    dependents: Dependents = False,
     dry_run: DryRun = False,
     key: Annotated[
         str | None,
@@ -179,9 +188,16 @@ def retry(
 
             refuse_job(client, view)
         if dry_run:
-            print_plan(client.plan_rerun(view, task or (), in_place=not latest), output)
+            plan = client.plan_rerun(view, task or (), in_place=not latest, dependents=dependents)
+            print_plan(plan, output, dependents)
             return
-        started = _rerun(client, view, task, key) if latest else _retry(client, view, task)
+        started = (
+            _rerun(client, view, task, key, dependents)
+            if latest
+            else _retry(client, view, task, dependents)
+        )
+        if dependents:
+            name_dependents(client, started.id)
         if wait:
             from grampus.cli.run.wait import wait_and_exit
 
@@ -193,8 +209,8 @@ def retry(
         note(f"  follow it:  grampus run wait {started.id}")
 
 
-def _retry(client: Client, view: Run, task: str | None) -> Retried:
-    retried = client.retry(view.id, task)
+def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Retried:
+    retried = client.retry(view.id, task, dependents=dependents)
     named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])
     more = len(retried.tasks) - MAX_TASKS_NAMED
     note(f"rerunning: {named or 'nothing is left to run'}{f' and {more} more' if more > 0 else ''}")
@@ -205,13 +221,16 @@ def _retry(client: Client, view: Run, task: str | None) -> Retried:
     return retried
 
 
-def _rerun(client: Client, view: Run, task: str | None, key: str | None) -> Started:
+def _rerun(
+    client: Client, view: Run, task: str | None, key: str | None, dependents: bool
+) -> Started:
     plan = client.plan_rerun(view, task or ())
-    started = client.rerun(view, task or (), key=key)
+    started = client.rerun(view, task or (), key=key, dependents=dependents)
     if not started.created:
         note(f"run {started.id} was already started by the same request")
         return started
     summarize_plan(plan)
+    print_dependents(plan.dependents, dependents)
     if view.trial:
         note(f"note: {view.id} was a trial, but this runs the published version")
     if view.parent is not None and view.parent_task:

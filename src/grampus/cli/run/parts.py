@@ -41,6 +41,7 @@ def start_like(
     keep_results: bool,
     trial: bool,
     fresh: bool,
+    dependents: bool,
 ) -> Started:
     """Starts the run. Unless it is a `trial`, publishes the file `loaded` first, if there is one.
     `texts` are the values of `-p`. Other params have the values of the run `like`."""
@@ -86,6 +87,7 @@ def start_like(
         tick=tick,
         keep_results=keep_results,
         fresh=fresh,
+        dependents=dependents,
     )
 
 
@@ -97,6 +99,7 @@ def plan_like(
     texts: GivenParams,
     version: int | None,
     keep_results: bool,
+    dependents: bool,
 ) -> RerunPlan:
     """Returns what `start_like` would do with a published version."""
     source = find_run(client, like)
@@ -106,7 +109,13 @@ def plan_like(
         )
     params = values_for(definition(client, source.workflow, version), texts) if texts else {}
     return client.plan_rerun(
-        source, first, params, version=version, unfinished=False, keep_results=keep_results
+        source,
+        first,
+        params,
+        version=version,
+        unfinished=False,
+        keep_results=keep_results,
+        dependents=dependents,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -11,10 +12,17 @@ from grampus.cli.output import escape, note, print_json, print_table
 from grampus.errors import Refused, UsageError
 
 if TYPE_CHECKING:
-    from grampus.sdk.answers import RerunPlan
+    from grampus import Client
+    from grampus.sdk.answers import Backfill, DependentRun, RerunPlan
 
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Only show what is reused, what runs, and why.")
+]
+Dependents = Annotated[
+    bool,
+    typer.Option(
+        "--dependents", help="Then rerun the runs of other workflows that used this data."
+    ),
 ]
 _MAX_NAMED = 8
 
@@ -26,7 +34,7 @@ def selected_tasks(names: list[str] | None) -> str | None:
     return ",".join(names) if names else None
 
 
-def print_plan(plan: RerunPlan, output: Format) -> None:
+def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> None:
     """Raises Refused afterwards if the rerun couldn't start."""
     if output is Format.json:
         print_json(plan)
@@ -38,6 +46,7 @@ def print_plan(plan: RerunPlan, output: Format) -> None:
             note(f"and {plan.omitted:,} more")
         if plan.dynamic:
             note("A call is reused if the function makes it again with the same arguments.")
+        print_dependents(plan.dependents, dependents)
     if plan.obstacle is not None:
         raise Refused(plan.obstacle)
 
@@ -52,3 +61,25 @@ def summarize_plan(plan: RerunPlan) -> None:
     remarks = [step for step in plan.steps if step.action == "reuse" and step.reason]
     for step in remarks[:_MAX_NAMED]:
         note(f"  {step.name}: {escape(step.reason)}")
+
+
+def print_dependents(runs: Sequence[DependentRun], are_included: bool) -> None:
+    if runs:
+        note(
+            "then rerun:" if are_included else "these runs keep the old data without --dependents:"
+        )
+    for workflow, reason in dict.fromkeys((each.workflow, each.reason) for each in runs):
+        ids = [each.run for each in runs if (each.workflow, each.reason) == (workflow, reason)]
+        more = f" and {len(ids) - _MAX_NAMED} more" if ids[_MAX_NAMED:] else ""
+        note(f"  {workflow} ({reason}): {', '.join(ids[:_MAX_NAMED])}{more}")
+
+
+def name_dependents(client: Client, cause: str) -> list[Backfill]:
+    """Prints and returns the backfills that have just started along with a run or backfill."""
+    found = [each for each in client.backfills.list(limit=200) if each.cause == cause]
+    found = [each for each in reversed(found) if each.created == found[0].created]
+    for each in found:
+        note(f"{each.schedule} reruns afterwards: grampus backfill show {each.id} --watch")
+    if not found:
+        note("no run of another workflow depends on it")
+    return found

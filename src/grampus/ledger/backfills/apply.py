@@ -7,12 +7,24 @@ backfill starts no run while another run is queued (`waits`).
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.apply_versions import ACCESS_VERSION, REPAIRED_TICK_VERSION, SUBJECT_VERSION
+from grampus.domain.scalars.stored_reason import storable_reason
+from grampus.ledger.apply_versions import (
+    ACCESS_VERSION,
+    REPAIRED_TICK_VERSION,
+    SUBJECT_VERSION,
+)
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
+    StartRepair,
     StartReverseBackfill,
     SteerBackfill,
+)
+from grampus.ledger.backfills.repairs import (
+    decide_tick,
+    find_source,
+    read_repair,
+    with_backfill_options,
 )
 from grampus.ledger.backfills.rows import (
     CANCELLED,
@@ -34,7 +46,8 @@ from grampus.ledger.backfills.ticks import repaired_by, tick_results
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.control import retry_run
-from grampus.ledger.runs.apply.runs import cancel_run, create_run, find_free_id
+from grampus.ledger.runs.apply.reruns.starting import prepare_rerun
+from grampus.ledger.runs.apply.runs import Part, cancel_run, create_run, find_free_id
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import CancelRun, RetryRun, SubmitRun
@@ -48,11 +61,15 @@ PRIORITY = -100
 _FIRST = -(2**62)
 
 
-def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, bool] | Refusal:
-    db, id, reverse = tx.db, command.backfill, isinstance(command, StartReverseBackfill)
+def answer_without_start(
+    tx: RunTransaction, command: StartBackfill, others: int = 0
+) -> tuple[str, bool] | Refusal | None:
+    """Returns the answer to a repeated or refused command, or None if it would start a backfill.
+    `others` is the number of backfills that start along with it."""
+    db, id = tx.db, command.backfill
     if db.one("SELECT 1 FROM backfill WHERE id = ?", (id,)) is not None:
         return id, False
-    if (refusal := _check_start(tx, command)) is not None:
+    if (refusal := _check_start(tx, command, others)) is not None:
         return refusal
     for other, *wanted in db.query(
         "SELECT id, version, params, selected, first, last FROM backfill WHERE workflow = ?"
@@ -60,13 +77,37 @@ def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, boo
         (command.workflow, command.schedule, command.last, command.first),
     ):
         asked = [command.version, command.params, command.selected, command.first, command.last]
-        if wanted == asked and is_reverse(tx, other) == reverse:
+        if wanted == asked and _has_same_options(tx, other, command):
             return other, False
         return Refusal(
             "conflict",
             f"{other} is not finished and has ticks of the same time: wait for its end, or cancel"
             f" it: grampus backfill cancel {other}",
         )
+    return None
+
+
+def _asks_reverse(command: StartBackfill) -> bool:
+    if isinstance(command, StartRepair):
+        return command.reverse
+    return isinstance(command, StartReverseBackfill)
+
+
+def _has_same_options(tx: RunTransaction, other: str, command: StartBackfill) -> bool:
+    if is_reverse(tx, other) != _asks_reverse(command):
+        return False
+    if not isinstance(command, StartRepair):
+        return read_repair(tx.db, other) is None
+    sql = "SELECT tasks, without_run, dependents FROM backfill WHERE id = ? AND cause = ''"
+    return bool(
+        tx.db.one(sql, (other,)) == (command.tasks, command.without_run, command.dependents)
+    )
+
+
+def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, bool] | Refusal:
+    if (answer := answer_without_start(tx, command)) is not None:
+        return answer
+    db, id = tx.db, command.backfill
     seq = tx.next_revision()
     db.execute(
         "INSERT INTO backfill (id, seq, schedule, workflow, version, params, selected, first, last,"
@@ -78,13 +119,18 @@ def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, boo
             command.max_failed, command.first, command.by, command.at,
         ),
     )  # fmt: skip
-    if reverse:
+    if isinstance(command, StartRepair):
+        db.execute(
+            "UPDATE backfill SET tasks = ?, without_run = ?, dependents = ? WHERE id = ?",
+            (command.tasks, command.without_run, int(command.dependents), id),
+        )
+    if _asks_reverse(command):
         db.execute("UPDATE backfill SET reverse = 1, next_tick = last WHERE id = ?", (id,))
     settle(tx, command.at, id)
     return id, True
 
 
-def _check_start(tx: RunTransaction, command: StartBackfill) -> Refusal | None:
+def _check_start(tx: RunTransaction, command: StartBackfill, others: int) -> Refusal | None:
     name = command.workflow
     there = tx.db.one("SELECT 1 FROM workflow WHERE name = ? AND deleted = 0", (name,))
     if (
@@ -94,7 +140,7 @@ def _check_start(tx: RunTransaction, command: StartBackfill) -> Refusal | None:
     ):
         return Refusal("not-found", f"there is no workflow {name} of version {command.version}")
     unfinished = tx.db.value("SELECT count(*) FROM backfill WHERE ended IS NULL")
-    if unfinished >= MAX_UNFINISHED:
+    if unfinished + others >= MAX_UNFINISHED:
         return Refusal("too-many", f"{unfinished} backfills are not finished: cancel some")
     return None
 
@@ -209,6 +255,9 @@ def _run(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> str:
     """Creates the run of a tick, unless the tick got one after the leader made the command."""
     tick = command.tick
     assert tick is not None
+    if (repair := read_repair(tx.db, row.id)) is not None:
+        is_skipped = decide_tick(tx.db, repair, tick).action == "skip"
+        return "passed" if is_skipped else _create(tx, command, row, tick)
     result = tick_results(tx.db, row.schedule, tick, tick).get(tick, 0)
     return _create(tx, command, row, tick) if is_wanted(row.selected, result) else "passed"
 
@@ -223,7 +272,7 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
     )
     if state not in (FAILED, CANCELLED):
         return "passed"  # a user has retried the run
-    if tx.version >= REPAIRED_TICK_VERSION and (other := repaired_by(tx.db, row.id, tick)):
+    if tx.version >= REPAIRED_TICK_VERSION and (other := _successor(tx, row, tick, run)):
         # Running the backfill's older version would overwrite that run's results.
         set_tick(tx, row.id, tick, other, SUCCEEDED)
         return "passed"
@@ -233,6 +282,32 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
         if not isinstance(answer, Refusal):
             return "run"
     return _create(tx, command, row, tick, replaced=run)
+
+
+def _successor(tx: RunTransaction, row: BackfillRow, tick: int, run: str) -> str | None:
+    """Returns a run that has succeeded in the place of `run`, or None."""
+    if read_repair(tx.db, row.id) is None:
+        return repaired_by(tx.db, row.id, tick)
+    later: str | None = tx.db.value(
+        "SELECT id FROM run WHERE id = ? AND state = 'SUCCEEDED'"
+        " AND seq > (SELECT seq FROM run WHERE id = ?)",
+        (find_source(tx.db, row.schedule, tick), run),
+    )
+    return later
+
+
+def _plan_repair(tx: RunTransaction, row: BackfillRow, submit: SubmitRun) -> Part | Refusal | None:
+    """Returns None if the whole workflow runs."""
+    if (repair := read_repair(tx.db, row.id)) is None:
+        return None
+    # The tick has been selected already, perhaps before a retry.
+    found = decide_tick(tx.db, repair._replace(selected="all"), submit.tick)
+    if found.action != "repair":
+        return None if found.action == "whole" else Refusal("conflict", found.reason)
+    graph = tx.graph(row.workflow, row.version)
+    return prepare_rerun(
+        tx, submit.at, submit.run, found.source, graph, found.selection, submit.params
+    )
 
 
 def _create(
@@ -251,7 +326,20 @@ def _create(
         command.at, run, row.workflow, row.version, command.params, request, PRIORITY, tick
     )
     graph = tx.graph(row.workflow, row.version)
-    create_run(tx, submit, graph, "", planned=True, schedule=row.schedule, backfill=row.id)
+    part = _plan_repair(tx, row, submit)
+    if isinstance(part, Refusal):
+        reason = storable_reason(with_backfill_options(part.reason))
+        set_tick(tx, row.id, tick, "", FAILED, reason=reason)
+        return "failed"
+    create_run(
+        tx, submit, graph, "", planned=True, schedule=row.schedule, backfill=row.id, part=part
+    )
+    if part is not None:
+        tx.db.execute(
+            "INSERT INTO run_window (run, tz, start, schedule)"
+            " SELECT ?, tz, start, schedule FROM run_window WHERE run = ?",
+            (run, part.source),
+        )
     if replaced and tx.version >= ACCESS_VERSION:
         tx.db.execute(
             "INSERT INTO run_author (run, who, user, sender)"

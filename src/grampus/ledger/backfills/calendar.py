@@ -26,7 +26,7 @@ from grampus.storage.sqlite import Database
 _RUN = """
 SELECT r.id FROM run_tick t JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND t.tick = ? AND t.schedule = ? AND r.version > ?
-ORDER BY r.state = 'SUCCEEDED' DESC, r.seq DESC LIMIT 1
+ORDER BY (r.state = 'SUCCEEDED') = ? DESC, r.seq DESC LIMIT 1
 """
 
 
@@ -72,7 +72,9 @@ def read_calendar(
         if since > begin:
             expected = _count(schedule, since, min(end - 1, now))
         worst = min(reversed(own), key=results.__getitem__, default=None)
-        row = None if worst is None else db.one(_RUN, (workflow, worst, named, deleted))
+        row = None
+        if worst is not None:
+            row = db.one(_RUN, (workflow, worst, named, deleted, results[worst] == DONE))
         found.append(
             CalendarDay(
                 date=day,

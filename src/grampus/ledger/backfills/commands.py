@@ -40,6 +40,16 @@ class StartReverseBackfill(StartBackfill, frozen=True, tag="start-reverse-backfi
     """Starts a backfill that takes its ticks from `last` to `first`, since apply version 8."""
 
 
+class StartRepair(StartBackfill, frozen=True, tag="start-repair"):
+    """Starts a backfill that reruns a part of each tick's run, since apply version 10."""
+
+    #: Separated by commas.
+    tasks: str
+    reverse: bool = False
+    without_run: Literal["stop", "skip", "run"] = "stop"
+    dependents: bool = False
+
+
 class SteerBackfill(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="steer-backfill"
 ):
@@ -77,4 +87,4 @@ class FireBackfill(
     reason: str
 
 
-BackfillCommand = StartBackfill | StartReverseBackfill | SteerBackfill | FireBackfill
+BackfillCommand = StartBackfill | StartReverseBackfill | StartRepair | SteerBackfill | FireBackfill

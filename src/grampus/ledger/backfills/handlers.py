@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import BACKFILL_VERSION, REVERSE_VERSION
+from grampus.ledger.apply_versions import BACKFILL_VERSION, RERUN_VERSION, REVERSE_VERSION
 from grampus.ledger.backfills import apply
 from grampus.ledger.backfills.commands import (
     FireBackfill,
     StartBackfill,
+    StartRepair,
     StartReverseBackfill,
     SteerBackfill,
 )
@@ -59,3 +60,4 @@ BACKFILLS = Subject(
     wraps=[around(refuse_unfinished, DeleteWorkflow), after(forget_oldest, Retain)],
 )
 REVERSE = Subject(REVERSE_VERSION, commands={StartReverseBackfill: apply.start_backfill})
+REPAIRS = Subject(RERUN_VERSION, commands={StartRepair: apply.start_backfill})

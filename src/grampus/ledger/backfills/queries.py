@@ -11,7 +11,7 @@ from msgspec import Struct
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.schedules.schedule_names import find_schedule, time_zone_of
 from grampus.domain.workflow import Param, Schedule
-from grampus.ledger.apply_versions import BACKFILL_VERSION, REVERSE_VERSION
+from grampus.ledger.apply_versions import BACKFILL_VERSION, RERUN_VERSION, REVERSE_VERSION
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.backfills.waits import why_waits
@@ -56,6 +56,10 @@ class BackfillView(Struct, frozen=True, kw_only=True):
     #: Time zone of its schedule.
     tz: str
     reverse: bool = False
+    tasks: str = ""
+    without_run: str = "stop"
+    dependents: bool = False
+    cause: str = ""
 
 
 class TickPlan(Struct, frozen=True):
@@ -138,6 +142,17 @@ def read_plan(queries: RunQueries, backfill: str) -> TickPlan | None:
     return TickPlan(schedule, graph.workflow.params)
 
 
+def dependent_ticks(queries: RunQueries, backfill: str) -> tuple[int, ...]:
+    sql = "SELECT tick FROM backfill_dependent WHERE backfill = ? ORDER BY tick"
+    return tuple(tick for (tick,) in queries.database.query(sql, (backfill,)))
+
+
+def caused_by(queries: RunQueries, backfill: BackfillView) -> list[tuple[str, str]]:
+    """Returns the ID and workflow of each backfill that reruns this one's dependents."""
+    sql = "SELECT id, workflow FROM backfill WHERE seq > ? AND cause = ? ORDER BY seq"
+    return list(queries.database.query(sql, (backfill.seq, backfill.id)))
+
+
 def read_results(queries: RunQueries, schedule: str, first: int, last: int) -> dict[int, int]:
     """Returns the outcomes of the ticks of a schedule from `first` to `last`, as numbers of
     `selection`."""
@@ -166,6 +181,12 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
     if queries.has_version(REVERSE_VERSION):
         sql = "SELECT reverse FROM backfill WHERE id = ?"
         values["reverse"] = bool(queries.database.value(sql, (values["id"],)))
+    if queries.has_version(RERUN_VERSION):
+        sql = "SELECT tasks, without_run, dependents, cause FROM backfill WHERE id = ?"
+        tasks, without_run, dependents, cause = queries.database.one(sql, (values["id"],))
+        values.update(
+            tasks=tasks, without_run=without_run, dependents=bool(dependents), cause=cause
+        )
     view = BackfillView(**values, reason="", tz=_time_zone(queries, values))
     reason, tick = "", view.next_tick if view.again is None else view.again
     if view.state == CANCELLED:

@@ -8,6 +8,7 @@ from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
+from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 from grampus.storage.sqlite import Database
 
 #: `run_tick` has the runs since apply version 5, and `tick` also has earlier runs of schedules.
@@ -22,11 +23,16 @@ SELECT t.tick, r.state FROM tick t JOIN run r ON r.id = t.run
 
 def tick_results(db: Database, schedule: str, first: int, last: int) -> dict[int, int]:
     """Returns the outcomes of the ticks of a schedule from `first` to `last`, as numbers of
-    `selection`. If a tick has several runs, the best outcome counts. Ticks without a run are
-    missing."""
-    found: dict[int, int] = {}
+    `selection`. If a tick has several runs, the best outcome counts, unless a repair has yet to
+    succeed. Ticks without a run are missing."""
+    found, live = dict[int, int](), set[int]()
     for tick, result in _read_results(db, schedule, first, last):
         found[tick] = max(result, found.get(tick, 0))
+        if result == LIVE:
+            live.add(tick)
+    for repair in open_repairs(db, workflow_of(schedule), first, last):
+        if repair.schedule == (schedule if is_named(schedule) else ""):
+            found[repair.tick] = LIVE if repair.tick in live else BAD
     return found
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from grampus.ledger.backfills.repairs import decide_tick, read_repair
 from grampus.ledger.runs.gate import run_limit
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.gate import active_runs
@@ -33,6 +34,10 @@ def why_waits(
     found = db.one("SELECT version, paused FROM workflow WHERE name = ?", (workflow,))
     if found is None or found[1]:
         return f"workflow {workflow} is paused"
+    if (repair := read_repair(db, backfill)) is not None:
+        decided = decide_tick(db, repair, tick)
+        if decided.action == "wait":
+            return decided.reason
     queued = db.value(
         "SELECT id FROM run WHERE workflow = ? AND state = 'QUEUED' AND (? OR tick < ?)"
         " ORDER BY priority DESC, seq LIMIT 1",

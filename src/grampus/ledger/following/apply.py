@@ -10,6 +10,7 @@ from typing import Any
 
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -23,6 +24,11 @@ UNSEEN = """
 FROM follower f JOIN follower_name n ON n.schedule = f.schedule
 JOIN data d ON d.name = n.name AND d.revision > f.seen
 WHERE f.schedule = ? AND d.follows = 1
+"""
+#: A repair of the followed workflow reruns this tick itself.
+_REPAIRED = """
+SELECT 1 FROM backfill_dependent d CROSS JOIN backfill b ON b.id = d.backfill
+WHERE d.tick = ? AND b.schedule = ?
 """
 
 
@@ -55,6 +61,8 @@ def _start(tx: RunTransaction, command: FireFollower, tick: int, paused: str) ->
     """Creates the run of a tick that has no outcome yet."""
     name = command.schedule
     if tx.db.one("SELECT 1 FROM tick WHERE workflow = ? AND tick = ?", (name, tick)) is not None:
+        return Outcome("known")
+    if tx.version >= RERUN_VERSION and tx.db.one(_REPAIRED, (tick, name)) is not None:
         return Outcome("known")
     if paused:
         outcome: Outcome | Refusal = Outcome("paused", paused)

@@ -17,6 +17,7 @@ from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 
 
 class Awaited(NamedTuple):
@@ -51,7 +52,8 @@ def look_at_awaited(
     local = datetime.datetime.fromtimestamp(wanted / 1000, zoneinfo.ZoneInfo(tz))
     what = f"{target} of {local:%Y-%m-%d %H:%M}"
     row = "SELECT 1 FROM data WHERE name = ? AND tick = ?"
-    if queries.database.one(row, (target, wanted)) is not None:
+    is_in_repair = open_repairs(queries.database, name, wanted, wanted)
+    if not is_in_repair and queries.database.one(row, (target, wanted)) is not None:
         return Awaited("done")
     return (
         _look_at_runs(queries, name, task, wanted, what)

@@ -17,6 +17,7 @@ from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
+from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 
 #: Maximum number of versions of a workflow that are searched for a tick which one of them planned.
 MAX_VERSIONS = 200
@@ -47,15 +48,18 @@ class TickHistory:
         self.sources = tick_sources(workflow, "", self._find)
 
     def runs(self, tick: int) -> list[TickRun]:
-        """Returns the runs of a tick, the newest first."""
+        """Returns the runs of a tick, the newest first, without those that are being repaired."""
+        since = {each.schedule: each.seq for each in open_repairs(self._db, self._name, tick, tick)}
         rows = self._db.query(
-            "SELECT r.id, t.schedule, r.state, r.version FROM run_tick t JOIN run r ON r.id = t.run"
+            "SELECT r.id, t.schedule, r.state, r.version, r.seq"
+            " FROM run_tick t JOIN run r ON r.id = t.run"
             " WHERE t.workflow = ? AND t.tick = ? AND r.version > ? ORDER BY r.seq DESC",
             (self._name, tick, self._deleted_version),
         )
         return [
             TickRun(run, schedule, state, self._task_state(run, version) if self._task else state)
-            for run, schedule, state, version in list(rows)
+            for run, schedule, state, version, seq in list(rows)
+            if seq >= since.get(schedule, 0)
         ]
 
     def _task_state(self, run: str, version: int) -> str | None:
@@ -73,6 +77,9 @@ class TickHistory:
         run that a user has started counts for all of them."""
         succeeded = {run.schedule for run in self.runs(tick) if run.found == RunState.SUCCEEDED}
         planners, is_recorded = self.planners(tick), self._has_succeeded(self.target, tick)
+        repairs = open_repairs(self._db, self._name, tick, tick)
+        if unsure := sorted({each.schedule for each in repairs} - succeeded):
+            return (planners or [self._name]) if "" in unsure else unsure
         if len(planners) <= 1:
             return [] if succeeded or is_recorded else planners or [self._name]
         recorded = {each for each in planners if is_recorded and self._has_succeeded(each, tick)}

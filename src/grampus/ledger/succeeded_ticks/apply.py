@@ -13,7 +13,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import DELETION_VERSION
+from grampus.ledger.apply_versions import DELETION_VERSION, RERUN_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import (
     RunDeleted,
@@ -130,7 +130,18 @@ def _is_known(tx: RunTransaction, name: str) -> bool:
 def _record(
     tx: RunTransaction, event: RunFinished | TaskFinished, name: str, of_run: RunTick
 ) -> None:
-    _write(tx, event.at, name, of_run.tick, event.run, follows=not of_run.backfill)
+    db, follows = tx.db, not of_run.backfill
+    if tx.version >= RERUN_VERSION:
+        if db.one("SELECT 1 FROM data WHERE name = ? AND tick = ?", (name, of_run.tick)) is None:
+            # The followers of a tick that had failed have never started.
+            sql = "SELECT dependents FROM backfill WHERE id = ?"
+            follows = follows or bool(db.value(sql, (of_run.backfill,)))
+        elif db.one("SELECT 1 FROM rerun WHERE run = ?", (event.run,)) is not None:
+            # Wakes the waits that this repair has held back.
+            tx.emit(
+                DataWritten, at=event.at, keep=False, name=name, tick=of_run.tick, follows=False
+            )
+    _write(tx, event.at, name, of_run.tick, event.run, follows=follows)
 
 
 def name_in_data(schedule: str) -> str:

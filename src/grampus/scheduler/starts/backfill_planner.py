@@ -5,15 +5,21 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from functools import partial
 
+import msgspec
+
+from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule import ticks_between
 from grampus.ledger.backfills.commands import FireBackfill
 from grampus.ledger.backfills.queries import (
     BackfillView,
     TickPlan,
+    dependent_ticks,
     find_backfills,
     read_plan,
     read_results,
 )
+from grampus.ledger.backfills.repair_params import repair_params
+from grampus.ledger.backfills.repairs import source_in
 from grampus.ledger.backfills.rows import RUNNING
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.scheduler.core.starts.backfills import repeat_tick, start_ticks
@@ -28,7 +34,7 @@ class BackfillPlanner:
     time."""
 
     def __init__(self) -> None:
-        self._plans: dict[str, tuple[TickPlan, tuple[int, ...]]] = {}
+        self._plans: dict[str, tuple[TickPlan | None, tuple[int, ...]]] = {}
 
     def forget_others(self, running: list[str]) -> None:
         """Removes the ticks of backfills that do not run any more."""
@@ -45,7 +51,7 @@ class BackfillPlanner:
         if not has_time_zone(view.tz):
             return []
         plan, ticks = self._plan(queries, view)
-        params = partial(resolve_tick, plan.params, plan.schedule, view.params)
+        params = partial(_params, queries, view, plan)
         if view.again is not None:
             return [repeat_tick(now, epoch, id, view.again, params)]
         if view.next_tick is None:
@@ -60,14 +66,35 @@ class BackfillPlanner:
             following = ticks[begin : begin + STEP]
         some = (view.next_tick, *following[: STEP - 1])
         more = following[-1] if len(following) == STEP else None
-        results = read_results(queries, view.schedule, min(some), max(some))
         room = max(view.max_parallel - view.open, 1)  # It does not wait, so one place is free.
+        if view.tasks:  # The ledger decides which ticks a repair skips.
+            return start_ticks(now, epoch, id, "all", some, more, {}, room, params)
+        results = read_results(queries, view.schedule, min(some), max(some))
         return start_ticks(now, epoch, id, view.selected, some, more, results, room, params)
 
-    def _plan(self, queries: RunQueries, view: BackfillView) -> tuple[TickPlan, tuple[int, ...]]:
-        if view.id not in self._plans:
+    def _plan(
+        self, queries: RunQueries, view: BackfillView
+    ) -> tuple[TickPlan | None, tuple[int, ...]]:
+        if view.id not in self._plans and view.cause:
+            self._plans[view.id] = None, dependent_ticks(queries, view.id)
+        elif view.id not in self._plans:
             plan = read_plan(queries, view.id)
             assert plan is not None
             _, ticks = ticks_between(plan.schedule, view.first, view.last, view.ticks)
             self._plans[view.id] = plan, ticks
         return self._plans[view.id]
+
+
+def _params(
+    queries: RunQueries, view: BackfillView, plan: TickPlan | None, tick: int
+) -> tuple[bytes | None, str]:
+    """Returns the params of a tick as JSON, or None and the reason why there are none."""
+    if source := view.tasks and source_in(queries.database, view.id, view.schedule, tick):
+        try:
+            values = repair_params(queries, source, view.schedule, view.version, view.params)
+        except ValueError as error:
+            return None, storable_reason(str(error))
+        return msgspec.json.encode(values), ""
+    if plan is None:
+        return None, "its run was deleted"
+    return resolve_tick(plan.params, plan.schedule, view.params, tick)

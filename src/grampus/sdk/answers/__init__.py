@@ -7,7 +7,7 @@ newer server adds is ignored. Times are datetimes in UTC with a time zone.
 
 from __future__ import annotations
 
-from grampus.sdk.answers.backfills import Backfill, BackfillPreview, FailedTick
+from grampus.sdk.answers.backfills import Backfill, BackfillPreview, FailedTick, RepairGroup
 from grampus.sdk.answers.cluster import (
     ClusterInfo,
     ClusterMember,
@@ -57,7 +57,7 @@ from grampus.sdk.answers.packages import (
 from grampus.sdk.answers.pools import PoolHolder, PoolInfo
 from grampus.sdk.answers.questions import Question
 from grampus.sdk.answers.quotas import QuotaInfo
-from grampus.sdk.answers.reruns import RerunPlan, RerunStep
+from grampus.sdk.answers.reruns import DependentRun, RerunPlan, RerunStep
 from grampus.sdk.answers.resources import (
     GpuInfo,
     Holder,
@@ -116,6 +116,7 @@ __all__ = [
     "ConnectionInfo",
     "DagFinding",
     "DagReport",
+    "DependentRun",
     "Deployment",
     "DeploymentChange",
     "Explanation",
@@ -162,6 +163,7 @@ __all__ = [
     "QueuedTask",
     "QuotaInfo",
     "Reason",
+    "RepairGroup",
     "Replica",
     "RerunPlan",
     "RerunStep",

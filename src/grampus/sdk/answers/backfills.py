@@ -8,12 +8,33 @@ from typing import Any
 
 from msgspec import Struct
 
+from grampus.sdk.answers.reruns import DependentRun, RerunStep
+
+
+class RepairGroup(Struct, frozen=True, kw_only=True):
+    """Ticks that a backfill of selected tasks treats alike.
+
+    `action`: "repair" or "skip"; "wait" if the run has to end first; "whole" if every task runs;
+        "stop" if these ticks keep the backfill from starting.
+    `ticks`: the first ten of `count`.
+    `add`: the tasks that you have to select as well, to remove the obstacle.
+    """
+
+    action: str
+    reason: str = ""
+    count: int
+    ticks: tuple[datetime, ...]
+    last: datetime
+    steps: tuple[RerunStep, ...] = ()
+    add: tuple[str, ...] = ()
+
 
 class BackfillPreview(Struct, frozen=True, kw_only=True):
     """What a backfill would do.
 
     `ticks`: number of planned ticks. `runs`: how many of them get a run.
     `first`, `last`: the first and the last tick in the time zone of the schedule.
+    `groups`, `obstacle`: with `tasks`, the plan, and why it can't start.
     """
 
     workflow: str
@@ -22,6 +43,9 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     runs: int
     first: datetime
     last: datetime
+    groups: tuple[RepairGroup, ...] = ()
+    obstacle: str | None = None
+    dependents: tuple[DependentRun, ...] = ()
 
 
 class FailedTick(Struct, frozen=True, kw_only=True):
@@ -46,6 +70,7 @@ class Backfill(Struct, frozen=True, kw_only=True):
     `ticks`: number of planned ticks. `passed`: those that needed no run.
     `active`, `succeeded`, `failed`, `cancelled`: ticks by what their run does, or has done.
     `reverse`: True if the newest tick comes first.
+    `cause`: the backfill or run whose dependents this one reruns, if any.
     `failures`: the first ticks that have not succeeded; only from `Backfills.show`.
     """
 
@@ -69,6 +94,10 @@ class Backfill(Struct, frozen=True, kw_only=True):
     max_parallel: int = 1
     max_failed: int = 10
     reverse: bool = False
+    tasks: tuple[str, ...] = ()
+    without_run: str = "stop"
+    dependents: bool = False
+    cause: str = ""
     by: str = ""
     created: datetime
     ended: datetime | None = None

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from msgspec import Struct
 
 
@@ -15,6 +17,19 @@ class RerunStep(Struct, frozen=True, kw_only=True):
 
     name: str
     action: str
+    reason: str = ""
+
+
+class DependentRun(Struct, frozen=True, kw_only=True):
+    """A run of another workflow that has used the data of a repaired run, directly or not.
+
+    `tasks`: with `dependents=True`, it runs again from these.
+    """
+
+    run: str
+    workflow: str
+    tick: datetime
+    tasks: tuple[str, ...] = ()
     reason: str = ""
 
 
@@ -36,3 +51,4 @@ class RerunPlan(Struct, frozen=True, kw_only=True):
     omitted: int = 0
     obstacle: str | None = None
     add: tuple[str, ...] = ()
+    dependents: tuple[DependentRun, ...] = ()

@@ -20,7 +20,12 @@ class RerunOperations(StartOperations):
     """Reruns and their plans."""
 
     def rerun(
-        self, run: AnyRun, tasks: str | Sequence[str] = (), *, key: str | None = None
+        self,
+        run: AnyRun,
+        tasks: str | Sequence[str] = (),
+        *,
+        key: str | None = None,
+        dependents: bool = False,
     ) -> Started:
         """Continues a finished run in a new run with the newest version.
 
@@ -28,8 +33,10 @@ class RerunOperations(StartOperations):
         results. Raises Refused if another finished task would have to run again.
 
         `key`: repeating the call with the same key starts no second run.
+        `dependents`: once it has succeeded, also reruns the runs of other workflows that waited for
+            this one or started after it.
         """
-        body = self._rerun_request(run, tasks) | {"unfinished": True}
+        body = self._rerun_request(run, tasks) | {"unfinished": True, "dependents": dependents}
         with needing(self._api, _APPLY_VERSION, _NEEDS):
             return self._submit("/runs", body, key)
 
@@ -43,6 +50,7 @@ class RerunOperations(StartOperations):
         unfinished: bool = True,
         keep_results: bool = False,
         in_place: bool = False,
+        dependents: bool = False,
     ) -> RerunPlan:
         """Returns what `rerun` would reuse and run, without starting anything.
 
@@ -54,6 +62,7 @@ class RerunOperations(StartOperations):
             "unfinished": unfinished,
             "keep_results": keep_results,
             "in_place": in_place,
+            "dependents": dependents,
         }
         try:
             return self._api.post("/runs:plan", RerunPlan, body=body)

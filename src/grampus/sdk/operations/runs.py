@@ -10,12 +10,13 @@ import msgspec
 
 from grampus import ids
 from grampus.clock import SystemClock
-from grampus.errors import UsageError
+from grampus.errors import UsageError, VersionMismatch
 from grampus.http_client.transport import encode_json
 from grampus.sdk.answers import Explanation, Retried, Run, StoryLine, TaskRun
 from grampus.sdk.answers.calls import Call
 from grampus.sdk.answers.tasks import Element
 from grampus.sdk.http.naming import AnyRun, as_list, run_name, run_segment, segment, utc_text
+from grampus.sdk.http.versions import UPGRADE, cluster_version
 from grampus.sdk.http.waiting import wait_for_end
 from grampus.sdk.operations.base import Operations
 
@@ -170,15 +171,19 @@ class RunOperations(Operations):
         answer = self._api.post(f"/runs/{run_segment(run)}/resume", _Named)
         return self.run(answer.id)
 
-    def retry(self, run: AnyRun, task: str | None = None) -> Retried:
+    def retry(self, run: AnyRun, task: str | None = None, *, dependents: bool = False) -> Retried:
         """Reruns every task that didn't succeed, within the same run.
 
         `task`: also reruns this task and everything downstream of it, even if they succeeded.
+        `dependents`: as in `rerun`.
 
         Raises Refused if the run is active or was cancelled.
         """
         path = f"/runs/{self._id(run)}/retry"
-        return self._api.post(path, Retried, query={"from": task}, idempotent=False)
+        if dependents and cluster_version(self._api) < 10:
+            raise VersionMismatch(f"rerunning dependents needs apply version 10, {UPGRADE}")
+        query = {"from": task, "dependents": "true" if dependents else None}
+        return self._api.post(path, Retried, query=query, idempotent=False)
 
     def declare_lost(self, run: AnyRun, task: str) -> str:
         """Gives up on an attempt whose worker is unreachable, and returns the task's new state.

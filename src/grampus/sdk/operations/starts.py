@@ -173,8 +173,9 @@ class StartOperations(WorkflowOperations, RunOperations):
         tick: str | date | None = None,
         keep_results: bool = False,
         fresh: bool = False,
+        dependents: bool = False,
     ) -> Started:
-        """Starts a run like `start_like`, and returns only its ID.
+        """Starts a run like `start_like`, and returns only its ID. For `dependents`, see `rerun`.
 
         Raises VersionMismatch if the server is too old to do this without `task`.
         """
@@ -191,6 +192,8 @@ class StartOperations(WorkflowOperations, RunOperations):
         }
         if keep_results:  # Earlier servers refuse the field.
             body["keep_results"] = True
+        if dependents:
+            body["dependents"] = True
         try:
             return self._submit("/runs", body, key)
         except InvalidInput as error:

@@ -20,7 +20,14 @@ from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests import paging
 from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
-from grampus.api.requests.version_support import propose_newer
+from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.reruns.dependent_backfills import (
+    check_dependents,
+    describe_dependents,
+    with_dependents,
+)
+from grampus.api.reruns.dependents import find_dependents
+from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import no_workflow, not_published
@@ -35,6 +42,8 @@ from grampus.api.schemas.runs.backfills import (
     BackfillState,
     FailedTick,
 )
+from grampus.domain.reruns.selection import MAX_SELECTION, Selection
+from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.schedules.planned_ticks import scope_of_defaults
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.schedule_names import (
@@ -47,19 +56,28 @@ from grampus.domain.schedules.schedule_params import start_params
 from grampus.domain.schedules.tick_range import ticks_of_range
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.workflow import Schedule, Wait, Workflow
-from grampus.errors import NotFound, Refused
+from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import run_id
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.apply import MAX_TICKS
-from grampus.ledger.backfills.commands import StartBackfill, StartReverseBackfill, SteerBackfill
+from grampus.ledger.backfills.commands import (
+    StartBackfill,
+    StartRepair,
+    StartReverseBackfill,
+    SteerBackfill,
+)
 from grampus.ledger.backfills.queries import (
     BackfillView,
     TickFailure,
+    caused_by,
     find_backfills,
     list_backfills,
     list_failures,
     read_results,
 )
+from grampus.ledger.backfills.repairs import Repair
 from grampus.ledger.backfills.selection import is_wanted
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import WorkflowView
 
@@ -125,6 +143,12 @@ async def _read_request(
         )
     if body.reverse:
         _check_reverse(definition)
+    if body.tasks:
+        await require_version(backend, RERUN_VERSION, "a backfill of selected tasks")
+        _check_repair(definition, body)
+    elif body.dependents or body.without_run != "stop":
+        field = "dependents" if body.dependents else "without_run"
+        raise InvalidInput([Problem("needs `tasks`", field=field)])
     ticks = await asyncio.to_thread(
         ticks_of_range, schedule, body.first, body.last, backend.clock.now(), MAX_TICKS
     )
@@ -136,6 +160,40 @@ async def _read_request(
     except ValueError as error:
         raise Refused(f"the schedule {body.workflow} cannot compute its params: {error}") from error
     return view, schedule, ticks, given
+
+
+def _tasks_text(body: BackfillRequest) -> str:
+    return ",".join(sorted(Selection.parse(",".join(body.tasks)).names))
+
+
+def _check_repair(workflow: Workflow, body: BackfillRequest) -> None:
+    """Checks what doesn't depend on the runs, which may be active or missing."""
+    if len(text := _tasks_text(body)) > MAX_SELECTION:
+        raise InvalidInput([Problem(f"is longer than {MAX_SELECTION} characters", field="tasks")])
+    names = [task.name for task in workflow.tasks]
+    for head in () if workflow.tasks[0].dynamic else Selection.parse(text).heads():
+        if head not in names and head.partition(".")[0] not in names:
+            raise Refused(f"{workflow.name} has no task {head}{did_you_mean(head, names)}")
+    waits = (task.action.after or "" for task in workflow.tasks if isinstance(task.action, Wait))
+    if body.max_parallel > 1 and workflow.name in map(workflow_of, waits):
+        # A repair reuses the finished wait, so that wouldn't keep the order.
+        raise Refused(
+            f"{workflow.name} waits for its earlier ticks, so it has to be repaired one date at a"
+            " time. Leave out --max-parallel"
+        )
+
+
+async def _plan_repair(
+    backend: Backend,
+    rights: Rights,
+    body: BackfillRequest,
+    version: int,
+    ticks: tuple[int, ...],
+    given: dict[str, Any],
+) -> RangePlan:
+    params = msgspec.json.encode(given)
+    repair = Repair(body.workflow, version, params, body.only, _tasks_text(body), body.without_run)
+    return await plan_range(backend, repair, ticks, rights.visible)
 
 
 def _check_reverse(workflow: Workflow) -> None:
@@ -159,16 +217,29 @@ def _check_reverse(workflow: Workflow) -> None:
     responses=responses("not-found", "conflict"),
 )
 async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -> BackfillPreview:
-    view, schedule, ticks, _ = await _read_request(backend, rights, body)
+    view, schedule, ticks, given = await _read_request(backend, rights, body)
     results = await backend.reads.query(read_results, body.workflow, ticks[0], ticks[-1])
     runs = sum(is_wanted(body.only, results.get(tick, 0)) for tick in ticks)
-    return BackfillPreview(
+    answer = BackfillPreview(
         workflow=view.name,
         version=view.version,
         ticks=len(ticks),
         runs=runs,
         first=local_text(ticks[0], schedule.tz),
         last=local_text(ticks[-1], schedule.tz),
+    )
+    if not body.tasks:
+        return answer
+    plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
+    found = await backend.reads.query(find_dependents, view.name, plan.repaired, rights.visible)
+    of_dependents = check_dependents(found, rights) if body.dependents else None
+    return answer.model_copy(
+        update={
+            "runs": len(plan.repaired),
+            "groups": plan.answers(schedule.tz),
+            "obstacle": plan.obstacle(schedule.tz) or of_dependents,
+            "dependents": describe_dependents(found, rights),
+        }
     )
 
 
@@ -184,7 +255,8 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> Response:
-    view, _, ticks, given = await _read_request(backend, rights, body)
+    view, schedule, ticks, given = await _read_request(backend, rights, body)
+    command: StartBackfill | WithDependents
     command = (StartReverseBackfill if body.reverse else StartBackfill)(
         at=backend.clock.now(),
         backfill=body.id or f"bf-{run_id(backend.entropy(8))}",
@@ -200,6 +272,23 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
         max_failed=body.max_failed,
         by=author_name(),
     )
+    if body.tasks:
+        command = repair = StartRepair(
+            **msgspec.structs.asdict(command),
+            tasks=_tasks_text(body),
+            reverse=body.reverse,
+            without_run=body.without_run,
+            dependents=body.dependents,
+        )
+        if not await backend.reads.query(find_backfills, repair.backfill):
+            plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
+            if obstacle := plan.obstacle(schedule.tz):
+                raise Refused(obstacle)
+            if body.dependents:
+                found = await backend.reads.query(
+                    find_dependents, view.name, plan.repaired, rights.visible
+                )
+                command = with_dependents(backend, rights, repair, found)
     needs = f"reverse {_NEWER}" if body.reverse else _NEWER
     answer = await propose_newer(backend, command, lambda known: needs)
     id, created = msgspec.convert(answer, tuple[str, bool])
@@ -252,6 +341,7 @@ async def get_backfill(backend: TheBackend, backfill: TheBackfill) -> BackfillDe
 )
 async def steer_backfill(
     backend: TheBackend,
+    rights: TheRights,
     backfill: TheBackfill,
     action: Annotated[
         Literal["pause", "resume", "cancel", "retry"], Path(description="What to do.")
@@ -259,6 +349,11 @@ async def steer_backfill(
 ) -> BackfillState:
     command = SteerBackfill(backend.clock.now(), backfill.id, action, author_name())
     state = unwrap_answer(await backend.propose(command))
+    if backfill.dependents:
+        for id, workflow in await backend.reads.query(caused_by, backfill):
+            if rights.caller.may(rights.role, workflow):
+                # A refusal means that it has ended, or has nothing to retry.
+                await backend.propose(msgspec.structs.replace(command, backfill=id))
     return BackfillState(id=backfill.id, state=state)  # type: ignore[arg-type]
 
 
@@ -286,6 +381,10 @@ def _fields(view: BackfillView) -> dict[str, Any]:
         "max_parallel": view.max_parallel,
         "max_failed": view.max_failed,
         "reverse": view.reverse,
+        "tasks": list(Selection.parse(view.tasks).names),
+        "without_run": view.without_run,
+        "dependents": view.dependents,
+        "cause": view.cause,
         "by": view.author,
         "created": time_text(view.created),
         "ended": time_text(view.ended),

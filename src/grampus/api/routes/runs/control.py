@@ -14,6 +14,9 @@ from grampus.api.definitions.approvers import check_version
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses, unwrap_answer
 from grampus.api.requests.author import author_name
+from grampus.api.reruns.dependent_backfills import (
+    with_dependents_of_run,
+)
 from grampus.api.reruns.preview import check_plan
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.runs.runs import TheRun
@@ -22,6 +25,7 @@ from grampus.api.schemas.runs.tasks import TaskStateAnswer
 from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.run import AttemptState, RunState, TaskState
 from grampus.errors import NotFound, Refused
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.runs.commands import DeclareLost, PauseRun, ResumeRun, RetryRun
 from grampus.ledger.runs.queries.queries import RunQueries
 
@@ -82,15 +86,20 @@ async def retry_run(
             description="Tasks, calls or paths such as `etl/load`, separated by commas.",
         ),
     ] = None,
+    dependents: Annotated[
+        bool, Query(description="Also rerun the runs of other workflows that depend on this one.")
+    ] = False,
 ) -> RetryAnswer:
+    retry = RetryRun(backend.clock.now(), run, task or "", author_name())
+    command: RetryRun | WithDependents = retry
     if inputs := await backend.reads.query(RunQueries.run_inputs, run):
         await check_version(backend, rights, *inputs[:2])
-        if task and "/" in task:
-            selection = Selection(Selection.parse(task).names, unfinished=True)
-            await check_plan(backend, run, inputs[1], selection, None, rights.visible)
-    answer = unwrap_answer(
-        await backend.propose(RetryRun(backend.clock.now(), run, task or "", author_name()))
-    )
+        if dependents or "/" in (task or ""):
+            selection = Selection(Selection.parse(task or "").names, unfinished=True)
+            plan = await check_plan(backend, run, inputs[1], selection, None, rights.visible)
+            if dependents:
+                command = await with_dependents_of_run(backend, rights, retry, run, plan)
+    answer = unwrap_answer(await backend.propose(command))
     assert isinstance(answer, tuple | list)
     number, tasks = answer
     return RetryAnswer(id=run, round=number, tasks=tasks)

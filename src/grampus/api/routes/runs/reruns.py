@@ -8,6 +8,11 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import require_version
+from grampus.api.reruns.dependent_backfills import (
+    check_dependents,
+    describe_dependents,
+)
+from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.preview import preview_rerun
 from grampus.api.rights.rights import TheRights
@@ -54,6 +59,10 @@ async def plan_rerun(
         preview_rerun, source.id, workflow.version, body.selection, params, rights.visible
     )
     edits, obstacle = Edits(backend), preview.obstacle
+    found = await backend.reads.query(
+        dependents_of_run, source.id, preview.running(), rights.visible
+    )
+    of_dependents = check_dependents(found, rights) if body.dependents else None
     return RerunPlanAnswer(
         source=source.id,
         workflow=source.workflow,
@@ -61,6 +70,7 @@ async def plan_rerun(
         dynamic=bool(workflow.definition.tasks[0].dynamic),
         steps=[RerunStepAnswer.of(await edits.step_of(x)) for x in preview.lines[:_MAX_STEPS]],
         omitted=max(len(preview.lines) - _MAX_STEPS, 0),
-        obstacle=None if obstacle is None else obstacle.message(),
+        obstacle=of_dependents if obstacle is None else obstacle.message(),
         add=[] if obstacle is None else list(obstacle.add),
+        dependents=describe_dependents(found, rights),
     )

@@ -21,6 +21,9 @@ from grampus.api.dependencies import AppState, TheState, new_router, wait_until_
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.reruns.dependent_backfills import (
+    with_dependents_of_run,
+)
 from grampus.api.reruns.preview import check_plan
 from grampus.api.responses import respond
 from grampus.api.rights.rights import Rights, TheRights
@@ -41,6 +44,7 @@ from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import KEY_LIMIT, content_hash, run_id, run_id_of_key
 from grampus.ledger.apply_versions import FLOW_VERSION, RERUN_VERSION, WINDOW_VERSION
+from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.runs.apply.parts import reused_tasks
 from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -107,13 +111,15 @@ def request_hash(body: RunRequest) -> str:
             body.like,
             body.selection.text() if body.selection.unfinished else body.first,
         )
+    if isinstance(body, StartRequest) and body.dependents:
+        asked = (*asked, "dependents")
     mark = FRESH if isinstance(body, StartRequest) and body.fresh else ""
     return mark + content_hash(json.dumps(asked, sort_keys=True, separators=(",", ":")).encode())
 
 
 async def submission(
-    backend: Backend, id: str, body: StartRequest, visible: Visible
-) -> SubmitRun | SubmitPart | WithWindows:
+    backend: Backend, id: str, body: StartRequest, rights: Rights
+) -> SubmitRun | SubmitPart | WithWindows | WithDependents:
     """Returns the command that creates the run. Raises NotFound, and InvalidInput with all wrong
     params."""
     at = backend.clock.now()
@@ -137,11 +143,20 @@ async def submission(
         tick=window.end,
     )
     if source is not None and body.reuses:
-        await check_plan(backend, source.id, workflow.version, body.selection, params, visible)
+        plan = await check_plan(
+            backend, source.id, workflow.version, body.selection, params, rights.visible
+        )
         command = SubmitPart(
             **msgspec.structs.asdict(command),
             source=source.id,
             task=await selection_text(backend, body),
+        )
+        if body.dependents:
+            cause = with_window(command, window)
+            return await with_dependents_of_run(backend, rights, cause, source.id, plan)
+    elif body.dependents:
+        raise InvalidInput(
+            [Problem("needs `like`, with `from` or `unfinished`", field="dependents")]
         )
     is_own = window == own_window(workflow.definition, window.end)
     if is_own or not await backend.reads.query(RunQueries.has_version, WINDOW_VERSION):
@@ -301,7 +316,7 @@ async def start_run(
         id = str(run_id(backend.entropy(8)))
     answer = await propose_newer(
         backend,
-        command or await submission(backend, id, body, rights.visible),
+        command or await submission(backend, id, body, rights),
         needs_flows("a run from a task on"),
     )
     return respond(

@@ -7,7 +7,10 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, Time
+from grampus.api.schemas.runs.reruns import DependentRun, RerunStepAnswer
+from grampus.domain.reruns.selection import MAX_SELECTION
 from grampus.ledger.backfills.apply import MAX_PARALLEL, MAX_TICKS
+from grampus.ledger.backfills.repairs import Action
 
 BackfillId = Annotated[str, Field(pattern="^bf-[a-z2-7]{12}$", examples=["bf-k3v7x2m4q7ab"])]
 Only = Literal["missing", "failed", "all"]
@@ -56,10 +59,40 @@ class BackfillRequest(Request):
         description="Run the newest tick first. `first` is still the older end. Refused for a"
         " workflow that waits for its own earlier ticks.",
     )
+    tasks: list[Annotated[str, Field(pattern=r"^\w[^+]*$", max_length=MAX_SELECTION)]] = Field(
+        default_factory=list,
+        max_length=1_000,
+        description="Repair each tick's run: rerun these tasks, their downstream and whatever"
+        " didn't succeed. `missing` then skips the ticks that this version has already repaired.",
+    )
+    without_run: Literal["stop", "skip", "run"] = Field(
+        default="stop",
+        description="With `tasks`, if a tick has no run: refuse, skip it, or run every task.",
+    )
+    dependents: bool = Field(
+        default=False,
+        description="Also rerun the runs of other workflows that waited for the repaired ones or"
+        " started after them. Each of these workflows gets a backfill.",
+    )
     id: BackfillId | None = Field(
         default=None,
         description="Chosen by the client, so that the request can be repeated.",
     )
+
+
+class RepairGroup(Answer):
+    """Ticks that a repair treats alike."""
+
+    action: Action = Field(
+        description="`wait`: the run is repaired once it has ended. `whole`: every task runs."
+        " `stop`: these ticks keep the backfill from starting."
+    )
+    reason: str
+    count: int
+    ticks: list[str] = Field(description="The first ten, in the time zone of the schedule.")
+    last: str
+    steps: list[RerunStepAnswer]
+    add: list[str] = Field(description="Select these too, to remove the obstacle.")
 
 
 class BackfillPreview(Answer):
@@ -74,6 +107,9 @@ class BackfillPreview(Answer):
         examples=["2026-01-01T06:00:00+01:00"],
     )
     last: str = Field(description="The last one.")
+    groups: list[RepairGroup] = Field(default=[], description="The plan, with `tasks`.")
+    obstacle: str | None = Field(default=None, description="Why the repair can't start.")
+    dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
 
 
 class BackfillStarted(Answer):
@@ -121,6 +157,10 @@ class BackfillAnswer(Answer):
     max_parallel: int
     max_failed: int
     reverse: bool = Field(default=False, description="True if the newest tick comes first.")
+    tasks: list[str] = Field(default=[], description="The tasks that it repairs, if any.")
+    without_run: str = "stop"
+    dependents: bool = False
+    cause: str = Field(default="", description="The backfill or run whose dependents it reruns.")
     by: str
     created: Time
     ended: Time | None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic import Field
 
-from grampus.api.schemas.base import Answer
+from grampus.api.schemas.base import Answer, Time
 from grampus.api.schemas.runs.runs import StartRequest
 from grampus.domain.reruns.plan import Action
 
@@ -26,6 +26,16 @@ class RerunStepAnswer(Answer):
     reason: str
 
 
+class DependentRun(Answer):
+    """A run of another workflow that has used the data of a repaired run, directly or not."""
+
+    run: str
+    workflow: str
+    tick: Time
+    tasks: list[str] = Field(description="With `dependents`, it runs again from these tasks.")
+    reason: str
+
+
 class RerunPlanAnswer(Answer):
     source: str = Field(description="The earlier run.")
     workflow: str
@@ -35,3 +45,4 @@ class RerunPlanAnswer(Answer):
     omitted: int = Field(description="How many more steps there are.")
     obstacle: str | None = Field(description="Why the rerun can't start, or null if it can.")
     add: list[str] = Field(description="Select these too, to remove the obstacle.")
+    dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")

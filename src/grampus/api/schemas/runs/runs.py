@@ -99,6 +99,12 @@ class LikeOptions(Request):
 class StartRequest(LikeOptions, RunRequest):
     """Starts a run of a workflow, from its beginning or from one of its tasks on."""
 
+    dependents: bool = Field(
+        default=False,
+        description="Also rerun the runs of other workflows that waited for the repaired ones or"
+        " started after them. Each of these workflows gets a backfill.",
+    )
+
 
 class TrialRequest(LikeOptions):
     """Runs a definition without publishing it."""

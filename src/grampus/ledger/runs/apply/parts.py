@@ -77,9 +77,19 @@ def submit_part(tx: RunTransaction, command: SubmitPart) -> str | Refusal:
         command.request, command.priority, command.tick,
     )  # fmt: skip
     # If the earlier run belongs to a planned tick, this run belongs to the same tick.
-    for_tick = tx.db.one("SELECT 1 FROM run_tick WHERE run = ?", (command.source,)) is not None
+    schedule = tx.db.value("SELECT schedule FROM run_tick WHERE run = ?", (command.source,))
+    for_tick = schedule is not None
+    if not for_tick or tx.version < RERUN_VERSION:
+        schedule = ""
     runs.create_run(
-        tx, submit, graph, waiting.reason, planned=for_tick, by_user=for_tick, part=part
+        tx,
+        submit,
+        graph,
+        waiting.reason,
+        planned=for_tick,
+        by_user=for_tick,
+        schedule=schedule,
+        part=part,
     )
     if waiting.reason and waiting.cancel_oldest:
         runs.cancel_oldest(tx, command.at, command.workflow, command.run)

@@ -1,0 +1,108 @@
+"""Shows dependents to a caller, and turns them into backfills if the caller may rerun them all."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from grampus.api.backend import Backend
+from grampus.api.requests.author import author_name
+from grampus.api.requests.version_support import require_version
+from grampus.api.reruns.dependents import MAX_DEPENDENTS, Dependent, dependents_of_run
+from grampus.api.reruns.preview import Preview
+from grampus.api.rights.rights import Rights
+from grampus.api.schemas.base import time_text
+from grampus.api.schemas.runs.reruns import DependentRun
+from grampus.errors import Forbidden, Refused
+from grampus.ids import BACKFILL_PREFIX, run_id
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.backfills.commands import StartRepair
+from grampus.ledger.dependents.commands import Cause, DependentTick, WithDependents
+
+_MAX_FAILED = 10
+
+
+def describe_dependents(found: Sequence[Dependent], rights: Rights) -> list[DependentRun]:
+    has = rights.visible.has
+    return [
+        DependentRun(
+            run=each.run,
+            workflow=each.workflow,
+            tick=time_text(each.tick),
+            tasks=sorted(each.tasks),
+            reason=f"it depends on {each.upstream if has(each.upstream) else 'another workflow'}",
+        )
+        for each in found[:MAX_DEPENDENTS]
+        if has(each.workflow)
+    ]
+
+
+def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
+    """Returns why they can't be rerun, or None. Raises Forbidden."""
+    for name in sorted({each.workflow for each in found}):
+        if not rights.visible.has(name):
+            raise Forbidden(
+                "a workflow that you may not see depends on this one. Ask an admin, or leave out"
+                " --dependents"
+            )
+        rights.require(name, why="--dependents reruns other workflows too")
+    if len(found) > MAX_DEPENDENTS:
+        return f"more than {MAX_DEPENDENTS:,} runs depend on this repair. Choose a shorter range"
+    for each in found:
+        if each.obstacle:
+            return (
+                f"can't rerun the dependent run {each.run} of {each.workflow}: {each.obstacle}."
+                " Leave out --dependents, and rerun it separately"
+            )
+    return None
+
+
+async def with_dependents_of_run(
+    backend: Backend, rights: Rights, command: Cause, source: str, preview: Preview
+) -> WithDependents:
+    await require_version(backend, RERUN_VERSION, "rerunning dependents")
+    found = await backend.reads.query(dependents_of_run, source, preview.running(), rights.visible)
+    return with_dependents(backend, rights, command, found)
+
+
+def with_dependents(
+    backend: Backend, rights: Rights, command: Cause, found: Sequence[Dependent]
+) -> WithDependents:
+    """Raises Forbidden and Refused."""
+    if obstacle := check_dependents(found, rights):
+        raise Refused(obstacle)
+    groups = defaultdict[str, list[Dependent]](list)
+    for each in found:
+        groups[each.schedule].append(each)
+    ids = {"": ""} | {name: BACKFILL_PREFIX + run_id(backend.entropy(8)) for name in groups}
+    backfills = []
+    for schedule, runs in groups.items():
+        runs.sort(key=lambda each: each.tick)
+        start = StartRepair(
+            at=command.at,
+            backfill=ids[schedule],
+            schedule=schedule,
+            workflow=runs[0].workflow,
+            version=runs[0].version,
+            params=b"{}",
+            selected="all",
+            first=runs[0].tick,
+            last=runs[-1].tick,
+            ticks=len(runs),
+            max_parallel=1,  # Nobody has said that its dates are independent of each other.
+            max_failed=command.max_failed if isinstance(command, StartRepair) else _MAX_FAILED,
+            by=author_name(),
+            tasks=",".join(sorted({task for each in runs for task in each.tasks})),
+            dependents=True,
+        )
+        ticks = tuple(
+            DependentTick(
+                each.tick,
+                each.run,
+                ",".join(sorted(each.tasks)),
+                tuple((ids[name], tick) for name, tick in sorted(each.needs)),
+            )
+            for each in runs
+        )
+        backfills.append((start, ticks))
+    return WithDependents(command.at, command, tuple(backfills))

@@ -1,0 +1,1 @@
+"""Extends a repair to the runs of other workflows that have used its data."""

@@ -1,0 +1,56 @@
+"""Starts a repair together with the backfills that rerun its dependents."""
+
+from __future__ import annotations
+
+import msgspec
+
+from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.backfills.apply import answer_without_start, start_backfill
+from grampus.ledger.backfills.commands import StartRepair
+from grampus.ledger.commands import Refusal
+from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.runs.apply.runs import find_repeated
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import RetryRun
+from grampus.ledger.runs.flow_commands import SubmitPart
+from grampus.ledger.subject import Handlers, Subject
+from grampus.ledger.windows.commands import WithWindows
+
+
+def apply_with_dependents(
+    handlers: Handlers, tx: RunTransaction, command: WithDependents
+) -> object:
+    inner = command.command
+    answer: object = None
+    match inner.command if isinstance(inner, WithWindows) else inner:
+        case StartRepair(backfill=cause) as start:
+            answer = answer_without_start(tx, start)
+        case SubmitPart(run=cause, request=request):
+            answer = find_repeated(tx, cause, request)
+        case RetryRun(run=cause):
+            pass
+        case _:
+            return Refusal("conflict", "only a rerun has dependents")
+    if answer is not None:
+        return answer
+    for start, _ in command.backfills:
+        found = answer_without_start(tx, start, others=len(command.backfills))
+        if isinstance(found, Refusal):
+            return found
+        if found is not None:
+            text = f"{found[0]} is still rerunning {start.workflow}. Wait until it ends, or run"
+            return Refusal("conflict", f"{text}: grampus backfill cancel {found[0]}")
+    answer = handlers[type(inner)](tx, inner)
+    if isinstance(answer, Refusal):
+        return answer
+    for start, ticks in command.backfills:
+        start_backfill(tx, start)
+        tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
+        tx.db.executemany(
+            "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?)",
+            [(start.backfill, t.tick, t.run, t.tasks, msgspec.json.encode(t.needs)) for t in ticks],
+        )
+    return answer
+
+
+DEPENDENTS = Subject(RERUN_VERSION, contains={WithDependents: apply_with_dependents})
