@@ -36,6 +36,7 @@ NAMES = (
     "flows",
     "dynamic",
     "suspended",
+    "repairs",
     *("checksum", "commands", "console", "gateway", "serving", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
@@ -51,6 +52,7 @@ NAMES = (
     "experiments",
 )
 BRIEF = {
+    "repairs": ["--runs", "5"],
     "suspended": ["--runs", "50", "--calls", "50"],
     "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],

@@ -329,7 +329,8 @@ def test_a_repair_covers_dates_and_dependents(project, dynamic):
     refused = repair().stderr
     assert re.search("reuse +fetch", refused), refused
     skip, whole = (x.split() for x in re.findall(r"add (--without-run \w+)", refused)[:2])
-    assert (done := repair(*skip)).returncode == 0, done
+    done = repair(*skip)
+    assert done.returncode == 0, done
     assert project.diary.read_text().split() == ["load:fetch:own", "report", "b", "c"]
     assert "already repaired" in repair(*skip).stderr
     project.calls()
@@ -339,5 +340,6 @@ def test_a_repair_covers_dates_and_dependents(project, dynamic):
     for command in re.findall("afterwards: grampus (.*)", done.stderr):
         assert project.ground.cli(*command.split()).returncode == 0
     assert project.diary.read_text().split() == ["report", "b", "c"], done
-    assert (done := repair(*whole)).returncode == 0, done
+    done = repair(*whole)
+    assert done.returncode == 0, done
     assert "fetch:a" in project.calls()

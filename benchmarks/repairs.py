@@ -1,0 +1,66 @@
+"""Measures how long the plan of a repair takes, and how other requests fare meanwhile.
+
+    python -m benchmarks.repairs [--runs 365] [--tasks 50]
+
+It plans `--runs` daily runs and ten times as many. To save time, the runs are cancelled while their
+first task waits for a worker group that doesn't exist.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import statistics
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date, timedelta
+
+from benchmarks.node import Running, running
+
+FIRST = date(2000, 1, 1)
+
+
+def add_runs(node: Running, days: range) -> None:
+    for day in days:
+        node.client.cancel(node.client.submit("daily", tick=FIRST + timedelta(day)).id)
+
+
+def measure(node: Running, runs: int) -> None:
+    last, waits, began = FIRST + timedelta(runs - 1), [], time.perf_counter()
+    with ThreadPoolExecutor(1) as pool:
+        plan = pool.submit(node.client.backfills.preview, "daily", FIRST, last, tasks="t1")
+        while not waits or not plan.done():
+            asked = time.perf_counter()
+            node.client.run("last")
+            waits.append(1000 * (time.perf_counter() - asked))
+            time.sleep(0.02)
+    took = time.perf_counter() - began
+    if [(each.action, each.count) for each in plan.result().groups] != [("repair", runs)]:
+        raise SystemExit(f"unexpected plan: {plan.result()}")
+    print(
+        f"{runs} runs planned in {took:.2f} s; other requests took"
+        f" {statistics.median(waits):.0f} ms (median), at most {max(waits):.0f} ms",
+        flush=True,
+    )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--runs", type=int, default=365)
+    parser.add_argument("--tasks", type=int, default=50)
+    args = parser.parse_args()
+    tasks = {
+        f"t{n}": {"shell": f"echo {n}", "group": "absent", "after": [f"t{n - 1}"] if n else []}
+        for n in range(args.tasks)
+    }
+    with running() as node:
+        path = node.data.with_name("daily.yaml")
+        path.write_text(json.dumps({"workflow": "daily", "schedule": "0 0 * * *", "tasks": tasks}))
+        node.client.apply(path)
+        for days in (range(args.runs), range(args.runs, 10 * args.runs)):
+            add_runs(node, days)
+            measure(node, days.stop)
+
+
+if __name__ == "__main__":
+    main()
