@@ -191,8 +191,12 @@ export interface components {
             active: number;
             by: string;
             cancelled: number;
+            /** @default  */
+            cause: string;
             /** Format: date-time */
             created: string;
+            /** @default false */
+            dependents: boolean;
             ended: string | null;
             failed: number;
             first: string;
@@ -215,16 +219,24 @@ export interface components {
             /** @enum {string} */
             state: "RUNNING" | "PAUSED" | "SUCCEEDED" | "FAILED" | "CANCELLED";
             succeeded: number;
+            /** @default [] */
+            tasks: string[];
             ticks: number;
             version: number;
+            /** @default stop */
+            without_run: string;
             workflow: string;
         };
         BackfillDetails: {
             active: number;
             by: string;
             cancelled: number;
+            /** @default  */
+            cause: string;
             /** Format: date-time */
             created: string;
+            /** @default false */
+            dependents: boolean;
             ended: string | null;
             failed: number;
             failures: components["schemas"]["FailedTick"][];
@@ -248,8 +260,12 @@ export interface components {
             /** @enum {string} */
             state: "RUNNING" | "PAUSED" | "SUCCEEDED" | "FAILED" | "CANCELLED";
             succeeded: number;
+            /** @default [] */
+            tasks: string[];
             ticks: number;
             version: number;
+            /** @default stop */
+            without_run: string;
             workflow: string;
         };
         BackfillPage: {
@@ -257,14 +273,21 @@ export interface components {
             next: string | null;
         };
         BackfillPreview: {
+            /** @default [] */
+            dependents: components["schemas"]["DependentRun"][];
             first: string;
+            /** @default [] */
+            groups: components["schemas"]["RepairGroup"][];
             last: string;
+            obstacle?: string | null;
             runs: number;
             ticks: number;
             version: number;
             workflow: string;
         };
         BackfillRequest: {
+            /** @default false */
+            dependents: boolean;
             first: string;
             /** @default null */
             id: string | null;
@@ -284,8 +307,14 @@ export interface components {
             };
             /** @default false */
             reverse: boolean;
+            tasks?: string[];
             /** @default null */
             version: number | null;
+            /**
+             * @default stop
+             * @enum {string}
+             */
+            without_run: "stop" | "skip" | "run";
             workflow: string;
         };
         BackfillStarted: {
@@ -512,6 +541,14 @@ export interface components {
             slots: number;
             unfit: number;
             workers: number;
+        };
+        DependentRun: {
+            reason: string;
+            run: string;
+            tasks: string[];
+            /** Format: date-time */
+            tick: string;
+            workflow: string;
         };
         DeploymentAnswer: {
             dry_run: boolean;
@@ -1842,6 +1879,16 @@ export interface components {
             /** @default false */
             dry_run: boolean;
         };
+        RepairGroup: {
+            /** @enum {string} */
+            action: "repair" | "wait" | "whole" | "skip" | "stop";
+            add: string[];
+            count: number;
+            last: string;
+            reason: string;
+            steps: components["schemas"]["RerunStepAnswer"][];
+            ticks: string[];
+        };
         ReplicaAnswer: {
             attempt: number;
             /** Format: date-time */
@@ -1860,6 +1907,8 @@ export interface components {
         ReplicaState: "STARTING" | "READY" | "UNHEALTHY" | "MOVING" | "STOPPING";
         RerunPlanAnswer: {
             add: string[];
+            /** @default [] */
+            dependents: components["schemas"]["DependentRun"][];
             dynamic: boolean;
             obstacle: string | null;
             omitted: number;
@@ -1869,6 +1918,8 @@ export interface components {
             workflow: string;
         };
         RerunPlanRequest: {
+            /** @default false */
+            dependents: boolean;
             /** @default false */
             fresh: boolean;
             /** @default null */
@@ -1886,6 +1937,8 @@ export interface components {
             };
             /** @default 0 */
             priority: number;
+            /** @default false */
+            resume: boolean;
             /** @default null */
             tick: string | null;
             /** @default false */
@@ -2419,6 +2472,8 @@ export interface components {
         };
         StartRequest: {
             /** @default false */
+            dependents: boolean;
+            /** @default false */
             fresh: boolean;
             /** @default null */
             from: string | null;
@@ -2433,6 +2488,8 @@ export interface components {
             };
             /** @default 0 */
             priority: number;
+            /** @default false */
+            resume: boolean;
             /** @default null */
             tick: string | null;
             /** @default false */
@@ -2778,6 +2835,8 @@ export interface components {
             };
             /** @default 0 */
             priority: number;
+            /** @default false */
+            resume: boolean;
             /** @default null */
             tick: string | null;
             /** @default false */

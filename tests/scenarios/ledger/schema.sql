@@ -93,11 +93,18 @@ CREATE TABLE backfill (
     succeeded INTEGER NOT NULL DEFAULT 0, failed INTEGER NOT NULL DEFAULT 0,
     cancelled INTEGER NOT NULL DEFAULT 0, failures INTEGER NOT NULL DEFAULT 0,
     author TEXT NOT NULL, created INTEGER NOT NULL, ended INTEGER
-, reverse INTEGER NOT NULL DEFAULT 0) WITHOUT ROWID;
+, reverse INTEGER NOT NULL DEFAULT 0, tasks TEXT NOT NULL DEFAULT '', without_run TEXT NOT NULL DEFAULT 'stop', dependents INTEGER NOT NULL DEFAULT 0, cause TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
 CREATE INDEX backfill_by_end ON backfill (ended) WHERE ended IS NOT NULL;
 CREATE UNIQUE INDEX backfill_by_seq ON backfill (seq);
 CREATE INDEX backfill_open ON backfill (workflow) WHERE open > 0;
 CREATE INDEX backfill_unfinished ON backfill (workflow, seq) WHERE ended IS NULL;
+
+CREATE TABLE backfill_dependent (
+    backfill TEXT NOT NULL REFERENCES backfill (id) ON DELETE CASCADE, tick INTEGER NOT NULL,
+    run TEXT NOT NULL, tasks TEXT NOT NULL, needs BLOB NOT NULL,
+    PRIMARY KEY (backfill, tick)
+) WITHOUT ROWID;
+CREATE INDEX backfill_dependent_by_tick ON backfill_dependent (tick);
 
 CREATE TABLE backfill_tick (
     backfill TEXT NOT NULL, tick INTEGER NOT NULL, run TEXT NOT NULL, state TEXT NOT NULL,
