@@ -268,3 +268,12 @@ def test_uv_reads_its_own_settings(tmp_path: Path, requires: str, field: str) ->
     write_files(tmp_path, FILES | files)
     (line,) = load(tmp_path / "flows/w.py")[0].workflow.tasks[0].requires
     assert line.startswith("./pyproject.toml#sha256=")
+
+
+def test_a_local_sub_workflow_adds_no_warning_about_ignore_files(tmp_path: Path) -> None:
+    text = flow("", "").replace("pass", "Path(__file__).read_text()")
+    text += "@workflow\ndef outer(): w()\nouter.local()"
+    write_files(tmp_path, FILES | {"flows/w.py": text, ".gitignore": "", ".grampusignore": ""})
+    argv = [sys.executable, "flows/w.py"]
+    done = subprocess.run(argv, cwd=tmp_path, check=True, capture_output=True, timeout=60)
+    assert done.stderr == b""

@@ -12,6 +12,9 @@ from grampus.sdk.checkout.unsent import unsent_files
 from grampus.system.file_reads import recording_reads
 from grampus.system.project_root import listed_in
 
+#: This check reads them itself at the end of a sub-workflow, while the caller is still recording.
+_IGNORE_FILES = (".gitignore", ".grampusignore", ".git/info/exclude")
+
 
 @contextmanager
 def in_project(root: Path, source: Path, include: Sequence[str]) -> Iterator[None]:
@@ -19,6 +22,7 @@ def in_project(root: Path, source: Path, include: Sequence[str]) -> Iterator[Non
     source = source.absolute()
     with chdir(root), recording_reads(root) as reads:
         yield
+    reads = [path for path in reads if not any(map(path.match, _IGNORE_FILES))]
     if not reads:
         return
     rule = FileRule(root, [(root, listed_in(root, "exclude"))])
