@@ -1,6 +1,8 @@
 """local() warns about each change that a worker would lose, and about nothing else."""
 
 import random
+import sys
+from types import ModuleType
 
 import numpy as np
 import pytest
@@ -60,3 +62,48 @@ def test_a_global_is_reported_in_the_second_run_too(warnings_of, dynamic):
 def test_only_a_generator_that_is_seeded_on_import_repeats(warnings_of, setup, body, expected):
     text = f"import numpy as np\n{setup}\n@task\ndef sample(n): {body}\n"
     check(warnings_of(text + declare("flow", "sample.map([1, 2])", False)), expected)
+
+
+@pytest.mark.parametrize("dynamic", [False, True])
+@pytest.mark.parametrize(
+    ("setup", "body", "in_task", "expected"),
+    [
+        ("", "mlflow.set_experiment('a')", "mlflow.log_metric()", "`mlflow.set_experiment()`"),
+        ("from mlflow import *", "set_tracking_uri('a')", "log_metric()", "set_tracking_uri"),
+        ("def init(): mlflow.start_run()", "init()", "mlflow.log_metric()", "start_run"),
+        ("@task\ndef init(): mlflow.set_experiment('a')", "init()", "mlflow.start_run()", "`init`"),
+        ("", "mlflow.set_experiment('a')", "pass", ""),
+        ("", "mlflow.start_run()", "mlflow.start_run(); mlflow.log_metric()", ""),
+        ("def init(): mlflow.set_experiment('a')", "init()", "init(); mlflow.log_metric()", ""),
+        ("def init(): mlflow.set_experiment('a')\ninit()", "init()", "mlflow.log_metric()", ""),
+        ("@task\ndef a(): mlflow.log_metric(mlflow.start_run())", "a()", "mlflow.log_text()", ""),
+    ],
+)
+def test_the_settings_of_a_library_stay_in_their_process(
+    warnings_of, monkeypatch, setup, body, in_task, expected, dynamic
+):
+    monkeypatch.setitem(sys.modules, "mlflow", library := ModuleType("mlflow"))
+    for name in ("set_experiment", "set_tracking_uri", "start_run", "log_metric", "log_text"):
+        setattr(library, name, lambda *_: None)
+    text = f"import mlflow\n{setup}\n@task\ndef train(): {in_task}\n"
+    check(warnings_of(text + declare("flow", f"{body}; train()", dynamic)), expected)
+
+
+@pytest.mark.parametrize(
+    ("body", "warns"),
+    [
+        ("f's3://bucket/{path}'", True),
+        ("f'{LEVEL}/{path.as_posix()}'", True),
+        ("'raw/' + str(path)", True),
+        ("dict(from_path=path, to_path=path)", True),
+        ("dict(Filename=path, Key=f'{path}')", True),
+        ("f's3://bucket/{path.name}'", False),
+        ("f'sqlite:///{path}', f'file://{path}', f'runs:/{path}', f'{path}/'", False),
+        ("path = path.name; f'raw/{path}'", False),
+        ("dict(from_path=path, to_path=f'raw/{other}')", False),
+    ],
+)
+def test_a_received_path_is_no_name_for_an_upload(warnings_of, body, warns):
+    text = f"@task\ndef upload(path, other): {body}\n"
+    found = warnings_of(text + declare("flow", "upload(write('a'), Path('b'))", False))
+    check(found, "a received path is absolute" * warns)

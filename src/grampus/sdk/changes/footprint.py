@@ -132,7 +132,7 @@ class _Scope(NamedTuple):
 
 
 #: The modules whose functions are also recognized after `from module import name`.
-_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv")
+_KNOWN = ("os", "random", "numpy.random", "torch", "dotenv", "mlflow")
 
 
 def _is_memoized(value: object) -> bool:

@@ -55,7 +55,7 @@ def seeded_draws(footprint: Footprint) -> dict[object, str]:
     """Returns the names of the seeded generators that a task uses as it finds them, by identity."""
     found: dict[object, str] = {}
     if libraries := library_draws(footprint) - library_seeds(footprint):
-        seeded = _on_import(footprint.code.values())
+        seeded = on_import(footprint.code.values())
         seeded.library_calls = [call for call in seeded.library_calls if _has_seed(call.node)]
         found.update((name, name) for name in sorted(libraries & library_seeds(seeded)))
     resets = footprint.writes + [each for each in footprint.methods if each.steps[-1] in _RESETS]
@@ -66,7 +66,7 @@ def seeded_draws(footprint: Footprint) -> dict[object, str]:
     return found
 
 
-def _on_import(namespaces: Iterable[dict[str, Any]]) -> Footprint:
+def on_import(namespaces: Iterable[dict[str, Any]]) -> Footprint:
     """Returns the footprint of the calls at the top level of modules and of their imports."""
     footprint, todo, seen = Footprint(), list(namespaces), set[int]()
     for namespace in todo:

@@ -16,6 +16,7 @@ from grampus.domain.values.later_use import EACH, Steps
 from grampus.sdk.changes.file_parents import find_escape
 from grampus.sdk.changes.footprint import Footprint, Variable, is_changed_by
 from grampus.sdk.changes.generators import library_draws, library_seeds, seeded_draws
+from grampus.sdk.changes.library_settings import lacks_setting, settings_of, uses_setting
 from grampus.sdk.changes.snapshot import Snapshot
 from grampus.sdk.changes.source import function_tree, known_steps, path_of, writes_in
 from grampus.tasks.annotations import unwrapped
@@ -47,6 +48,10 @@ class SharedState:
             self._snapshot = Snapshot(self._own)
         self._tasks: dict[object, _Task] = {}
         self._writers: list[tuple[Variable, str]] = []
+        #: The calls that configure a library for other code: who makes each, and what uses it.
+        self._settings = {
+            call: ("the workflow function", uses) for call, uses in settings_of(self._own).items()
+        }
         self._drawn: set[object] = set()
         #: By the id of a constant that a task changes: the constant, the task, and its parameter.
         self._changed: dict[int, tuple[object, str, str]] = {}
@@ -74,6 +79,7 @@ class SharedState:
 
     def _check_once(self, task: _Task) -> None:
         self._writers += [(variable, task.name) for variable in task.footprint.writes]
+        self._check_settings(task)
         if place := find_escape(task.footprint, self._root):
             self._report(
                 "__file__",
@@ -86,6 +92,15 @@ class SharedState:
             for name in sorted(seeds & drawn - library_draws(self._own)):
                 text = f"the workflow function seeds `{name}` and {task.name} draws from it"
                 self._report(name, f"{text}, {_NOT_SHARED}. {SEED_ADVICE}")
+
+    def _check_settings(self, task: _Task) -> None:
+        for call, (setter, uses) in self._settings.items():
+            if lacks_setting(task.footprint, uses):
+                text = f"{setter} calls `{call}()`, but {task.name} runs in another process"
+                self._report((call, task.name), f"{text}. Call it inside that task")
+        for call, uses in settings_of(task.footprint).items():
+            if not uses_setting(task.footprint, uses):
+                self._settings.setdefault(call, (task.name, uses))
 
     def _check_inputs(self, task: _Task, env: Container[object]) -> None:
         for variable in task.inputs:

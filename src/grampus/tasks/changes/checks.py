@@ -61,6 +61,11 @@ class Checks:
         arguments = by_name(function, args, kwargs)
         for value in arguments.values() if has_unpacked() else ():
             check_folders((each for _, each in walk(value)), self._warn_once)
+        # It reads the source file, which a cached result must not come to depend on.
+        if has_unpacked() and not is_cached:
+            from grampus.tasks.changes.upload_names import check_upload_names
+
+            check_upload_names(function, arguments, self._warn_once)
         watched = watch(decode_uses(self._later_uses), arguments, self._uncopied)
         # A cached result may serve a later version of the workflow, which has other uses.
         everything = watch([LaterUse((key,), (), "") for key in arguments if is_cached], arguments)
