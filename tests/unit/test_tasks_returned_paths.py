@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from grampus.tasks import returned_paths
+from grampus.tasks.missing_paths import explain_missing_path
 from grampus.tasks.run_warnings import warn_if_killed
 
 
@@ -75,3 +76,22 @@ def test_a_warning_is_withdrawn_only_when_its_block_finishes(top):
     with pytest.raises(SystemExit), warn_if_killed("cut"):
         raise SystemExit
     assert stream(top)[1:] == [{"withdrawn_warning": "done"}, {"warning": "cut"}]
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        (FileNotFoundError(2, "", "model.pkl"), "return Path('model.pkl')"),
+        (FileNotFoundError(2, "", Path("out/a.csv")), "os.makedirs('out',"),
+        (OSError("Cannot save file into a non-existent directory: 'a/b'"), "os.makedirs('a/b',"),
+        (FileNotFoundError(2, "", "/no/such/a.csv"), ""),
+        (FileNotFoundError(2, "", "s3://bucket/a.csv"), ""),
+        (FileNotFoundError(2, "", "dbt"), ""),
+        (FileNotFoundError(), ""),
+    ],
+)
+def test_a_missing_relative_path_is_explained(tmp_path, monkeypatch, error, expected):
+    monkeypatch.chdir(tmp_path)
+    text = explain_missing_path(error)
+    assert expected in text
+    assert bool(text) == bool(expected)

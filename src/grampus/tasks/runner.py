@@ -37,6 +37,7 @@ from grampus.tasks.failure import (
 )
 from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
+from grampus.tasks.missing_paths import explain_missing_path
 from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
 from grampus.tasks.run_warnings import warn
@@ -107,7 +108,10 @@ def main(
         _failed(output, str(error), names, f"{error}\n", notebook)
     except BaseException as error:
         _pass_exception(spec, output, error)
-        _failed(output, one_line(error), class_names(error), user_traceback(error))
+        shown = user_traceback(error)
+        if spec.bundle is not None and spec.task.cwd is None and spec.task.airflow is None:
+            shown += explain_missing_path(error)
+        _failed(output, one_line(error), class_names(error), shown)
     # A warm or reused process doesn't call the functions of `atexit` after each attempt.
     if metrics := sys.modules.get("grampus.tasks.tracking.metric_writer"):
         metrics.flush()

@@ -59,7 +59,7 @@ class Differences:
         def on_left_file(name: str) -> None:
             text = (
                 f"it read {name}, which an earlier task wrote. On a worker, each task has its own"
-                " folder: return the file as a Path, or list it in `files`"
+                " folder: return the file as a Path, and pass that on"
             )
             self.warn(task, "files", text)
 

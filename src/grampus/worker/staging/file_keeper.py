@@ -170,8 +170,9 @@ class FileKeeper:
         if not has_succeeded:
             return []
         return [
-            f"its folder was deleted with {names}. To keep files, list them in `files`. Write"
-            " temporary ones to a temporary directory, or delete them"
+            f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
+            " to another task, return its Path. Write temporary ones to a temporary directory, or"
+            " delete them"
         ]
 
     def _hold(self) -> str:
