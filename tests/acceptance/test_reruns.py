@@ -335,11 +335,27 @@ def test_a_repair_covers_dates_and_dependents(project, dynamic):
     assert "already repaired" in repair(*skip).stderr
     project.calls()
     last = next(iter(client.runs(workflow=project.name))).id
-    latest = ["--latest"] if dynamic else []
-    done = project.ground.cli("run", "retry", last, "--from", "report", "--dependents", *latest)
+    rerun = ["start", "--like"] if dynamic else ["retry"]
+    done = project.ground.cli("run", *rerun, last, "--from", "report", "--dependents")
     for command in re.findall("afterwards: grampus (.*)", done.stderr):
         assert project.ground.cli(*command.split()).returncode == 0
     assert project.diary.read_text().split() == ["report", "b", "c"], done
     done = repair(*whole)
     assert done.returncode == 0, done
     assert "fetch:a" in project.calls()
+
+
+@both_kinds
+def test_a_repair_names_the_task_to_add_after_a_rename(project, dynamic):
+    day, body = "2024-02-29", "def FLOW():\n    report(fetch(1))"
+    project.start(f"@workflow(dynamic={dynamic}, schedule='0 0 29 2 *')\n{body}")
+    project.client.wait(project.client.start(project.name, tick=day).id, timeout=120)
+    project.calls()
+    project.edit("fetch", "pull")
+    command = "backfill", "start", project.name, "--from", day, "--to", day, "--task", "report"
+    text = project.ground.cli(*command, "--wait").stderr
+    if dynamic:
+        text = project.failures(project.client.backfills.show("last").failures[0].run)
+    assert project.calls() == []
+    done = project.ground.cli(*command, *re.search(r"add (--task \w+)", text)[1].split(), "--wait")
+    assert (done.returncode, project.calls()) == (0, ["pull:1", "report"]), done

@@ -1,9 +1,22 @@
 """Backfills that rerun a part of each date's run."""
 
-from grampus.ledger.backfills.commands import StartRepair
-from grampus.ledger.backfills.queries import read_results
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+
+from grampus.api.reruns import dependent_backfills
+from grampus.api.reruns.dependents import Repaired, find_dependents
+from grampus.api.rights.rights import Rights
+from grampus.domain.access.caller import Caller, CallerKind
+from grampus.domain.access.roles import Grant, Role
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.errors import Forbidden
+from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
+from grampus.ledger.backfills.queries import list_backfills, read_results
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.flow_commands import SubmitPart
 from tests.backfill_world import DAY, BackfillWorld, day
 from tests.unit.deadline_world import ms
 from tests.unit.waiting_world import Waiting, at, waiting
@@ -63,3 +76,54 @@ def test_a_date_counts_only_once_its_repair_has_succeeded():
     world.retry(rerun)
     world.end_run(rerun)
     assert seen() == (DONE, True)
+
+
+def test_a_single_rerun_counts_for_its_named_schedule():
+    world, tick = Waiting(), ms("2026-11-10 02:00")
+    world.add("load", {"eu": at(2), "us": at(2)})
+    world.backfill("load/eu", "11-10", "11-10")
+    world.fail(source := world.of("load")[0].id)
+    world.do(SubmitPart(world.now, "new", "load", 1, b"{}", "q", 0, tick, source, "load"))
+    world.end_run("new")
+    assert read_results(world.queries(), "load/eu", tick, tick) == {tick: DONE}
+    assert read_results(world.queries(), "load/us", tick, tick) == {}
+
+
+def operator_of(pattern, *more):
+    grants = Grant(Role.OPERATOR, pattern), *more
+    return Rights(Caller(kind=CallerKind.BROWSER, name="ann", grants=grants), Role.OPERATOR)
+
+
+def test_dependents_need_rights_and_a_successful_repair(monkeypatch):
+    monkeypatch.setattr(dependent_backfills, "author_name", lambda: "ann")
+    world, tick, numbers = Waiting(), ms("2026-11-10 02:00"), count()
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    for date in ("11-09", "11-10", "11-11"):
+        world.end_run(world.run_for("load", f"{date} 02:00"))
+        world.end_run(world.run_for("report", f"{date} 04:00"))
+    found = find_dependents(world.queries(), "load", [Repaired(tick, None)], ALL_NAMES)
+    assert [each.run for each in found] == [world.of("report")[1].id]
+
+    def start(rights):
+        backend = SimpleNamespace(entropy=lambda size: bytes([next(numbers)] * size))
+        cause = repair(world.now, tick, 1, "load")
+        return world.do(dependent_backfills.with_dependents(backend, rights, cause, found))
+
+    assert dependent_backfills.describe_dependents(found, operator_of("load")) == []
+    with pytest.raises(Forbidden) as hidden:
+        start(operator_of("load"))
+    assert "report" not in str(hidden.value)
+    with pytest.raises(Forbidden, match="report"):
+        start(operator_of("load", Grant(Role.VIEWER, "*")))
+    assert [start(operator_of("*"))[1] for _ in range(2)] == [True, False]
+    world.fail(rerun := world.of("load")[-1].id)
+    world.work()
+    backfills = list_backfills(world.queries(), 9)
+    assert [each.state for each in backfills] == ["FAILED", "FAILED"]
+    for each in reversed(backfills):
+        world.do(SteerBackfill(world.now, each.id, "retry", "ann"))
+    assert len(world.of("report")) == 3
+    world.end_run(rerun)
+    world.work()
+    assert [run.tick for run in world.of("report")[3:]] == [found[0].tick]

@@ -21,7 +21,12 @@ from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_history
 from grampus.ledger.runs.apply.reruns.reused_tasks import copy_output
-from grampus.ledger.runs.apply.rows.rerun_rows import link_child, path_of, read_children
+from grampus.ledger.runs.apply.rows.rerun_rows import (
+    link_child,
+    path_of,
+    read_children,
+    selecting_option,
+)
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.rows.warning_rows import copy_warnings
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -217,7 +222,8 @@ class Offers:
             f" repeat {offer.name} of run {offer.source}: {reason}"
         )
         name = path_of(self._tx, self._run) + call.task
-        return Refusal("conflict", f"{text}. To run it, add --from {name} to your command")
+        option = selecting_option(self._tx, self._run)
+        return Refusal("conflict", f"{text}. To run it, add {option} {name} to your command")
 
     def reuse(self, maps: OpenMaps, number: int, element: int | None) -> bool:
         """Ends a new call as its offer did. Returns False if the call has to run."""

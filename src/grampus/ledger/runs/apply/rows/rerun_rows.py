@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.reruns.selection import Selection
+from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
@@ -50,3 +51,10 @@ def path_of(tx: RunTransaction, run: str) -> str:
         run, workflow, version, index = owner
         path = f"{tx.graph(workflow, version).label(index)}/{path}"
     return path
+
+
+def selecting_option(tx: RunTransaction, run: str) -> str:
+    """Returns the option that selects tasks in the command that has started a rerun."""
+    while owner := tx.db.value("SELECT owner FROM origin WHERE run = ?", (run,)):
+        run = owner
+    return "--task" if run.startswith(BACKFILL_PREFIX) else "--from"
