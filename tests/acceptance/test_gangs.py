@@ -98,6 +98,11 @@ def test_members_meet_and_restart_together_from_their_checkpoints(tmp_path):
         done = ground.cli("submit", *flags, "--", "sh", "-c", script)
         assert "attempt 1 FAILED (job.1): exit code 3" in done.stderr
 
+        script = 'cd "$GRAMPUS_CHECKPOINTS"; echo step >>$RANK; echo $(cat $RANK)'
+        assert ground.cli("submit", *flags, "--checkpoints", "sh", "-c", script).returncode == 0
+        done = ground.cli("submit", "--no-folder", "--resume", "last")
+        assert (done.returncode, done.stdout.count("step step\n")) == (0, 2), done.stderr
+
 
 @pytest.mark.peers
 @pytest.mark.timeout(900)

@@ -125,6 +125,12 @@ class TestResuming:
         assert ground.cli(*advice, "--wait").returncode == 0
         assert ground.cli(*advice, "--wait", "--from", "fit").returncode == 1
 
+        file = str(ground.folder / "fit.yaml")
+        assert ground.cli("run", "start", file, "--wait").returncode == 1
+        advice = advised(submit("new", "--resume", "last", code=125).stderr)
+        filled = [{"FILE": file, "TASK": "fit"}.get(word, word) for word in advice]
+        assert ground.cli(*filled).returncode == 0
+
 
 def advised(text):
     """Returns the arguments of the command that ends a message."""

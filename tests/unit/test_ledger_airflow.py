@@ -25,7 +25,7 @@ from grampus.ledger.airflow.queries import find_runs, read_position, read_states
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.pools.commands import SetPool
 from grampus.ledger.runs import commands as c
-from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, SetTask
+from grampus.ledger.runs.flow_commands import CancelTask, CollectMap, SetTask, SubmitPart
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.world import World
 
@@ -415,3 +415,54 @@ def test_expand_uses_the_length_of_its_own_key():
     dag = Dag(task("a"), task("m", "a", expand=Length("xcom", task="a", key="files")))
     dag.end("a", lengths={"return_value": 1, "files": 3})
     assert list(dag.live) == ["m.0", "m.1", "m.2"]
+
+
+def rerun(dag, selection, params=b"{}"):
+    """Continues the run with version 2. Returns the states of the new run, or the refusal."""
+    dag.propose(RaiseVersion(0, 10))
+    command = SubmitPart(dag.now, "new", "w", 2, params, "y", 0, dag.run.tick, "r", selection)
+    (answer,) = dag.propose(command)
+    if isinstance(answer, c.Refusal):
+        return str(answer)
+    return {x.name: x.state for x in read_states(dag.queries(), ReadStates("new"))}
+
+
+def test_a_rerun_keeps_branches_and_dates_and_replaces_the_run_for_sensors():
+    dag = Dag(*(tasks := (task("branch"), task("a", "branch"), task("b", "branch"))))
+    dag.end("branch", skips=("b",))
+    dag.end("a", "failed")
+    dag.publish(task("added", "branch"), *tasks)
+    states = rerun(dag, "a,b", b'{"timetable":{"interval":5}}')
+    assert states == {"added": "skipped", "branch": "success", "a": "scheduled", "b": "skipped"}
+    newest = find_runs(dag.queries(), FindRuns("w", at=dag.run.tick), "")[0]
+    assert (newest.id, newest.params) == ("new", {"timetable": {}})
+    assert read_position(dag.queries(), "new", 2).earlier_tries == 1
+
+
+def test_a_rerun_cannot_expand_a_result_without_a_length():
+    dag = Dag(task("a"))
+    dag.end("a")
+    dag.publish(task("a"), task("b", "a", expand=Length("xcom", task="a", key="return_value")))
+    assert "add --from a" in rerun(dag, "b")
+    assert rerun(dag, "b,a") == {"a": "scheduled", "b": "none"}
+
+
+@pytest.mark.parametrize("ending", ["success", "failed", "skipped", "cancelled"])
+def test_a_retry_waits_for_a_setup_behind_a_finished_task(ending):
+    dag = Dag(
+        task("up", role="setup"),
+        task("a", "up", setups=("up",)),
+        task("b", "a", setups=("up",), decides=True),
+        task("down", "up b", role="teardown", rule="all_done_setup_success"),
+    )
+    dag.propose(RaiseVersion(0, 10))
+    for name in ("up", "a", "b", "down"):
+        dag.end(name, "failed" if name == "b" else "success")
+    dag.do(c.RetryRun, "r", "", "ada")
+    assert dag.states() == "running success none none"
+    if ending == "cancelled":
+        dag.do(c.CancelRun, "r", "ada")
+    else:
+        dag.end("up", ending)
+    assert list(dag.live) == (["b"] if ending == "success" else [])
+    assert (dag.run.ended is None) == (ending == "success")

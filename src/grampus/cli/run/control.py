@@ -184,7 +184,7 @@ def retry(
     with connect() as client:
         view = find_run(client, run)
         if latest and view.trial:
-            from grampus.cli.submit.resuming import refuse_job
+            from grampus.cli.run.jobs import refuse_job
 
             refuse_job(client, view)
         if dry_run:

@@ -25,7 +25,7 @@ from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
 from grampus.domain.scalars.size import parse_size
 from grampus.domain.templates.template import is_template
-from grampus.domain.training.job_files import MAX_KEPT
+from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
@@ -35,7 +35,7 @@ from grampus.sdk.loading.yaml.file import read_yaml
 from grampus.system.project_root import as_job
 
 #: Name of the only task.
-TASK = "job"
+TASK = JOB_TASK
 MAX_COMBINATIONS = 1000
 _CHECKPOINTS = "checkpoints"
 _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")

@@ -7,19 +7,17 @@ import shlex
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
+from grampus.cli.run.jobs import read_job
 from grampus.cli.submit.definition import TASK, item_template
 from grampus.domain.definition.project_lines import is_itself
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
-from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.domain.workflow import Task
 from grampus.errors import UsageError
 from grampus.sdk.answers import Run, Started
 from grampus.sdk.client import Client
 from grampus.sdk.loading.loaded import Loaded
-
-_COMMAND = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
 
 
 class EarlierJob(NamedTuple):
@@ -83,25 +81,14 @@ class EarlierJob(NamedTuple):
         return client.submit_trial(loaded, priority=priority, like=run, task=task, resume=True)
 
 
-def read_job(client: Client, run: Run, *, passwords: bool = False) -> EarlierJob | None:
-    """Returns None if `grampus submit` didn't start the run."""
-    if not run.trial:
-        return None
-    definition = client.workflow(run.workflow, run.version, passwords=passwords).definition
-    match msgspec.convert(definition, Workflow).tasks:
-        case [Task(action=Shell(command=command)) as task] if task.name == TASK:
-            if found := _COMMAND.search(command):
-                return EarlierJob(run, task, found[1])
-    return None
-
-
 def job_to_resume(client: Client, run: Run, name: str | None) -> EarlierJob:
     """Raises UsageError if the run can't be resumed."""
-    if (job := read_job(client, run, passwords=True)) is None:
+    if (found := read_job(client, run, passwords=True)) is None:
         fix = f"run retry {run.id} --latest"
         if run.trial:
             fix = f"run start FILE --like {run.id} --from TASK"
         raise UsageError(f"run {run.id} isn't a job. To continue it: grampus {fix}")
+    job = EarlierJob(run, *found)
     if not job.task.checkpoints:
         raise UsageError(
             f"run {run.id} was submitted without --checkpoints, so there is nothing to resume."
@@ -110,12 +97,3 @@ def job_to_resume(client: Client, run: Run, name: str | None) -> EarlierJob:
     if name not in (None, run.workflow):
         raise UsageError(f"a resumed job keeps its name, {run.workflow}: leave out --name")
     return job
-
-
-def refuse_job(client: Client, run: Run) -> None:
-    """Raises UsageError for a job, because its newest code is only in the user's folder."""
-    if job := read_job(client, run):
-        advice = "To run it with the files in your folder, submit it again"
-        if job.task.checkpoints:
-            advice = f"To continue with the files in your folder: grampus submit --resume {run.id}"
-        raise UsageError(f"run {run.id} is a job, which has no deployed version. {advice}")

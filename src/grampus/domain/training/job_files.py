@@ -9,6 +9,8 @@ from collections.abc import Mapping
 MAX_KEPT = "_GRAMPUS_MAX_KEPT"
 #: Among the kept files, the checkpoints are in this folder.
 CHECKPOINTS = "_checkpoints"
+#: The name of a job's only task.
+JOB_TASK = "job"
 
 
 def max_kept(env: Mapping[str, str]) -> int:

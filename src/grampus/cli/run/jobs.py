@@ -1,0 +1,38 @@
+"""Recognizes the runs that `grampus submit` has started."""
+
+from __future__ import annotations
+
+import re
+
+import msgspec
+
+from grampus.domain.training.job_files import JOB_TASK
+from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.errors import UsageError
+from grampus.sdk.answers import Run
+from grampus.sdk.client import Client
+
+_COMMAND = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
+
+
+def read_job(client: Client, run: Run, *, passwords: bool = False) -> tuple[Task, str] | None:
+    """Returns a job's task and its command from `exec` on, or None for another run."""
+    if not run.trial:
+        return None
+    definition = client.workflow(run.workflow, run.version, passwords=passwords).definition
+    match msgspec.convert(definition, Workflow).tasks:
+        case [Task(action=Shell(command=command)) as task] if task.name == JOB_TASK:
+            if found := _COMMAND.search(command):
+                return task, found[1]
+    return None
+
+
+def refuse_job(client: Client, run: Run) -> None:
+    """Raises UsageError for a job, because its newest code is only in the user's folder."""
+    if (job := read_job(client, run)) is None:
+        return
+    task, _ = job
+    advice = "To run it with the files in your folder, submit it again"
+    if task.checkpoints:
+        advice = f"To continue with the files in your folder: grampus submit --resume {run.id}"
+    raise UsageError(f"run {run.id} is a job, which has no deployed version. {advice}")
