@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
+from tests.waiting import until
 
 CLEAN = """
 workflow: clean
@@ -119,10 +120,48 @@ def test_goes_on_with_a_corrected_workflow(site: Site, tabs: Tabs, tmp_path: Pat
         file.write_text(text.replace("exit 4", "echo loaded"))
         client.apply(file)
     page = tabs.open(f"/runs/{run}/load")
-    page.get_by_role("button", name="Run version 2 from load").click()
+    page.get_by_role("button", name="Continue with version 2").click()
     page.get_by_role("button", name="Start", exact=True).click()
     expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("loaded")
     assert run not in page.url
+
+
+def test_repairs_the_tasks_and_dates_selected_in_the_grid(site, tabs, tmp_path) -> None:
+    file = tmp_path / "monthly.yaml"
+    text = """
+workflow: monthly
+on_failure: continue
+schedule: {cron: "0 6 1 * *", tz: Asia/Tokyo, paused: true}
+tasks:
+  read: {shell: "true"}
+  mail: {shell: echo sent, after: read}
+  load: {shell: exit 4, after: read}
+"""
+    with site.client() as client:
+        file.write_text(text)
+        client.apply(file)
+        runs = [client.start("monthly", tick=f"2025-0{n}-01T06:00", wait=True).id for n in (1, 3)]
+        file.write_text(
+            text.replace("exit 4", "echo ok").replace("mail: {shell: echo", "tell: {shell: printf")
+        )
+        client.apply(file)
+        page = tabs.open("/")
+        plan = page.get_by_role("dialog")
+        item = page.get_by_role("article").filter(has_text="monthly")
+        item.get_by_role("button", name="Continue with version 2").click()
+        expect(plan).to_contain_text("Reused read")
+        expect(plan.get_by_role("button", name="Start")).to_be_disabled()
+
+        page.goto("/#/workflows/monthly")
+        page.get_by_role("button", name="Select tasks to rerun").click()
+        for run in runs:
+            page.get_by_role("link", name=f"load: failed, run {run}").click()
+        page.get_by_role("button", name="Show plan").click()
+        plan.get_by_role("button", name="Also run tell").click()
+        expect(plan).to_contain_text("Skip: 1 date")
+        expect(plan).to_contain_text("Rerun: 2 dates")
+        plan.get_by_role("button", name="Start").click()
+        until(lambda: len(list(client.runs(workflow="monthly", state="SUCCEEDED"))) == 2)
 
 
 def test_the_log_has_prints_and_log_messages_in_order(site, tabs, tmp_path) -> None:

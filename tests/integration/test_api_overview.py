@@ -47,7 +47,12 @@ def test_the_overview_shows_what_fails_and_what_waits(
             "tags": [], "owners": [],
         }  # fmt: skip
         shown = (await node.client.get(f"/api/v1/runs/{run}")).json()
-        assert hello["failing"] == {"run": shown, "since": shown["ended"], "in_a_row": 1}
+        assert hello["failing"] == {
+            "run": shown,
+            "since": shown["ended"],
+            "in_a_row": 1,
+            "newest_version": 1,
+        }
         assert [each["id"] for each in hello["history"]] == [waiting, run]
         assert hello["newest"] == hello["history"][0] == found["runs"][0]
         assert found["runs"][1] == {key: shown[key] for key in found["runs"][1]}

@@ -44,7 +44,7 @@ async function change<T>(run: string, path: string, body?: unknown): Promise<T> 
 export const changeRun = (
   run: string,
   action: "pause" | "resume" | "cancel" | "retry",
-  query: { from?: string; now?: boolean } = {},
+  query: { from?: string; now?: boolean; dependents?: boolean } = {},
 ): Promise<unknown> => change(run, address(["runs", run, action], query))
 
 /** Gives up the attempt of a task on an unreachable worker, so that it starts again elsewhere. */
@@ -78,12 +78,9 @@ export const answerQuestion = (
     fields,
   })
 
-/** Starts a run with the newest version. It begins with `task`, after the results of `run`. */
-export const startLike = (
-  id: string,
-  { id: run, workflow }: { id: string; workflow: string },
-  task: string,
-): Promise<unknown> => change(id, address(["runs"]), { id, workflow, like: run, from: task })
+/** Starts the run whose plan was made for `request`. */
+export const startRerun = (id: string, request: object): Promise<unknown> =>
+  change(id, address(["runs"]), { ...request, id })
 
 /** Starts a run with the ID `id`. Without `when`, its tick is now. */
 export const startRun = (

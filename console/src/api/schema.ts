@@ -688,6 +688,7 @@ export interface components {
         };
         FailingAnswer: {
             in_a_row: number;
+            newest_version: number;
             run: components["schemas"]["RunAnswer"];
             /** Format: date-time */
             since: string;

@@ -44,7 +44,7 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
 }
 
 function workflow(name: string, failed: Run | null, history: RunBrief[] = []): WorkflowSummary {
-  const failing = failed && { run: failed, since: time(30), in_a_row: 1 }
+  const failing = failed && { run: failed, since: time(30), in_a_row: 1, newest_version: 1 }
   return { name, paused: false, newest: history[0] ?? null, failing, history, tags: [], owners: [] }
 }
 
@@ -161,7 +161,12 @@ test.each([
   [1, 5, 4, "failed, and 5 more, 4 runs in a row since 00:00"],
 ])("%i tries, %i more tasks, %i runs: %s", (tries, more, in_a_row, text) => {
   const failure = { task: "check", attempt: tries, tries, exit: 1, error: "no rows", more }
-  const failing: Failing = { run: run("a", 1, { failure }), since: time(30), in_a_row }
+  const failing: Failing = {
+    run: run("a", 1, { failure }),
+    since: time(30),
+    in_a_row,
+    newest_version: 1,
+  }
   // The time is that of the zone of this machine.
   expect(describeFailure(failing, NOW).replace(/\d\d:\d\d$/, "00:00")).toBe(text)
 })

@@ -1,7 +1,7 @@
 import { memo } from "react"
 import { Ago } from "../parts/live"
-import { RunAgain } from "../parts/run_again"
 import { RunChart } from "../parts/run_chart"
+import { NextAction } from "../rerun/rerun"
 import { href, runPath, workflowPath } from "../routes/hash"
 import { paramsText, tickText } from "../run/tick"
 import { Mark, State } from "../states/mark"
@@ -35,7 +35,7 @@ export const TroubleItem = memo(function TroubleItem({ trouble }: { trouble: Tro
         <pre className="trouble-item-error">{run.failure?.error || run.reason}</pre>
         <div className="buttons">
           {state === "FAILED" ? (
-            <RunAgain key={run.ended} run={run} />
+            <NextAction run={run} newest={failing.newest_version} />
           ) : (
             <span className="trouble-item-state">
               <State state={state} />

@@ -13,6 +13,7 @@ import { Graph } from "../run/graph"
 import { Head } from "../run/head"
 import { Inspector } from "../run/inspector"
 import { neighbour } from "../run/neighbours"
+import { whyStopped } from "../run/stopped_replica"
 import { Summary } from "../run/summary"
 import { TaskPanel } from "../run/task_panel"
 import { prefetchLog } from "../run/use_log"
@@ -103,7 +104,11 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
             <Inspector
               key={task.name}
               run={run}
-              mayRunAgain={isOver && !isDeleted && run.state !== "CANCELLED"}
+              mayRunAgain={
+                isOver &&
+                !isDeleted &&
+                !(run.state === "CANCELLED" && (run.trial || whyStopped(run) !== null))
+              }
               task={task}
               element={element}
               attempt={attempt}

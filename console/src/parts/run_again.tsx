@@ -7,8 +7,6 @@ import { count } from "./text"
 
 interface RunAgainProps {
   run: Pick<Run, "id" | "workflow" | "failure">
-  /** The run's version, if a newer one has been published. */
-  oldVersion?: number | null
 }
 
 /** As "Run load again" or "Run 2 tasks again". */
@@ -18,19 +16,18 @@ export function againText({ failure }: Pick<Run, "failure">): string {
 }
 
 /** Runs the failed tasks of a run again, and those that were not reached because of them. */
-export function RunAgain({ run, oldVersion }: RunAgainProps) {
+export function RunAgain({ run }: RunAgainProps) {
   const again = useMutation({ mutationFn: () => changeRun(run.id, "retry") })
   const mayChange = useMayAs("operator", run.workflow)
-  const text = oldVersion ? `Retry version ${oldVersion}` : againText(run)
   return (
     <>
       <button
         type="button"
-        className={oldVersion ? "button plain" : "button primary"}
+        className="button primary"
         disabled={again.isPending || again.isSuccess || !mayChange}
         onClick={() => again.mutate()}
       >
-        {again.isPending || again.isSuccess ? "Starting…" : text}
+        {again.isPending || again.isSuccess ? "Starting…" : againText(run)}
       </button>
       <ProblemText error={again.error} />
     </>

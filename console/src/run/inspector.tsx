@@ -1,13 +1,14 @@
 import { useState } from "react"
-import { cancelTask, changeRun, declareLost } from "../api/changes"
+import { cancelTask, declareLost } from "../api/changes"
 import type { Attempt, Run, Task } from "../api/types"
 import { count } from "../parts/text"
 import { took } from "../parts/time"
+import { RerunButton } from "../rerun/rerun"
 import { href, outputPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, tone, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
-import { Again, WithNewest } from "./again"
+import { Again } from "./again"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
 import { ElementDetail } from "./element"
@@ -66,19 +67,12 @@ export function Inspector(props: InspectorProps) {
         ) : (
           <div className="inspector-actions">
             {mayRunAgain && (
-              <Again
-                workflow={run.workflow}
+              <RerunButton
+                key={`rerun ${task.name}`}
+                run={run}
+                tasks={[task.name]}
                 text="Run from here"
-                title={`Rerun ${task.name} and its downstream tasks?`}
-                action="Run again"
-                change={() => changeRun(run.id, "retry", { from: task.name })}
-              >
-                Their current results are discarded. Tasks that failed or weren't reached also run
-                again.
-              </Again>
-            )}
-            {mayRunAgain && !(run.state === "FAILED" && run.failure?.task === task.name) && (
-              <WithNewest run={run} task={task.name} />
+              />
             )}
             {maySet(run, task) && <SetTask key={task.name} run={run} task={task} />}
             {!isFinal(run.state) && !isFinal(task.state) && (
@@ -242,17 +236,7 @@ function CallActions({ run, task, call, mayRunAgain }: CallActionsProps) {
   return (
     <div className="inspector-actions">
       {mayRunAgain && from && (
-        <Again
-          workflow={run.workflow}
-          text="Run from here"
-          title={`Rerun from ${from}?`}
-          action="Run again"
-          change={() => changeRun(run.id, "retry", { from })}
-        >
-          {call
-            ? "This call runs again, and so do the calls made after it ended."
-            : "All calls run again."}
-        </Again>
+        <RerunButton key={from} run={run} tasks={[from]} text="Run from here" />
       )}
     </div>
   )

@@ -12,11 +12,11 @@ import { ProblemText } from "../parts/problem_text"
 import { againText } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
+import { NextAction, RerunButton, RerunDialog, useNewestVersion } from "../rerun/rerun"
 import { go, href, runPath, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
 import type { Definition } from "../workflow/definition"
-import { NextAction } from "./again"
 import { whyStopped } from "./stopped_replica"
 import type { TaskRow } from "./task_rows"
 import { sameTick, tickText } from "./tick"
@@ -140,6 +140,8 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   const id = useRef(newRunId())
   const mayChange = useMayAs("operator", run.workflow)
   const isEndpoint = useIsEndpoint(run)
+  const newest = useNewestVersion(run, run.state === "FAILED")
+  const showsPlan = question === "retry" && (newest ?? 0) > run.version
   const action = useMutation({
     mutationFn: async (what: "pause" | "resume" | Question) => {
       if (what === "now") return changeRun(run.id, "cancel", { now: true })
@@ -160,8 +162,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
         : undefined,
   })
   const questions: Record<Question, ReactNode> = {
-    cancel:
-      "Running tasks are stopped, and only cleanup tasks still start. You can't resume a cancelled run.",
+    cancel: "Running tasks are stopped, and only cleanup tasks still start.",
     now: `Anything that ${run.cleaning.join(", ")} would have removed is left behind.`,
     retry: "Tasks that succeeded won't run again.",
     start: `This starts a new run with the same params${tickText(run) && `, for ${tickText(run)}`}.`,
@@ -218,10 +219,14 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
             </button>
           </>
         )}
-        {hasFailed && <NextAction run={run} />}
+        {hasFailed && <NextAction run={run} newest={newest} />}
+        {run.state === "CANCELLED" && mayRepeat && !isDeleted && (
+          <RerunButton key={run.id} run={run} text="Continue" isPrimary />
+        )}
       </div>
       <ProblemText error={action.error} />
-      {question && (
+      {showsPlan && <RerunDialog run={run} onClose={() => setQuestion(null)} />}
+      {question && !showsPlan && (
         <Confirm
           title={`${titles[question]}?`}
           action={titles[question]}

@@ -35,10 +35,18 @@ interface GridProps {
   width: number
   /** The same runs with their dates and params, as far as they are known. */
   details: Run[]
+  /** If set, a click selects a cell instead of opening it. */
+  selection: Selection | null
+}
+
+interface Selection {
+  tasks: string[]
+  runs: Run[]
+  onPick: (task: string, run: string) => void
 }
 
 /** The states of the tasks in the newest runs. Each cell opens the log of that task. */
-export function Grid({ grid, width, details }: GridProps) {
+export function Grid({ grid, width, details, selection }: GridProps) {
   const isNarrow = width < MIN_FITTED_PX
   const nameWidth = isNarrow ? NARROW_NAME_PX : NAME_PX
   const fitting = isNarrow ? grid.runs.length : Math.floor((width - nameWidth) / PITCH_PX)
@@ -128,6 +136,7 @@ export function Grid({ grid, width, details }: GridProps) {
             letters={rows[index] ?? ""}
             runs={runs}
             legend={grid.legend}
+            selection={selection}
             current={current.row === index ? current.column : null}
           />
         ))}
@@ -145,9 +154,19 @@ interface RowProps {
   legend: GridData["legend"]
   /** Column of the cell that Tab reaches. */
   current: number | null
+  selection: Selection | null
 }
 
-const Row = memo(function Row({ index, top, name, letters, runs, legend, current }: RowProps) {
+const Row = memo(function Row({
+  index,
+  top,
+  name,
+  letters,
+  runs,
+  legend,
+  current,
+  selection,
+}: RowProps) {
   return (
     <div className="grid-row" style={{ transform: `translateY(${top}px)` }}>
       <span className="grid-name cut-text" title={name}>
@@ -155,12 +174,20 @@ const Row = memo(function Row({ index, top, name, letters, runs, legend, current
       </span>
       {runs.map((run, column) => {
         const cell = readCell(letters[column] ?? "-", legend)
+        const isSelected =
+          selection?.tasks.includes(name) && selection.runs.some(({ id }) => id === run.id)
         return (
           <a
             key={run.id}
             className={`grid-cell ${cell ? `grid-${tone(cell.state)}` : ""}`}
             href={href(runPath(run.id, cell ? name : undefined))}
-            aria-label={`${name}: ${describe(cell)}, run ${run.id}`}
+            aria-label={`${name}: ${describe(cell)}, run ${run.id}${isSelected ? ", selected" : ""}`}
+            data-selected={isSelected}
+            onClick={(event) => {
+              if (!selection) return
+              event.preventDefault()
+              selection.onPick(name, run.id)
+            }}
             data-place={`${index}/${column}`}
             tabIndex={column === current ? 0 : -1}
           >

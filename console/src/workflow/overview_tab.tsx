@@ -7,6 +7,7 @@ import { go, href, latestReportPath, renderedReportPath, workflowPath } from "..
 import { Graph } from "../run/graph"
 import { rowsOfGraph } from "../run/task_rows"
 import type { Definition, Param, TaskDefinition } from "./definition"
+import { scheduleNames } from "./facts"
 import { describeType, toText } from "./form_values"
 import { RecentRuns } from "./recent_runs"
 import { RunsTab } from "./runs_tab"
@@ -51,7 +52,13 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
       {rows && <Graph key={version} tasks={rows} selected={task?.name} onSelect={select} />}
       <div>
         <ProblemText error={graph.error ?? runs.error} />
-        <RunsTab name={name} grid={grid} runs={runs.data?.items ?? []} />
+        <RunsTab
+          key={name}
+          name={name}
+          schedules={scheduleNames(name, definition)}
+          grid={grid}
+          runs={runs.data?.items ?? []}
+        />
         {runs.data && <RecentRuns runs={runs.data.items} />}
       </div>
       {task && (

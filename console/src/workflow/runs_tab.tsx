@@ -1,6 +1,9 @@
 import { useMemo, useState } from "react"
+import { useMay } from "../api/me"
 import type { Grid as GridData, Run } from "../api/types"
 import { useWidth } from "../parts/width"
+import { GridBar } from "../rerun/grid_bar"
+import { type Picked, span, toggle } from "../rerun/picks"
 import { href } from "../routes/hash"
 import { byDate, withoutGoodTasks } from "./cells"
 import { Grid, GridKey } from "./grid"
@@ -8,18 +11,60 @@ import { Grid, GridKey } from "./grid"
 /** From this number on, failed tasks are hard to find. */
 const MANY_TASKS = 20
 
+interface RunsTabProps {
+  name: string
+  schedules: string[]
+  grid: GridData
+  runs: Run[]
+}
+
 /** The newest runs of the workflow with their tasks. */
-export function RunsTab({ name, grid, runs }: { name: string; grid: GridData; runs: Run[] }) {
+export function RunsTab({ name, schedules, grid, runs }: RunsTabProps) {
   const [box, width] = useWidth()
   const [isShort, setShort] = useState(false)
   const shown = useMemo(
     () => byDate(isShort ? withoutGoodTasks(grid) : grid, runs),
     [isShort, grid, runs],
   )
+  const mayRerun = useMay("operator", name)
+  const [picks, setPicks] = useState<Picked[] | null>(null)
+  const selected = picks && span(picks, runs)
+  function onPick(task: string, id: string) {
+    const run = runs.find((each) => each.id === id)
+    if (run) setPicks(toggle(picks ?? [], { task, run }, schedules.length > 0))
+  }
   if (grid.runs.length === 0) return <p className="empty">This workflow hasn't run yet.</p>
   return (
     <div ref={box}>
-      {width > 0 && <Grid grid={shown} width={width} details={runs} />}
+      {width > 0 && (
+        <Grid
+          grid={shown}
+          width={width}
+          details={runs}
+          selection={selected && { ...selected, onPick }}
+        />
+      )}
+      {mayRerun && (
+        <div className="buttons grid-bar">
+          {selected ? (
+            <GridBar
+              workflow={name}
+              schedules={schedules}
+              {...selected}
+              onDone={() => setPicks(null)}
+            />
+          ) : (
+            <button
+              type="button"
+              className="button"
+              disabled={runs.length === 0}
+              onClick={() => setPicks([])}
+            >
+              Select tasks to rerun
+            </button>
+          )}
+        </div>
+      )}
       {isShort && shown.tasks.length === 0 && <p className="empty">No tasks have failed.</p>}
       <div className="runs-tab-foot">
         <GridKey />

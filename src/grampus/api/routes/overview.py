@@ -95,7 +95,12 @@ def _summary(view: WorkflowSummary, zones: dict[str, str]) -> WorkflowSummaryAns
 
 def _failing(view: FailingView, zones: dict[str, str]) -> FailingAnswer:
     run = run_answer(view.run, zones.get(view.run.id))
-    return FailingAnswer(run=run, since=time_text(view.since), in_a_row=view.in_a_row)
+    return FailingAnswer(
+        run=run,
+        since=time_text(view.since),
+        in_a_row=view.in_a_row,
+        newest_version=view.newest_version,
+    )
 
 
 def _selection(view: RunSelection, zones: dict[str, str]) -> RunSelectionAnswer:

@@ -38,6 +38,7 @@ class FailingAnswer(Answer):
     in_a_row: int = Field(
         description=f"Number of failed runs since the last success, at most {MAX_IN_A_ROW}."
     )
+    newest_version: int = Field(description="If it is newer than the run's, it may have the fix.")
 
 
 class WorkflowSummaryAnswer(Answer):

@@ -143,6 +143,8 @@ class FailingView(Struct, frozen=True, kw_only=True):
     since: int
     #: Number of these runs, counted up to `queries.overview.MAX_IN_A_ROW`.
     in_a_row: int
+    #: The published version of the workflow.
+    newest_version: int
 
 
 class WorkflowSummary(Struct, frozen=True, kw_only=True):

@@ -198,7 +198,8 @@ def _failures(db: Database, newest: RunView, succeeded: int, counts: str) -> Fai
     in_a_row, since = db.one(_FAILURES.format(counts=counts), (*limits, *limits, newest.workflow))
     since = since or newest.ended
     assert since is not None
-    return FailingView(run=newest, since=since, in_a_row=max(1, in_a_row))
+    version = db.value("SELECT version FROM workflow WHERE name = ?", (newest.workflow,))
+    return FailingView(run=newest, since=since, in_a_row=max(1, in_a_row), newest_version=version)
 
 
 def _active_runs(

@@ -1,0 +1,125 @@
+import type { ReactNode } from "react"
+import { useMayAs } from "../api/me"
+import type { RerunPlan } from "../api/types"
+import { Dialog } from "../parts/dialog"
+import { ProblemText } from "../parts/problem_text"
+import { count, number } from "../parts/text"
+import { href, runPath } from "../routes/hash"
+import "./plan.css"
+
+type Step = RerunPlan["steps"][number]
+
+const MAX_ROWS = 200
+/** In the order in which they are listed. */
+const ACTIONS: Record<Step["action"], string> = {
+  stop: "Blocked",
+  run: "Runs",
+  continue: "Continues",
+  drop: "Removed",
+  reuse: "Reused",
+}
+
+/** What happens to each task, and why. */
+export function Steps({ steps, omitted = 0 }: { steps: Step[]; omitted?: number }) {
+  const sorted = Object.keys(ACTIONS).flatMap((each) =>
+    steps.filter(({ action }) => action === each),
+  )
+  const more = omitted + Math.max(sorted.length - MAX_ROWS, 0)
+  return (
+    <ul className="plan-steps">
+      {sorted.slice(0, MAX_ROWS).map(({ name, action, reason }, index) => (
+        <li key={index} className={`plan-${action}`}>
+          <span>{ACTIONS[action]}</span> <b>{name}</b> <span className="quiet">{reason}</span>
+        </li>
+      ))}
+      {more > 0 && <li className="quiet">{number(more)} more</li>}
+    </ul>
+  )
+}
+
+interface DependentsProps {
+  runs: RerunPlan["dependents"] | undefined
+  isChosen: boolean
+  onChange: (isChosen: boolean) => void
+}
+
+/** The runs of other workflows that used the old results. */
+export function Dependents({ runs = [], isChosen, onChange }: DependentsProps) {
+  if (runs.length === 0 && !isChosen) return null
+  return (
+    <div>
+      <label className="start-form-null">
+        <input type="checkbox" checked={isChosen} onChange={() => onChange(!isChosen)} />
+        Also rerun {count(runs.length, "dependent run")}
+      </label>
+      {runs.slice(0, MAX_ROWS).map(({ run, workflow, reason }) => (
+        <p key={run} className="quiet">
+          <a className="text" href={href(runPath(run))}>
+            {workflow}
+          </a>{" "}
+          {reason}
+        </p>
+      ))}
+    </div>
+  )
+}
+
+interface PlanDialogProps {
+  title: string
+  workflow: string
+  isPlanning: boolean
+  obstacle: string | null | undefined
+  /** The tasks that remove the obstacle. */
+  add: string[]
+  onAdd: (tasks: string[]) => void
+  error: Error | null
+  canStart: boolean
+  onStart: () => void
+  onClose: () => void
+  children: ReactNode
+}
+
+/** Shows a plan, for one run or many, and starts it. */
+export function PlanDialog(props: PlanDialogProps) {
+  const { obstacle, add, isPlanning, onClose } = props
+  const mayChange = useMayAs("operator", props.workflow)
+  return (
+    <Dialog title={props.title} onClose={onClose}>
+      <div className="plan" aria-busy={isPlanning}>
+        {props.children}
+        {isPlanning && <p className="quiet">Planning…</p>}
+      </div>
+      {obstacle && (
+        <div className="plan-obstacle" role="alert">
+          <p>{withoutFlags(obstacle)}</p>
+          {add.length > 0 && (
+            <button type="button" className="button" onClick={() => props.onAdd(add)}>
+              Also run {add.length > 3 ? count(add.length, "task") : add.join(", ")}
+            </button>
+          )}
+        </div>
+      )}
+      <ProblemText error={props.error} />
+      <div className="buttons dialog-buttons">
+        <button type="button" className="button" onClick={onClose}>
+          Cancel
+        </button>
+        <button
+          type="button"
+          className="button primary"
+          disabled={!props.canStart || Boolean(obstacle) || !mayChange}
+          onClick={props.onStart}
+        >
+          Start
+        </button>
+      </div>
+    </Dialog>
+  )
+}
+
+/** Removes the advice for the command line, because the dialog has controls for that. */
+export const withoutFlags = (text: string): string =>
+  text
+    .split(". ")
+    .filter((sentence, index) => index === 0 || !/ --(from|task) /.test(sentence))
+    .join(". ")
