@@ -232,3 +232,7 @@ def test_a_rerun_is_like_clearing_with_downstream(client, tmp_path):
     assert logged(run) == ["up", "2 try 2/3", "down", "success"]
     client.retry(run, "load")
     assert sorted(logged(run)) == ["2 try 3/4", "4 try 6/7", "down", "success", "up"]
+    client.backfills.start("repaired", "2026-09-22", "2026-09-22", tasks="load.the-rows.1")
+    until(lambda: len(list(client.runs(workflow="repaired"))) == 4, 60)
+    newest = next(iter(client.runs(workflow="repaired")))
+    assert logged(newest) == ["up", "4 try 7/8", "down", "success"]

@@ -42,6 +42,7 @@ from grampus.api.schemas.runs.backfills import (
     BackfillState,
     FailedTick,
 )
+from grampus.domain.reruns.dags import with_task_names
 from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.schedules.planned_ticks import scope_of_defaults
@@ -171,7 +172,8 @@ def _check_repair(workflow: Workflow, body: BackfillRequest) -> None:
     if len(text := _tasks_text(body)) > MAX_SELECTION:
         raise InvalidInput([Problem(f"is longer than {MAX_SELECTION} characters", field="tasks")])
     names = [task.name for task in workflow.tasks]
-    for head in () if workflow.tasks[0].dynamic else Selection.parse(text).heads():
+    selection = with_task_names(Selection.parse(text), workflow.tasks)
+    for head in () if workflow.tasks[0].dynamic else selection.heads():
         if head not in names and head.partition(".")[0] not in names:
             raise Refused(f"{workflow.name} has no task {head}{did_you_mean(head, names)}")
     waits = (task.action.after or "" for task in workflow.tasks if isinstance(task.action, Wait))
