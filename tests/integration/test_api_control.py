@@ -44,7 +44,7 @@ def test_a_run_is_paused_resumed_and_run_again(tmp_path: Path) -> None:
         assert from_a.json() == {"id": run, "round": 3, "tasks": ["a", "b"]}
         await post(node, f"/{run}/cancel")
         refused = problem_of(await post(node, f"/{run}/retry"), 409, "conflict")
-        assert "start a new run" in refused["detail"]
+        assert "in a new run" in refused["detail"]
         problem_of(await post(node, f"/{run}/retry?from=nope"), 409, "conflict")
         problem_of(await post(node, "/aaaaaaaaaaaa/retry"), 404, "not-found")
 

@@ -136,7 +136,7 @@ def test_a_round_waits_like_a_new_run_and_can_be_cancelled_there() -> None:
     refused(book.do(RetryRun(200, "r1", "", "ann")), "conflict")
     refused(book.do(PauseRun(200, "r1", "ann")), "conflict")
     assert book.do(CancelRun(201, "r1", "ann")) == "CANCELLED"
-    assert "start a new run" in refused(book.do(RetryRun(202, "r1", "", "ann")), "conflict")
+    assert "in a new run" in refused(book.do(RetryRun(202, "r1", "", "ann")), "conflict")
 
 
 def test_a_round_follows_the_overlap_of_its_workflow() -> None:
