@@ -19,7 +19,7 @@ from grampus.api.schemas.cluster import TokenRequest
 from grampus.api.schemas.runs.runs import StartRequest, TrialRequest
 from grampus.domain.service import WORKBENCH, service_path
 from grampus.domain.workflow import Notebook, Task, Workflow
-from grampus.errors import InvalidInput, Refused
+from grampus.errors import InvalidInput, VersionMismatch
 from grampus.ledger.bucket.commands import UnsetBucket
 from grampus.ledger.quotas.commands import SetQuota
 from tests.looped import looped
@@ -58,10 +58,13 @@ def test_requests_that_start_other_runs_have_other_hashes():
 
 
 @looped
-async def test_a_run_of_an_airflow_dag_cannot_begin_in_the_middle():
+async def test_an_older_cluster_cannot_begin_an_airflow_dag_in_the_middle():
     dag = Mock(tasks=[Mock(airflow=True)])
-    with pytest.raises(Refused, match="grampus run retry r --from t"):
-        await starts.window_and_params(None, dag, Mock(first="t"), Mock(id="r"), 0)
+    backend = AsyncMock()
+    backend.reads.query.return_value = False
+    backend.cluster.request.return_value = b'{"apply_version": 9}'
+    with pytest.raises(VersionMismatch, match="apply version 10"):
+        await starts.window_and_params(backend, dag, Mock(first="t"), Mock(id="r"), 0)
 
 
 def test_drivers_do_not_count_as_streams():
