@@ -228,11 +228,13 @@ def check_large_result(client, is_restored):
 
 
 def check_project(client, ground):
-    """The stored bundle runs, and the same files make no new versions."""
+    """The stored bundle runs, and the same files make no new versions. Only the dynamic workflow
+    gets one, because its released version must never be suspended."""
     run = succeeded(client, client.submit("revenue"))
     assert client.result(run, "total") == "13.49 EUR"
     deployed = client.deploy(write_files(ground.folder / "analytics", PROJECT))
-    assert [(each.change, each.version) for each in deployed.items] == [("same", 1)] * 3
+    versions = {each.name: each.version for each in deployed.items}
+    assert versions == {"revenue": 1, "sample": 1, "tune": 2}, versions
 
 
 def check_cache(client, is_restored):
