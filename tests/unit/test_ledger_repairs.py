@@ -16,7 +16,9 @@ from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills, read_results
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
+from grampus.ledger.runs.queries.run_list import RunFilter
 from tests.backfill_world import DAY, BackfillWorld, day
 from tests.unit.deadline_world import ms
 from tests.unit.waiting_world import Waiting, at, waiting
@@ -127,3 +129,69 @@ def test_dependents_need_rights_and_a_successful_repair(monkeypatch):
     world.end_run(rerun)
     world.work()
     assert [run.tick for run in world.of("report")[3:]] == [found[0].tick]
+
+
+def failed_on(*dates):
+    world = Waiting()
+    world.add("load", at(2))
+    runs = [world.run_for("load", f"{date} 02:00") for date in dates]
+    for run in runs:
+        world.fail(run)
+    return world, runs
+
+
+def continued(world, source, id, params=b"{}"):
+    tick = world.queries().run(source).tick
+    world.do(SubmitPart(world.now, id, "load", 1, params, id, 0, tick, source, "load"))
+    return id
+
+
+def failing(world):
+    (summary,) = world.queries().overview().workflows
+    return summary.failing and summary.failing.run.id
+
+
+def test_a_repair_takes_the_place_of_its_run_in_the_grid():
+    world, (first, second) = failed_on("11-10", "11-11")
+
+    def shown():
+        ids = [run.id for run in world.queries().grid("load", 2).runs]
+        listed = world.queries().runs(2, wanted=RunFilter(workflow="load", is_current=True))
+        assert [run.id for run in listed] == ids
+        return ids
+
+    world.fail(continued(world, second, "again"))
+    assert shown() == ["again", first]
+    world.end_run(continued(world, "again", "fixed"))
+    assert shown() == ["fixed", first]
+    assert [run.replaced_by for run in world.of("load")] == [None, "fixed", "fixed", None]
+
+
+def test_a_rerun_with_other_params_and_no_date_stays_beside_its_run():
+    world = Waiting()
+    world.add("load")
+    world.do(SubmitRun(world.now, "run", "load", 1, b"{}", "r", 0, world.now))
+    world.end_run("run")
+    for id, params in ("first", b"{}"), ("second", b"{}"), ("other", b'{"n":1}'):
+        world.end_run(continued(world, "run", id, params))
+    assert [each.id for each in world.queries().grid("load", 9).runs] == ["other", "second"]
+
+
+def test_now_shows_a_failure_until_its_own_date_is_repaired():
+    world, (first, second) = failed_on("11-10", "11-11")
+    world.end_run(continued(world, first, "older"))
+    assert failing(world) == second
+    world.do(repair(world.now, ms("2026-11-11 02:00"), 1, "load"))
+    assert failing(world) == second
+    world.end_run(world.of("load")[-1].id)
+    assert failing(world) is None
+
+
+def test_now_shows_the_newest_date_again_when_an_older_one_took_two_repairs():
+    world, (first, second) = failed_on("11-10", "11-11")
+    world.fail(continued(world, first, "again"))
+    assert failing(world) == "again"
+    world.end_run(continued(world, "again", "fixed"))
+    assert failing(world) == second
+    world.end_run(continued(world, second, "last"))
+    assert failing(world) is None

@@ -73,6 +73,9 @@ async def run_filter(
     ] = None,
     tag: Tags = None,
     owner: Owners = None,
+    current: Annotated[
+        bool, Query(description="Leave out runs that a rerun has replaced, as the grid does.")
+    ] = False,
 ) -> RunFilter:
     """Raises InvalidInput."""
     return RunFilter(
@@ -83,6 +86,7 @@ async def run_filter(
         until=None if until is None else read_time("until", until),
         params=_read_params(request, workflow),
         backfill=backfill,
+        is_current=current,
         labels=read_label_filter(tag, owner),
         visible=rights_of(request).visible,
     )

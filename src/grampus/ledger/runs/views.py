@@ -109,6 +109,8 @@ class RunView(Struct, frozen=True, kw_only=True):
     #: While the run is CANCELLING: the cleanup tasks that have not ended.
     cleaning: tuple[str, ...] = ()
     warnings: tuple[WarningView, ...] = ()
+    #: The rerun that counts instead of this run.
+    replaced_by: str | None = None
 
 
 class VersionView(Struct, frozen=True):

@@ -71,6 +71,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `cleaning`: while it is CANCELLING, the tasks that still clean up.
     `tick_local`: the tick in the time zone of the run; None if it is the time of its creation.
     `warnings`: what it lost, replaced or skipped, even if it succeeded.
+    `replaced_by`: the ID of the rerun that has taken its place, or None.
     """
 
     id: str
@@ -97,6 +98,7 @@ class Run(Struct, frozen=True, kw_only=True):
     cleaning: tuple[str, ...] = ()
     tick_local: datetime | None = None
     warnings: tuple[RunWarning, ...] = ()
+    replaced_by: str | None = None
 
     @property
     def final(self) -> bool:

@@ -28,7 +28,8 @@ _LEGEND = {letter: state for state, letter in LETTERS.items()}
     operation_id="getGrid",
     summary="Show the states of all tasks in the newest runs",
     description=f"The response has at most {MAX_CELLS} letters, so fewer runs of a workflow with"
-    " many tasks, but at least one. It also exists for a deleted workflow that still has runs.",
+    " many tasks, but at least one. It also exists for a deleted workflow that still has runs."
+    " A rerun takes the place of the run that it repairs.",
     response_model=GridAnswer,
     responses={**NOT_MODIFIED, **responses("not-found")},
 )

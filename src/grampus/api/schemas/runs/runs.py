@@ -234,6 +234,9 @@ class RunAnswer(Answer):
         description="Tasks that still clean up, while the run is CANCELLING; else empty."
     )
     warnings: list[RunWarningAnswer] = Field(description="Oldest first.")
+    replaced_by: str | None = Field(
+        description="ID of the newest rerun that has taken the place of this run, or null."
+    )
 
 
 class RunPage(Answer):

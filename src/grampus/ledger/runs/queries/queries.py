@@ -14,6 +14,7 @@ from grampus.ledger.apply_versions import (
     ELASTIC_VERSION,
     FLOW_VERSION,
     LABEL_VERSION,
+    RERUN_VERSION,
     SERVICE_VERSION,
     TOPIC_VERSION,
     TRIAL_VERSION,
@@ -26,6 +27,7 @@ from grampus.ledger.runs.queries.blobs import BLOB_TABLES, read_named_blobs, rea
 from grampus.ledger.runs.queries.overview.grid import read_grid
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.overview.overview import read_overview
+from grampus.ledger.runs.queries.replacements import IS_REPLACED
 from grampus.ledger.runs.queries.run_list import (
     EVERY_RUN,
     NO_ENDPOINT,
@@ -121,6 +123,10 @@ class RunQueries:
         more = f" AND {NO_PARENT}" if self.has_version(FLOW_VERSION) else ""
         return f"{self._no_endpoint()}{more}"
 
+    def _current(self) -> str:
+        """Returns the SQL condition for runs that no rerun has replaced."""
+        return f"NOT {IS_REPLACED}" if self.has_version(RERUN_VERSION) else "1"
+
     def _trial(self) -> str:
         """Returns the SQL expression that is true if a workflow version `v` is a trial."""
         return "v.trial" if self.has_version(TRIAL_VERSION) else "0"
@@ -187,6 +193,8 @@ class RunQueries:
             if not self.has_version(LABEL_VERSION):
                 return []
             only = (only or "1") + only_labeled(wanted.labels, "workflow")
+        if wanted.is_current:
+            only = f"{only or 1} AND {self._current()}"
         rows = find_runs(self._db, self._run_views.sql(), wanted, limit, before, only)
         gates: dict[str, Gate] = {}
         return [self._run_views.read(row, gates) for row in rows]
@@ -204,6 +212,7 @@ class RunQueries:
                 self.has_version(SERVICE_VERSION),
                 self.has_version(FLOW_VERSION),
                 self.has_version(LABEL_VERSION),
+                self.has_version(RERUN_VERSION),
                 visible,
             )
 
@@ -211,9 +220,8 @@ class RunQueries:
         """Returns the states of the tasks of the newest runs, at most `limit`. Returns None if the
         workflow is not published and has no runs."""
         with self._db.transaction():
-            return read_grid(
-                self._db, self._graphs, workflow, limit, self.has_version(TRIAL_VERSION)
-            )
+            has_trials = self.has_version(TRIAL_VERSION)
+            return read_grid(self._db, self._graphs, workflow, limit, has_trials, self._current())
 
     def tasks(self, run: str) -> list[TaskView]:
         """Returns all tasks of the run with their attempts, in the order of declaration."""

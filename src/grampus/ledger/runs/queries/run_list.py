@@ -48,6 +48,8 @@ class RunFilter(Struct, frozen=True, kw_only=True):
     visible: Visible = ALL_NAMES
     #: Only runs of workflows that have these tags and owners at present.
     labels: Labels = NO_LABELS
+    #: Only runs that no rerun has replaced.
+    is_current: bool = False
 
 
 EVERY_RUN = RunFilter()

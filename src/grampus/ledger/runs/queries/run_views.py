@@ -14,6 +14,7 @@ from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import (
     DEADLINE_VERSION,
     FLOW_VERSION,
+    RERUN_VERSION,
     TRIAL_VERSION,
     WARNING_VERSION,
 )
@@ -21,6 +22,7 @@ from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.gate import read_gate, schedule_of_alone
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache, RoundKey, read_outcome
+from grampus.ledger.runs.queries.replacements import IS_REPLACED, find_replacement
 from grampus.ledger.runs.queries.sub_runs import read_owner
 from grampus.ledger.runs.views import RunView, WarningView
 from grampus.storage.sqlite import Database
@@ -30,7 +32,7 @@ SELECT id, seq, workflow, version, state, reason, params, priority, tick, create
     tasks, alone, round,
     (SELECT {trial} FROM workflow_version v
         WHERE v.name = run.workflow AND v.version = run.version),
-    {deadlines}, {owner}, {edits}, {warned}
+    {deadlines}, {owner}, {edits}, {warned}, {replaced}
     FROM run
 """
 _WARNED = "EXISTS (SELECT 1 FROM run_warning w WHERE w.run = run.id)"
@@ -76,6 +78,7 @@ class RunViews:
             ),
             owner=_OWNER if self._has_version(FLOW_VERSION) else "NULL",
             warned=_WARNED if self._has_version(WARNING_VERSION) else "0",
+            replaced=IS_REPLACED if self._has_version(RERUN_VERSION) else "0",
             edits="edits" if self._has_version(FLOW_VERSION) else "0",
         )
 
@@ -90,7 +93,7 @@ class RunViews:
                 gate = read_gate(self._db, self._graphs, workflow, schedule)
                 gates[schedule or workflow] = gate
             reason = gate.reason(bool(row[13]))
-        due, moment, late, owner, edits, is_warned = row[16:]
+        due, moment, late, owner, edits, is_warned, is_replaced = row[16:]
         key = RoundKey(row[0], row[1], row[14], edits)
         outcome = self._outcomes.get(key) if state in FINAL_RUN else None
         if outcome is None:
@@ -111,6 +114,7 @@ class RunViews:
             else None,
             cleaning=self._cleaning(row[0], workflow, row[3]) if state == "CANCELLING" else (),
             warnings=self._warnings(row[0]) if is_warned else (),
+            replaced_by=find_replacement(self._db, row[0]) if is_replaced else None,
         )  # fmt: skip
 
     def _warnings(self, run: str) -> tuple[WarningView, ...]:

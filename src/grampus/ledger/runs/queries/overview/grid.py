@@ -33,10 +33,11 @@ NO_TASK = "-"
 
 
 def read_grid(
-    db: Database, graphs: GraphCache, workflow: str, limit: int, has_trials: bool
+    db: Database, graphs: GraphCache, workflow: str, limit: int, has_trials: bool, only: str
 ) -> GridView | None:
     """Returns at most `limit` runs, and fewer if they have many tasks. Returns None if the workflow
-    is not published and has no runs. Call it within one transaction."""
+    is not published and has no runs. `only` is an SQL condition for the runs. Call it within one
+    transaction."""
     published = db.value("SELECT version FROM workflow WHERE name = ? AND deleted = 0", (workflow,))
     newest = None if published is None else graphs.get(db, workflow, published)
     # A dict keeps the order of insertion, so the tasks of the newest version are first.
@@ -44,7 +45,7 @@ def read_grid(
     runs: list[tuple[RunBriefView, Graph]] = []
     for *brief, version in db.query(
         f"SELECT {brief_columns(has_trials)}, version FROM run"
-        " WHERE workflow = ? ORDER BY seq DESC LIMIT ?",
+        f" WHERE workflow = ? AND {only} ORDER BY seq DESC LIMIT ?",
         (workflow, limit),
     ):
         graph = graphs.get(db, workflow, version)

@@ -18,6 +18,7 @@ from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.labels.rows import read_labels
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.overview.repaired import after_repairs
 from grampus.ledger.runs.queries.run_list import NO_ENDPOINT, only_visible
 from grampus.ledger.runs.views import (
     FailingView,
@@ -114,6 +115,7 @@ def read_overview(
     has_endpoints: bool,
     has_backfills: bool,
     has_labels: bool,
+    has_reruns: bool,
     visible: Visible,
 ) -> OverviewView:
     """Returns the overview, without services. `read_run` returns the view of the run with an id.
@@ -124,7 +126,7 @@ def read_overview(
         succeeded=_find_newest("SUCCEEDED", counts, has_backfills),
         listed=f"{'has_endpoint = 0' if has_endpoints else 1} AND {visible.sql('name')}",
     )
-    workflows, more = _workflows(db, read_run, statement, counts, has_trials)
+    workflows, more = _workflows(db, read_run, statement, counts, has_trials, has_reruns)
     if has_labels:
         workflows = tuple(replace(each, **asdict(read_labels(db, each.name))) for each in workflows)
     only = (NO_ENDPOINT if has_endpoints else "1") + only_visible(visible)
@@ -158,15 +160,23 @@ def _find_newest(state: str, counts: str, has_backfills: bool) -> str:
 
 
 def _workflows(
-    db: Database, read_run: Callable[[str], RunView], statement: str, counts: str, has_trials: bool
+    db: Database,
+    read_run: Callable[[str], RunView],
+    statement: str,
+    counts: str,
+    has_trials: bool,
+    has_reruns: bool,
 ) -> tuple[tuple[WorkflowSummary, ...], int]:
     """Returns the workflows, and the number of those that are left out. Failing workflows come
     first, ordered from the newest to the oldest failure; the others follow by name. `statement`
     reads them with their newest runs, and `counts` is the SQL condition for runs that count."""
     failing, others = [], []
-    for name, paused, failed, succeeded in db.query(statement):
-        if failed is not None and failed > (succeeded or 0):
-            failing.append((failed, succeeded or 0, name, bool(paused)))
+    for name, paused, failed, succeeded in list(db.query(statement)):
+        failed, succeeded = failed or 0, succeeded or 0
+        if has_reruns:
+            failed, succeeded = after_repairs(db, name, failed, succeeded, counts)
+        if failed > succeeded:
+            failing.append((failed, succeeded, name, bool(paused)))
         else:
             others.append((name, bool(paused)))
     failing.sort(reverse=True)
