@@ -163,6 +163,13 @@ tasks:
         plan.get_by_role("button", name="Start").click()
         until(lambda: len(list(client.runs(workflow="monthly", state="SUCCEEDED"))) == 2)
 
+        page.goto("/#/workflows/monthly")
+        expect(page.get_by_role("link", name="load: succeeded")).to_have_count(2)
+        expect(page.get_by_role("link", name="load: failed")).to_have_count(0)
+        page.goto(f"/#/runs/{runs[0]}")
+        page.get_by_role("link", name="View the rerun").click()
+        expect(page.get_by_role("region", name="Summary")).to_contain_text("The run succeeded")
+
 
 def test_the_log_has_prints_and_log_messages_in_order(site, tabs, tmp_path) -> None:
     file = tmp_path / "chatty.py"

@@ -5,7 +5,7 @@ import { useMayAs } from "../api/me"
 import { refresh, useRead } from "../api/queries"
 import type { AlertRule, WorkflowSearch } from "../api/types"
 import { ActionButton } from "../parts/action_button"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { href, workflowPath } from "../routes/hash"
 import { LabelSelect } from "../workflow/labels"
@@ -153,18 +153,11 @@ function AddRule({ channels, onClose }: { channels: string[]; onClose: () => voi
           <LabelSelect what="Owner" counts={all?.owners} chosen={owner} onChange={setOwner} />
         </div>
         <ProblemText error={add.error} />
-        <div className="buttons dialog-buttons">
-          <button type="button" className="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button
-            type="submit"
-            className="button primary"
-            disabled={add.isPending || on.length === 0}
-          >
-            Add rule
-          </button>
-        </div>
+        <DialogButtons
+          action="Add rule"
+          disabled={add.isPending || on.length === 0}
+          onClose={onClose}
+        />
       </form>
     </Dialog>
   )

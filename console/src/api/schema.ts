@@ -2071,6 +2071,7 @@ export interface components {
             parent_task: string;
             priority: number;
             reason: string;
+            replaced_by: string | null;
             seq: number;
             started: string | null;
             state: components["schemas"]["RunState"];

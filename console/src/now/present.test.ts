@@ -39,6 +39,7 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
     warnings: [],
     parent: null,
     parent_task: "",
+    replaced_by: null,
     ...more,
   }
 }

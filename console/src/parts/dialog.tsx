@@ -52,21 +52,43 @@ export function Confirm({ title, action, onConfirm, onClose, children }: Confirm
   return (
     <Dialog title={title} onClose={onClose}>
       {children}
-      <div className="buttons dialog-buttons">
-        <button type="button" className="button" onClick={onClose}>
-          Cancel
-        </button>
-        <button
-          type="button"
-          className="button primary"
-          onClick={() => {
-            onClose()
-            onConfirm()
-          }}
-        >
-          {action}
-        </button>
-      </div>
+      <DialogButtons
+        action={action}
+        onClose={onClose}
+        onAction={() => {
+          onClose()
+          onConfirm()
+        }}
+      />
     </Dialog>
+  )
+}
+
+interface DialogButtonsProps {
+  action: ReactNode
+  disabled?: boolean
+  /** Without it, the main button submits its form. */
+  onAction?: () => void
+  /** The text of the button that closes the dialog. */
+  cancel?: string
+  onClose: () => void
+}
+
+/** The last row of a dialog: leave it, or act. */
+export function DialogButtons(props: DialogButtonsProps) {
+  return (
+    <div className="buttons dialog-buttons">
+      <button type="button" className="button" onClick={props.onClose}>
+        {props.cancel ?? "Cancel"}
+      </button>
+      <button
+        type={props.onAction ? "button" : "submit"}
+        className="button primary"
+        disabled={props.disabled}
+        onClick={props.onAction}
+      >
+        {props.action}
+      </button>
+    </div>
   )
 }

@@ -3,7 +3,7 @@ import type { ReactNode } from "react"
 import { useMayChange } from "../api/connection"
 import { refresh } from "../api/queries"
 import { type Fields, onSubmit } from "../login/form_fields"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import "../secrets/put_dialog.css"
 
@@ -41,18 +41,11 @@ export function FormDialog({ title, action, submit, onClose, children }: FormDia
         <form className="put-form" onSubmit={onSubmit(change.mutate)}>
           {children}
           <ProblemText error={change.error} />
-          <div className="buttons dialog-buttons">
-            <button type="button" className="button" onClick={onClose}>
-              Cancel
-            </button>
-            <button
-              type="submit"
-              className="button primary"
-              disabled={change.isPending || !mayChange}
-            >
-              {action}
-            </button>
-          </div>
+          <DialogButtons
+            action={action}
+            disabled={change.isPending || !mayChange}
+            onClose={onClose}
+          />
         </form>
       )}
     </Dialog>

@@ -1,7 +1,7 @@
-import type { ReactNode } from "react"
+import { Fragment, type ReactNode } from "react"
 import { useMayAs } from "../api/me"
 import type { RerunPlan } from "../api/types"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { href, runPath } from "../routes/hash"
@@ -10,6 +10,7 @@ import "./plan.css"
 type Step = RerunPlan["steps"][number]
 
 const MAX_ROWS = 200
+const RUNS_NAMED = 3
 /** In the order in which they are listed. */
 const ACTIONS: Record<Step["action"], string> = {
   stop: "Blocked",
@@ -44,20 +45,31 @@ interface DependentsProps {
 }
 
 /** The runs of other workflows that used the old results. */
-export function Dependents({ runs = [], isChosen, onChange }: DependentsProps) {
+function Dependents({ runs = [], isChosen, onChange }: DependentsProps) {
   if (runs.length === 0 && !isChosen) return null
+  const byWorkflow = new Map<string, typeof runs>()
+  for (const run of runs) {
+    const own = byWorkflow.get(run.workflow)
+    if (own) own.push(run)
+    else byWorkflow.set(run.workflow, [run])
+  }
   return (
-    <div>
+    <div className="plan-dependents">
       <label className="start-form-null">
         <input type="checkbox" checked={isChosen} onChange={() => onChange(!isChosen)} />
         Also rerun {count(runs.length, "dependent run")}
       </label>
-      {runs.slice(0, MAX_ROWS).map(({ run, workflow, reason }) => (
-        <p key={run} className="quiet">
-          <a className="text" href={href(runPath(run))}>
-            {workflow}
-          </a>{" "}
-          {reason}
+      {[...byWorkflow].slice(0, MAX_ROWS).map(([workflow, own]) => (
+        <p key={workflow} className="quiet">
+          <b>{workflow}</b> ({own[0]?.reason}):{" "}
+          {own.slice(0, RUNS_NAMED).map(({ run }) => (
+            <Fragment key={run}>
+              <a className="text id" href={href(runPath(run))}>
+                {run}
+              </a>{" "}
+            </Fragment>
+          ))}
+          {own.length > RUNS_NAMED && `and ${number(own.length - RUNS_NAMED)} more`}
         </p>
       ))}
     </div>
@@ -68,6 +80,7 @@ interface PlanDialogProps {
   title: string
   workflow: string
   isPlanning: boolean
+  dependents: DependentsProps
   obstacle: string | null | undefined
   /** The tasks that remove the obstacle. */
   add: string[]
@@ -89,6 +102,7 @@ export function PlanDialog(props: PlanDialogProps) {
         {props.children}
         {isPlanning && <p className="quiet">Planning…</p>}
       </div>
+      <Dependents {...props.dependents} />
       {obstacle && (
         <div className="plan-obstacle" role="alert">
           <p>{withoutFlags(obstacle)}</p>
@@ -100,19 +114,12 @@ export function PlanDialog(props: PlanDialogProps) {
         </div>
       )}
       <ProblemText error={props.error} />
-      <div className="buttons dialog-buttons">
-        <button type="button" className="button" onClick={onClose}>
-          Cancel
-        </button>
-        <button
-          type="button"
-          className="button primary"
-          disabled={!props.canStart || Boolean(obstacle) || !mayChange}
-          onClick={props.onStart}
-        >
-          Start
-        </button>
-      </div>
+      <DialogButtons
+        action="Start"
+        disabled={!props.canStart || Boolean(obstacle) || !mayChange}
+        onAction={props.onStart}
+        onClose={onClose}
+      />
     </Dialog>
   )
 }

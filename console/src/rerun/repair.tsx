@@ -1,16 +1,11 @@
-import { useMutation } from "@tanstack/react-query"
 import { useState } from "react"
-import { address, type Problem, send } from "../api/http"
-import { refresh } from "../api/queries"
-import { newRunId } from "../api/run_id"
-import type { BackfillPreview } from "../api/types"
+import { Choice, Input, useBackfill } from "../calendar/backfill_start"
 import { count } from "../parts/text"
-import { backfillRunsPath, go } from "../routes/hash"
 import { localTime } from "../workflow/facts"
-import { Dependents, PlanDialog, Steps, withoutFlags } from "./plan"
-import { usePlan } from "./use_plan"
+import { PlanDialog, Steps, withoutFlags } from "./plan"
 
 const DATES_NAMED = 3
+const WITHOUT_RUN = { skip: "Skip them", run: "Run all their tasks" }
 const ACTIONS = {
   repair: "Rerun",
   wait: "Rerun later",
@@ -30,8 +25,6 @@ interface RepairProps {
 
 /** Plans and starts the backfill that reruns tasks over a range of dates. */
 export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: RepairProps) {
-  const [id] = useState(() => `bf-${newRunId()}`)
-  const [parallel, setParallel] = useState("1")
   const [body, setBody] = useState({
     workflow: schedules[0] ?? workflow,
     tasks,
@@ -42,73 +35,51 @@ export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: Rep
     dependents: false,
   })
   const change = (fields: Partial<typeof body>) => setBody({ ...body, ...fields })
-  const plan = usePlan<BackfillPreview>("backfills:preview", body, Boolean(body.first && body.last))
+  const backfill = useBackfill(body, Boolean(body.first && body.last))
+  const plan = backfill.preview
   const groups = plan.data?.groups ?? []
-  const start = useMutation<{ id: string }, Problem>({
-    mutationFn: () =>
-      send(address(["backfills"]), { body: { ...body, id, max_parallel: Number(parallel) } }),
-    onSuccess: (started) => go(backfillRunsPath(started.id)),
-    onSettled: () => void refresh("schedules"),
-  })
   return (
     <PlanDialog
       title={`Rerun from ${body.tasks.join(", ")} with the newest code?`}
       workflow={workflow}
       isPlanning={plan.isFetching}
+      dependents={{
+        runs: plan.data?.dependents,
+        isChosen: body.dependents,
+        onChange: (dependents) => change({ dependents }),
+      }}
       obstacle={plan.data?.obstacle}
       add={[...new Set(groups.flatMap(({ add }) => add))]}
       onAdd={(more) => change({ tasks: [...body.tasks, ...more] })}
-      error={plan.error ?? start.error}
-      canStart={Boolean(plan.data?.runs) && !start.isPending && !start.isSuccess}
-      onStart={() => start.mutate()}
+      error={backfill.error}
+      canStart={backfill.canStart}
+      onStart={backfill.start}
       onClose={onClose}
     >
       <div className="backfill-fields">
         {(["first", "last"] as const).map((end) => (
-          <label key={end}>
-            {end === "first" ? "From" : "To"}
-            <input
-              className="field"
-              type="datetime-local"
-              value={body[end].slice(0, 16)}
-              onChange={(event) => change({ [end]: event.target.value })}
-            />
-          </label>
-        ))}
-        <label>
-          Dates without a run
-          <select
-            className="field"
-            value={body.without_run}
-            onChange={(event) => change({ without_run: event.target.value })}
-          >
-            <option value="skip">Skip them</option>
-            <option value="run">Run all their tasks</option>
-          </select>
-        </label>
-        <label>
-          Parallel runs
-          <input
-            className="field"
-            type="number"
-            min={1}
-            value={parallel}
-            onChange={(event) => setParallel(event.target.value)}
+          <Input
+            key={end}
+            label={end === "first" ? "From" : "To"}
+            type="datetime-local"
+            value={body[end].slice(0, 16)}
+            onChange={(time) => change({ [end]: time })}
           />
-        </label>
+        ))}
+        <Choice
+          label="Dates without a run"
+          options={WITHOUT_RUN}
+          value={body.without_run}
+          onChange={(without_run) => change({ without_run })}
+        />
+        {backfill.parallelField}
         {schedules.length > 1 && (
-          <label>
-            Schedule
-            <select
-              className="field"
-              value={body.workflow}
-              onChange={(event) => change({ workflow: event.target.value })}
-            >
-              {schedules.map((name) => (
-                <option key={name}>{name}</option>
-              ))}
-            </select>
-          </label>
+          <Choice
+            label="Schedule"
+            options={Object.fromEntries(schedules.map((name) => [name, name]))}
+            value={body.workflow}
+            onChange={(name) => change({ workflow: name })}
+          />
         )}
       </div>
       {groups.map((group) => (
@@ -126,11 +97,6 @@ export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: Rep
           <Steps steps={group.steps} />
         </div>
       ))}
-      <Dependents
-        runs={plan.data?.dependents}
-        isChosen={body.dependents}
-        onChange={(dependents) => change({ dependents })}
-      />
     </PlanDialog>
   )
 }

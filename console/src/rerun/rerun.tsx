@@ -7,8 +7,8 @@ import { useRead } from "../api/queries"
 import { newRunId } from "../api/run_id"
 import type { RerunPlan, Run, Workflow } from "../api/types"
 import { RunAgain } from "../parts/run_again"
-import { go, runPath } from "../routes/hash"
-import { Dependents, PlanDialog, Steps } from "./plan"
+import { go, href, runPath } from "../routes/hash"
+import { PlanDialog, Steps } from "./plan"
 import { usePlan } from "./use_plan"
 
 /** Returns the version that a new run would use, or undefined while it is being read. */
@@ -59,6 +59,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       title={tasks.length > 0 ? `Rerun from ${selected.join(", ")}?` : `Continue ${run.workflow}?`}
       workflow={run.workflow}
       isPlanning={plan.isPending}
+      dependents={{ runs: plan.data?.dependents, isChosen: dependents, onChange: setDependents }}
       obstacle={plan.data?.obstacle}
       add={plan.data?.add ?? []}
       onAdd={(more) => setSelected([...selected, ...more])}
@@ -75,6 +76,15 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
         {plan.data?.dynamic &&
           " A call is reused if the workflow makes it with the same arguments."}
       </p>
+      {run.replaced_by && (
+        <p role="alert">
+          This run has been replaced by{" "}
+          <a className="text" href={href(runPath(run.replaced_by))} onClick={onClose}>
+            run {run.replaced_by}
+          </a>
+          . Rerun that one to keep its newer results.
+        </p>
+      )}
       {isOutdated && (
         <label className="start-form-null">
           <input
@@ -86,7 +96,6 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
         </label>
       )}
       {plan.data && <Steps steps={plan.data.steps} omitted={plan.data.omitted} />}
-      <Dependents runs={plan.data?.dependents} isChosen={dependents} onChange={setDependents} />
     </PlanDialog>
   )
 }
@@ -114,8 +123,18 @@ export function RerunButton({ text, isPrimary, ...rerun }: RerunButtonProps) {
   )
 }
 
+/** The main button of a run that a rerun has replaced. Continuing it again would repeat work. */
+export function ViewRerun({ id }: { id: string }) {
+  return (
+    <a className="button primary" href={href(runPath(id))}>
+      View the rerun
+    </a>
+  )
+}
+
 /** The main button of a failed run: the new code if there is some, and otherwise a retry. */
 export function NextAction({ run, newest = 0 }: { run: Run; newest: number | undefined }) {
+  if (run.replaced_by) return <ViewRerun id={run.replaced_by} />
   if (newest <= run.version) return <RunAgain key={run.ended} run={run} />
   return <RerunButton key={run.id} run={run} text={`Continue with version ${newest}`} isPrimary />
 }

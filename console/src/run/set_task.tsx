@@ -3,7 +3,7 @@ import { useState } from "react"
 import { type SettableState, setTask } from "../api/changes"
 import { useMayAs } from "../api/me"
 import type { Run, Task } from "../api/types"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { isFinal, word } from "../states/states"
 import "./set_task.css"
@@ -75,19 +75,12 @@ export function SetTask({ run, task }: { run: Run; task: Task }) {
             </label>
           )}
           <ProblemText error={change.error} />
-          <div className="buttons dialog-buttons">
-            <button type="button" className="button" onClick={() => setOpen(false)}>
-              Cancel
-            </button>
-            <button
-              type="button"
-              className="button primary"
-              disabled={isWrong || change.isPending}
-              onClick={() => change.mutate()}
-            >
-              Set {task.name}
-            </button>
-          </div>
+          <DialogButtons
+            action={`Set ${task.name}`}
+            disabled={isWrong || change.isPending}
+            onAction={() => change.mutate()}
+            onClose={() => setOpen(false)}
+          />
         </Dialog>
       )}
     </>

@@ -12,7 +12,7 @@ import { ProblemText } from "../parts/problem_text"
 import { againText } from "../parts/run_again"
 import { count, number } from "../parts/text"
 import { took } from "../parts/time"
-import { NextAction, RerunButton, RerunDialog, useNewestVersion } from "../rerun/rerun"
+import { NextAction, RerunButton, RerunDialog, useNewestVersion, ViewRerun } from "../rerun/rerun"
 import { go, href, runPath, workflowPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
@@ -141,7 +141,7 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   const mayChange = useMayAs("operator", run.workflow)
   const isEndpoint = useIsEndpoint(run)
   const newest = useNewestVersion(run, run.state === "FAILED")
-  const showsPlan = question === "retry" && (newest ?? 0) > run.version
+  const showsPlan = question === "retry" && ((newest ?? 0) > run.version || !!run.replaced_by)
   const action = useMutation({
     mutationFn: async (what: "pause" | "resume" | Question) => {
       if (what === "now") return changeRun(run.id, "cancel", { now: true })
@@ -220,7 +220,8 @@ function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
           </>
         )}
         {hasFailed && <NextAction run={run} newest={newest} />}
-        {run.state === "CANCELLED" && mayRepeat && !isDeleted && (
+        {!hasFailed && run.replaced_by && <ViewRerun id={run.replaced_by} />}
+        {run.state === "CANCELLED" && mayRepeat && !isDeleted && !run.replaced_by && (
           <RerunButton key={run.id} run={run} text="Continue" isPrimary />
         )}
       </div>

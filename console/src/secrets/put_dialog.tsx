@@ -5,7 +5,7 @@ import { address, send } from "../api/http"
 import { useMe } from "../api/me"
 import { refresh } from "../api/queries"
 import { widestPattern } from "../api/rights"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import "./put_dialog.css"
 
@@ -86,14 +86,7 @@ export function PutDialog(props: PutDialogProps) {
         )}
         {children}
         <ProblemText error={put.error} />
-        <div className="buttons dialog-buttons">
-          <button type="button" className="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button type="submit" className="button primary" disabled={put.isPending || !mayChange}>
-            Save
-          </button>
-        </div>
+        <DialogButtons action="Save" disabled={put.isPending || !mayChange} onClose={onClose} />
       </form>
     </Dialog>
   )

@@ -31,7 +31,7 @@ export function OverviewTab({ name, workflow, grid, task: asked }: OverviewTabPr
     { isFixed: true },
   )
   const runs = useRead<RunPage>(
-    grid.runs.length > 0 ? address(["runs"], { workflow: name, limit: 60 }) : null,
+    grid.runs.length > 0 ? address(["runs"], { workflow: name, current: true, limit: 60 }) : null,
     { every: grid.runs.some(({ ended }) => !ended) ? LIVE_MS : CALM_MS },
   )
   const definition = workflow?.definition as Definition | undefined

@@ -6,7 +6,7 @@ import { useMayAs } from "../api/me"
 import { own } from "../api/names"
 import { newRunId } from "../api/run_id"
 import type { Run } from "../api/types"
-import { Dialog } from "../parts/dialog"
+import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { go, runPath } from "../routes/hash"
 import { sameTick, tickText } from "../run/tick"
@@ -84,18 +84,12 @@ export function StartForm({ name, params, isPaused, earlier, onClose }: StartFor
           />
         ))}
         <ProblemText error={start.error && withoutFields(start.error)} />
-        <div className="buttons dialog-buttons">
-          <button type="button" className="button" onClick={onClose}>
-            Close
-          </button>
-          <button
-            type="submit"
-            className="button primary"
-            disabled={start.isPending || start.isSuccess || !mayChange}
-          >
-            Start run
-          </button>
-        </div>
+        <DialogButtons
+          action="Start run"
+          disabled={start.isPending || start.isSuccess || !mayChange}
+          cancel="Close"
+          onClose={onClose}
+        />
       </form>
     </Dialog>
   )
