@@ -321,6 +321,8 @@ def random_dag(rng):
 def test_a_run_ends_whatever_attempts_and_users_do(seed):
     rng = random.Random(seed)
     dag = random_dag(rng)
+    if seed >= 4:
+        dag.propose(RaiseVersion(0, 10))
     for step in range(120):
         dag.now += 1000
         name, state = (
@@ -466,3 +468,18 @@ def test_a_retry_waits_for_a_setup_behind_a_finished_task(ending):
         dag.end("up", ending)
     assert list(dag.live) == (["b"] if ending == "success" else [])
     assert (dag.run.ended is None) == (ending == "success")
+
+
+@pytest.mark.parametrize(("in_place", "first"), [(True, "a"), (False, "up")])
+def test_only_a_new_run_repeats_a_setup_that_was_not_torn_down(in_place, first):
+    dag = Dag(*(tasks := (task("up", role="setup"), task("a", "up", setups=("up",)))))
+    dag.propose(RaiseVersion(0, 10))
+    dag.end("up")
+    dag.end("a", "failed")
+    if in_place:
+        dag.do(c.RetryRun, "r", "a", "ada")
+    else:
+        dag.publish(*tasks, description="fixed")
+        rerun(dag, "a")
+        dag.turn()
+    assert [dag.graph.label(each.index) for each in dag.attempts.values()] == [first]

@@ -152,7 +152,7 @@ def test_a_run_that_timed_out_cleans_up_and_can_be_retried():
     world = DynamicWorld(tidy)
     world.script = {3: time_out}
     assert (str(world.drive()), world.state()) == ("timed out after 1h", "FAILED")
-    assert "--from step.1 to resume" in world.do(RetryRun(0, "top", "", "ann"))
+    assert "add --from step.1" in world.do(RetryRun(0, "top", "", "ann"))
     world.retry("top", "step.1")
     world.drive()
     assert (world.state(), world.ran) == ("SUCCEEDED", {"a": 1, "b": 1, "cleanup": 2})
@@ -189,7 +189,7 @@ def test_a_retry_that_needs_an_expired_result_names_its_call():
     world.ledger.database.execute(large, ("a" * 64, element_index(1, 0)))
     world.now += 3_600_000
     world.do(ReleaseOutputs(0))
-    assert "no longer stored. Use --from step.2,step.0" in world.retry("top", "step.2").reason
+    assert "no longer stored. To run it, add --from step.0" in world.retry("top", "step.2").reason
     world.retry("top", "step.2,step.0")
     world.drive()
     assert world.state() == "SUCCEEDED"

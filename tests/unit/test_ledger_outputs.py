@@ -129,8 +129,7 @@ def test_a_rerun_without_its_inputs_is_refused_with_a_fix_that_works(rerun):
     assert "--from a" in refused(chain.do(rerun("c")), "conflict")
     assert starts(chain, "a")
     join = expired(reader("a"), reader("b"), reader("c", "a", "b"))
-    advice = "run start --like r1" if isinstance(rerun("c"), RetryRun) else "add --from a,b"
-    assert advice in refused(join.do(rerun("c")), "conflict")
+    assert "add --from a,b" in refused(join.do(rerun("c")), "conflict")
     assert starts(join, "c,a,b")
     tasks = reader("a"), reader("b", "a", part="files"), reader("c", "a")
     files = expired(*tasks, output=Value("json", b"1", None, 1))

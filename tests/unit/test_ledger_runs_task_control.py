@@ -183,7 +183,8 @@ def test_a_run_does_not_begin_after_what_has_not_succeeded() -> None:
     text = "train is FAILED in run r, and publish needs it. To run it, add --from train"
     assert part(world, "publish") == text
     world.apply(task("clean"), task("load", "clean"), task("train", "load"), task("publish"))
-    assert "it follows clean, which has changed. To run it, add --from load" in part(world, "train")
+    text = "run r has no result for clean, and train needs it. To run it, add --from clean"
+    assert part(world, "train") == text
     assert part(world, "nope") == "w has no task nope"
     assert part(world, "train", source="gone") == "there is no run gone"
 

@@ -25,15 +25,27 @@ def with_task_names(selection: Selection, tasks: Sequence[Task]) -> Selection:
     return selection._replace(names=tuple(dict.fromkeys(names)))
 
 
-def setups_and_teardowns(tasks: Sequence[Task], again: Collection[int]) -> dict[int, str]:
+def setups_and_teardowns(
+    tasks: Sequence[Task], again: Collection[int], started: Collection[int] | None
+) -> dict[int, str]:
     """Returns the other tasks that have to run with `again`, and why. Tasks that are only
-    downstream of those keep their results."""
+    downstream of those keep their results.
+
+    A retry passes the tasks that have `started`: it only repeats setups that were torn down."""
     users = {
         setup: tasks[index].name
         for index in sorted(again, reverse=True)
         if (step := tasks[index].airflow)
         for setup in step.setups
     }
+    if started is not None:
+        torn_down = {
+            name
+            for index in started
+            if (step := tasks[index].airflow) and step.role == "teardown"
+            for name in tasks[index].after
+        }
+        users = {setup: user for setup, user in users.items() if setup in torn_down}
     found = {}
     for index, task in enumerate(tasks if users else ()):
         if index in again or task.airflow is None:

@@ -16,6 +16,9 @@ from grampus.domain.run import TaskState
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.workflow import StartWorkflow, Task
 
+#: Advice names a task instead of more calls than this.
+_MAX_CALLS_NAMED = 8
+
 
 class RecordedCall(NamedTuple):
     #: Such as `load.0`, or `now()`.
@@ -28,6 +31,7 @@ class RecordedCall(NamedTuple):
     end_order: int
     #: Its result is no longer stored.
     is_gone: bool
+    has_checkpoints: bool = False
 
 
 class EarlierHistory(NamedTuple):
@@ -35,6 +39,8 @@ class EarlierHistory(NamedTuple):
     calls: Sequence[RecordedCall]
     #: The position of the outcome at which the run failed or was cancelled.
     failed_at: int | None
+    #: The run continues itself, so its function replays all outcomes before the cut.
+    in_place: bool = False
 
 
 def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Selection) -> Plan:
@@ -43,11 +49,13 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
     workflows = {task.name for task in tasks if isinstance(task.action, StartWorkflow)}
     with_checkpoints = {task.name for task in tasks if task.checkpoints}
     names = {task.name for task in tasks}
-    known = names.union(*((call.name, call.task) for call in earlier.calls))
+    recorded = ((call.name, call.task) for call in earlier.calls if call.element is not None)
+    known = ({driver} if earlier.in_place else names).union(*recorded)
     for name in selection.names:
         head, slash, _ = name.partition("/")
         if head not in known or (slash and head.partition(".")[0] not in workflows):
-            text = f"has no task or recorded call {name}{did_you_mean(name, sorted(names))}"
+            what = "call" if earlier.in_place else "task or recorded call"
+            text = f"has no {what} {name}{did_you_mean(name, sorted(known & names))}"
             return Plan(obstacle=Obstacle(text, is_unknown_name=True))
     selected = [call for call in earlier.calls if call.name in heads or call.task in heads]
     cuts = [(call.end_order, f"it was made after {call.name} ended") for call in selected]
@@ -65,19 +73,23 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
     }
 
     def step_of(call: RecordedCall) -> Step:
-        step = Step(call.name, "run", earlier=call.element)
         is_selected = call.name in heads or call.task in heads
+        step = Step(call.name, "run", earlier=call.element, is_selected=is_selected)
         if selection.inside(call.name) is None:
             return step._replace(reason=SELECTED)
         if call.made_after > cut and not is_selected:
             return step._replace(reason=downstream)
+        if earlier.in_place and call.end_order < cut:
+            stays = "" if call.state == TaskState.SUCCEEDED else f"it stays {call.state}"
+            return step._replace(action="reuse", reason=stays)
         if call.task == TIMER and (call.end_order in cancelled or call.end_order >= cut):
             return step._replace(reason="it may limit a call that runs again")
         is_handled = call.state in (TaskState.FAILED, TaskState.TIMED_OUT) and call.end_order < cut
         if is_selected or not (call.state == TaskState.SUCCEEDED or is_handled):
             reason = "you selected a part of it" if is_selected else f"it was {call.state}"
-            if call.task in with_checkpoints:
-                reason += "; a new run doesn't get its checkpoints"
+            if call.has_checkpoints and call.task in with_checkpoints:
+                reason = f"{reason}; it resumes from its checkpoints"
+                return step._replace(reason=reason, resumes=True)
             continues = call.task in workflows and call.made_after <= cut
             return step._replace(action="continue" if continues else "run", reason=reason)
         if call.task not in names and call.task not in (NOW, TIMER):
@@ -86,8 +98,8 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
         return step._replace(action="reuse", reason=reason)
 
     steps = tuple(map(step_of, earlier.calls))
-    obstacle = _expired_result(earlier, steps) or (None if heads else _cleanup(earlier))
-    return Plan(steps, obstacle)
+    obstacle = (None if heads else _cleanup(earlier, driver)) or _expired_result(earlier, steps)
+    return Plan(steps, obstacle, cut if cuts else None)
 
 
 def _expired_result(earlier: EarlierHistory, steps: Sequence[Step]) -> Obstacle | None:
@@ -95,10 +107,13 @@ def _expired_result(earlier: EarlierHistory, steps: Sequence[Step]) -> Obstacle 
     if not (gone := [call for call, step in pairs if call.is_gone and step.action == "reuse"]):
         return None
     text = f"the result of {gone[0].name} in run {earlier.run} is no longer stored"
-    return Obstacle(text, tuple(dict.fromkeys(call.task for call in gone)))
+    first_end = min(call.end_order for call in gone)
+    earliest = [call for call in gone if call.made_after <= first_end]
+    names = (call.task if earliest[_MAX_CALLS_NAMED:] else call.name for call in earliest)
+    return Obstacle(text, tuple(dict.fromkeys(names)))
 
 
-def _cleanup(earlier: EarlierHistory) -> Obstacle | None:
+def _cleanup(earlier: EarlierHistory, driver: str) -> Obstacle | None:
     """After a `finally`, only the user knows where it is safe to resume."""
     if (cut := earlier.failed_at) is None:
         return None
@@ -109,6 +124,6 @@ def _cleanup(earlier: EarlierHistory) -> Obstacle | None:
     first = next(failed, later[0]).name
     text = (
         f"run {earlier.run} called {later[0].name} after its failure, which may have undone"
-        f" earlier work. Resume at {first}, or at an earlier call"
+        f" earlier work. You can resume at {first} or at an earlier call, or start over at {driver}"
     )
     return Obstacle(text, (first,))

@@ -32,10 +32,16 @@ class Outcome(NamedTuple):
     lacks_result: bool = False
     lacks_files: bool = False
     has_checkpoints: bool = False
+    #: An element, or a task of its sub-run, has succeeded.
+    has_finished_parts: bool = False
 
     @property
     def has_succeeded(self) -> bool:
         return self.end.state == TaskState.SUCCEEDED
+
+    @property
+    def has_finished_work(self) -> bool:
+        return self.has_succeeded or self.has_finished_parts
 
 
 class EarlierGraph(NamedTuple):
@@ -84,7 +90,10 @@ class _Planner:
         self._covered = self._next_round(self._selected)
         undecided = {index for index in matches.edited if self._outcomes[index].is_settled}
         self._again = self._next_round({*self._selected, *matches.similar, *undecided})
-        self._setups = setups_and_teardowns(tasks, self._again)
+        started = {index for index, each in enumerate(self._outcomes) if each.end.started}
+        self._setups = setups_and_teardowns(
+            tasks, self._again, started if earlier.in_place else None
+        )
 
     def _next_round(self, named: Collection[int]) -> set[int]:
         outcomes, resumes = self._outcomes, self._selection.unfinished
@@ -102,7 +111,7 @@ class _Planner:
                 return Plan(obstacle=Obstacle(fault, is_unknown_name=True))
         steps = [self._with_checkpoints(index) for index in range(len(self._tasks))]
         obstacle = (
-            self._unfinished_upstream()
+            self._unfinished_upstream(steps)
             or self._earlier_approval()
             or self._repeated_call(steps)
             or self._changed_param()
@@ -132,14 +141,15 @@ class _Planner:
 
     def _with_checkpoints(self, index: int) -> Step:
         """Checkpoints only count if the task has the same inputs as before."""
-        step = self._step(index)
+        step = self._step(index)._replace(is_selected=index in self._selected)
         if step.action not in ("run", "continue") or not self._tasks[index].checkpoints:
             return step
+        is_resumed = step.reason == SELECTED and self._selection.keeps_checkpoints
         if (
             self._outcomes[index].has_checkpoints
-            and (step.reason != SELECTED or self._selection.keeps_checkpoints)
+            and (is_resumed or not step.starts_over)
             and not (self._changed_upstream(index) or self._was_cleaned_up(index))
-            and not used_params(self._tasks[index], self._earlier.changed_params)
+            and not self._used_params(index)
         ):
             reason = f"{step.reason}; it resumes from its checkpoints"
             return step._replace(reason=reason, resumes=True)
@@ -147,22 +157,18 @@ class _Planner:
 
     def _step(self, index: int) -> Step:
         name, there = self._tasks[index].name, self._matches.same.get(index)
+        from_scratch = Step(name, "run", earlier=there, starts_over=True)
         if index in self._setups and not self._outcomes[index].by_hand:
-            return Step(name, "run", self._setups[index], there)
+            return from_scratch._replace(reason=self._setups[index])
         if index not in self._again:
             return self._reuse(index, self._matches.same[index])
         if name in self._selection.names:
-            return Step(name, "run", SELECTED, there)
-        is_asked = index in self._covered and (there is not None or index not in self._selected)
-        if not is_asked and (reason := self._why_repeated(index)):
+            return from_scratch._replace(reason=SELECTED)
+        if not self._is_asked(index) and (reason := self._why_repeated(index)):
             return Step(name, "stop", reason, there)
-        if cause := self._changed_upstream(index):
-            return Step(name, "run", f"it is downstream of {cause}", there)
-        if there is None:
-            return Step(name, "run", "it is new, or its arguments have changed")
+        if reason := self._why_from_scratch(index):
+            return from_scratch._replace(reason=reason)
         outcome = self._outcomes[index]
-        if self._was_cleaned_up(index):
-            return Step(name, "run", "a cleanup task has removed what it made", there)
         reason = (
             "you selected a part of it"
             if index in self._selected
@@ -170,6 +176,33 @@ class _Planner:
         )
         has_parts = outcome.elements or isinstance(self._tasks[index].action, StartWorkflow)
         return Step(name, "continue" if has_parts else "run", reason, there)
+
+    def _is_asked(self, index: int) -> bool:
+        """Returns True if the selection covers everything that a task in the round would repeat.
+        A task that has failed, or of which a part is selected, doesn't cover its other parts."""
+        upstream = self._rules.upstream[index]
+        if any(up in self._covered or self._outcomes[up].is_edited for up in upstream):
+            return index in self._covered
+        if index not in self._matches.same:
+            return index in self._covered and index not in self._selected
+        loses_parts = self._outcomes[index].has_finished_parts and self._changed_upstream(index)
+        return index in self._covered and not loses_parts
+
+    def _why_from_scratch(self, index: int) -> str:
+        """Returns why no part of a task's earlier work counts, or ""."""
+        if cause := self._changed_upstream(index):
+            return f"it is downstream of {cause}"
+        if index not in self._matches.same:
+            return "it is new, or its arguments have changed"
+        if self._was_cleaned_up(index):
+            return "a cleanup task has removed what it made"
+        used = self._used_params(index)
+        if used and not self._selection.unfinished and index not in self._selected:
+            return f"it was {self._outcomes[index].end.state}, and had a different {used[0]}"
+        return ""
+
+    def _used_params(self, index: int) -> list[str]:
+        return used_params(self._tasks[index], self._earlier.changed_params)
 
     def _reuse(self, index: int, there: int) -> Step:
         name, old = self._tasks[index].name, self._earlier.tasks[there]
@@ -205,13 +238,13 @@ class _Planner:
         if task.airflow and (task.airflow.empty or task.airflow.role in ("teardown", "callbacks")):
             return ""
         if index in self._matches.same:
-            if not self._outcomes[index].has_succeeded:
+            if not self._outcomes[index].has_finished_work:
                 return ""
             cause = self._changed_upstream(index)
             return f"it follows {cause}, which has changed" if cause else "it was cleaned up"
         for there in self._matches.similar[index]:
             old, outcome = self._earlier.tasks[there], self._earlier.outcomes[there]
-            if outcome.has_succeeded and not is_expression(old):
+            if outcome.has_finished_work and not is_expression(old):
                 if old.name == task.name:
                     return "its arguments have changed"
                 return f"it may be {old.name} with another name or other arguments"
@@ -221,15 +254,15 @@ class _Planner:
         stops = {index for index, step in enumerate(steps) if step.action == "stop"}
         if not stops:
             return None
-        below = self._rules.follow(down for each in stops for down in self._rules.downstream[each])
-        first = [steps[index] for index in sorted(stops - below)]
+        first = [steps[index] for index in self._earliest(stops)]
         text = (
             f"{first[0].name} would repeat work that run {self._earlier.run} has finished:"
             f" {first[0].reason}"
         )
         return Obstacle(text, tuple(step.name for step in first))
 
-    def _unfinished_upstream(self) -> Obstacle | None:
+    def _unfinished_upstream(self, steps: Sequence[Step]) -> Obstacle | None:
+        """Without `unfinished`, a run begins with the selected tasks, and never before them."""
         if self._selection.unfinished:
             return None
         below, above, left = self._rules.follow(self._selected), set[int](), list(self._selected)
@@ -237,13 +270,25 @@ class _Planner:
             new = self._rules.upstream[left.pop()] - above
             above |= new
             left += new
-        for index in sorted((above - below) & self._again):
-            name, outcome = self._tasks[index].name, self._outcomes[index]
-            if not outcome.has_succeeded and not self._changed_upstream(index):
-                state, first = outcome.end.state, ", ".join(self._selection.names)
-                text = f"{name} is {state} in run {self._earlier.run}, and {first} needs it"
-                return Obstacle(text, (name,))
-        return None
+        run, first = self._earlier.run, ", ".join(self._selection.names)
+        missing = {
+            index
+            for index in (above - below) & self._again
+            if steps[index].action != "stop" and not is_expression(self._tasks[index])
+            if index not in self._matches.same or not self._outcomes[index].has_succeeded
+        }
+        if not (earliest := self._earliest(missing)):
+            return None
+        name, state = self._tasks[earliest[0]].name, self._outcomes[earliest[0]].end.state
+        text = f"{name} is {state} in run {run}, and {first} needs it"
+        if earliest[0] not in self._matches.same:
+            text = f"run {run} has no result for {name}, and {first} needs it"
+        return Obstacle(text, tuple(self._tasks[index].name for index in earliest))
+
+    def _earliest(self, indexes: set[int]) -> list[int]:
+        """Returns those of the tasks that aren't downstream of another one of them."""
+        downstream = (down for each in indexes for down in self._rules.downstream[each])
+        return sorted(indexes - self._rules.follow(downstream))
 
     def _earlier_approval(self) -> Obstacle | None:
         """A yes counts only for its own run, because the new one may have other params or code."""
@@ -291,11 +336,12 @@ class _Planner:
     def _expired_input(self, steps: Sequence[Step]) -> Obstacle | None:
         if not any(each.lacks_result or each.lacks_files for each in self._outcomes):
             return None
+        folders = {name for task in self._tasks for name in references_of(task).folders}
         needed = {
             index
             for index, each in enumerate(self._outcomes)
             if steps[index].action == "continue" and each.elements
-            if each.lacks_result or each.lacks_files
+            if each.lacks_result or (each.lacks_files and steps[index].name in folders)
         }
         again = self._again
         while more := {up for each in again for up in self._expired_inputs_of(each)} - again:

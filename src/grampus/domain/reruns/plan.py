@@ -22,6 +22,10 @@ class Step(NamedTuple):
     warning: str = ""
     #: It gets the checkpoints of the earlier task.
     resumes: bool = False
+    #: Its elements, sub-runs and checkpoints no longer count.
+    starts_over: bool = False
+    #: The user has selected it, or a part of it.
+    is_selected: bool = False
 
 
 class Obstacle(NamedTuple):
@@ -44,6 +48,8 @@ class Plan(NamedTuple):
     #: For a graph, the new version's tasks in their order, followed by the dropped ones.
     steps: tuple[Step, ...] = ()
     obstacle: Obstacle | None = None
+    #: For a dynamic run, the position of the first outcome that no longer counts, or -1 for all.
+    cut: int | None = None
 
 
 def describe_cancelled(run: str) -> str:

@@ -69,7 +69,7 @@ def add_calls(tx: RunTransaction, command: AddCalls) -> tuple[int, int | None] |
         task = graph.index.get(each.call.task)
         element = None if task is None else element_index(task, maps.next_element(task))
         _insert(tx, command, number, element, each)
-        if offers is not None and offers.reuse(maps, number, element):
+        if offers is not None and offers.reuse(maps, command.at, number, element):
             continue
         if element is None:
             tx.emit(CallsChanged, at=command.at, keep=False, run=run)

@@ -12,8 +12,8 @@ CREATE TABLE rerun_child (
 ) WITHOUT ROWID;
 
 -- The recorded calls that a dynamic rerun can match, in their order. arguments: a digest that
--- covers the results among them. action: that of the plan's step. source, idx, name, state, ended:
--- the earlier call. taken: the number of the new call that has matched it.
+-- covers the results among them. action: that of the plan's step, or `resume`. source, idx, name,
+-- state, ended: the earlier call. taken: the number of the new call that has matched it.
 CREATE TABLE rerun_offer (
     run TEXT NOT NULL, position INTEGER NOT NULL, task TEXT NOT NULL, arguments TEXT NOT NULL,
     action TEXT NOT NULL, source TEXT NOT NULL, idx INTEGER, name TEXT NOT NULL,

@@ -12,28 +12,23 @@ that was checked, and applies to exactly this attempt, if it is not finished.
 from __future__ import annotations
 
 from grampus.domain.flow.elements import element_index, task_index
-from grampus.domain.flow.rules import TaskEnd
-from grampus.domain.reruns.dags import setups_and_teardowns, with_task_names
 from grampus.domain.reruns.plan import describe_cancelled
-from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
 from grampus.ledger.apply_versions import (
-    EDIT_LOOP_VERSION,
     FLOW_VERSION,
-    PARTIAL_VERSION,
     RERUN_VERSION,
 )
 from grampus.ledger.runs.apply.attempts import report_attempt
-from grampus.ledger.runs.apply.calls.rewinding import find_cut, rewind
-from grampus.ledger.runs.apply.expired_inputs import refuse_expired
-from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
+from grampus.ledger.runs.apply.calls.rewinding import rewind
+from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND
 from grampus.ledger.runs.apply.maps import forget_elements
 from grampus.ledger.runs.apply.progress import check_queue, finish_run_if_done, start_run
-from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
+from grampus.ledger.runs.apply.reruns.old_rounds import plan_old_round
+from grampus.ledger.runs.apply.reruns.rounds import plan_round
 from grampus.ledger.runs.apply.rows.booking_rows import reset_restarts
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials
-from grampus.ledger.runs.apply.rows.rerun_rows import link_child, read_children, unlink_children
+from grampus.ledger.runs.apply.rows.rerun_rows import link_child, unlink_children
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     announce_ready_tasks,
@@ -94,8 +89,8 @@ def resume_run(tx: RunTransaction, command: ResumeRun) -> RunState | Refusal:
 def retry_run(
     tx: RunTransaction, command: RetryRun, *, trial: bool = False, owned: bool = False
 ) -> tuple[int, list[str]] | Refusal:
-    """Starts a new round with every task that did not succeed; with `command.task`, also with that
-    task and all tasks downstream of it.
+    """Starts a new round with every task that did not succeed; with `command.task`, also with the
+    selected tasks and everything downstream of them.
 
     So every round can end as SUCCEEDED, and no task waits for one that cannot succeed. The workflow
     of a `trial` need not be published, and a trial cancels no other run. A run that is `owned` by
@@ -104,39 +99,21 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
-    selection = Selection((command.task,) if command.task else ())
-    heads = list(selection.names)
+    if refusal := _may_run_again(tx, row):
+        return refusal
+    deleted = None if trial else _check_not_deleted(tx, row)
     if tx.version >= RERUN_VERSION:
-        selection = Selection(Selection.parse(command.task).names, unfinished=True)
-        selection = with_task_names(selection, graph.tasks)
-        heads = selection.heads()
-    named = {} if graph.is_dynamic else {x: _named_element(tx, row.id, graph, x) for x in heads}
-    tasks = [name for name, element in named.items() if element is None]
-    elements = [element for element in named.values() if element is not None]
-    refusal = _may_run_again(tx, row, graph, tasks)
-    if refusal is None and not trial:
-        refusal = _check_not_deleted(tx, row)
-    if refusal is not None:
-        return refusal
-    cut = find_cut(tx, row, graph, heads) if graph.is_dynamic else None
-    if isinstance(cut, Refusal):
-        return cut
-    roots = {*(graph.index[name] for name in tasks), *map(task_index, elements)}
-    reset = _tasks_of_round(tx, roots, row, graph)
-    if not reset and (refusal := _refuse_empty_round(tx, row, graph)):
-        return refusal
-    if refusal := refuse_expired(tx, row.id, graph, reset, elements):
-        return refusal
-    children = _selected_children(tx, row.id, graph, selection)
-    if isinstance(children, Refusal):
-        return children
+        planned = deleted or plan_round(tx, row, graph, command.task)
+    else:
+        planned = plan_old_round(tx, command, row, graph, deleted)
+    if isinstance(planned, Refusal):
+        return planned
+    reset, renewed, elements, cut, children = planned
     waiting = check_queue(tx, row.workflow, planned_tick(tx, row.id))
     if trial or owned:
         waiting = waiting._replace(refusal="", cancel_oldest=False)
     if waiting.refusal:
         return Refusal("conflict", waiting.refusal)
-    cleared, setups = reset, _setups_of_round(tx, row.id, graph, reset)
-    reset = dict(sorted((cleared | setups).items()))
     number = _begin_round(tx, command, row, reset, waiting.reason)
     tx.emit(
         RunRetried, at=command.at, run=row.id, by=command.by, round=number,
@@ -149,7 +126,6 @@ def retry_run(
     names = [graph.tasks[index].name for index in reset]
     if cut is not None:
         names = rewind(tx, row.id, graph, cut)
-    renewed = _renewed_tasks(tx, tasks, row, graph, cleared).union(setups)
     _reset_tasks(tx, command.at, row.id, graph, reset)
     reset_restarts(tx, command.at, row.id, sorted(graph.booked.intersection(reset)), renewed)
     for index in graph.maps:
@@ -167,34 +143,6 @@ def retry_run(
     return number, names
 
 
-def _selected_children(
-    tx: RunTransaction, run: str, graph: Graph, selection: Selection
-) -> dict[int, tuple[str, Selection]] | Refusal:
-    """Returns the sub-runs that paths such as `etl/load` lead into, each with its own selection."""
-    if tx.version < RERUN_VERSION or "/" not in selection.text():
-        return {}
-    plan = plan_rerun(tx.db, Rerun(run, graph, graph, selection, in_place=True))
-    if plan.obstacle is not None:
-        return Refusal("conflict", plan.obstacle.message())
-    return {
-        index: (child, inside)
-        for step in plan.steps
-        if step.action == "continue" and step.earlier is not None
-        for index, child in read_children(tx.db, run, step.earlier).items()
-        if (inside := selection.inside(graph.label(index))) is not None and inside.names
-    }
-
-
-def _named_element(tx: RunTransaction, run: str, graph: Graph, name: str) -> int | None:
-    """Returns the element of a `map` with a name such as `fit.3`, or None."""
-    index = graph.find(name) if tx.version >= EDIT_LOOP_VERSION else None
-    if index is None or index == task_index(index):
-        return None
-    sql = "SELECT total FROM map WHERE run = ? AND idx = ?"
-    total = tx.db.value(sql, (run, task_index(index))) or 0
-    return index if index < element_index(task_index(index), total) else None
-
-
 def planned_tick(tx: RunTransaction, run: str) -> int | None:
     """Returns the planned tick to which a run belongs, or None."""
     if tx.version < FLOW_VERSION:
@@ -203,9 +151,7 @@ def planned_tick(tx: RunTransaction, run: str) -> int | None:
     return tick
 
 
-def _may_run_again(
-    tx: RunTransaction, row: RunRow, graph: Graph, tasks: list[str]
-) -> Refusal | None:
+def _may_run_again(tx: RunTransaction, row: RunRow) -> Refusal | None:
     """Returns why a new round is refused, or None if it is possible."""
     if row.state == RunState.CANCELLED:
         text = f"run {row.id} was cancelled, and is not run again: start a new run"
@@ -214,9 +160,6 @@ def _may_run_again(
         )
     if row.state not in FINAL_RUN:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a finished run is retried")
-    for name in tasks:
-        if name not in graph.index:
-            return Refusal("not-found", f"run {row.id} has no task {name}")
     return None
 
 
@@ -225,78 +168,6 @@ def _check_not_deleted(tx: RunTransaction, row: RunRow) -> Refusal | None:
     if there is None or there[0]:
         return Refusal("conflict", f"workflow {row.workflow} was deleted: apply it first")
     return None
-
-
-def _refuse_empty_round(tx: RunTransaction, row: RunRow, graph: Graph) -> Refusal | None:
-    """Returns why a round without tasks is refused. It is allowed if users have set the states of
-    all tasks that had failed: then the run succeeds."""
-    failed = "SELECT idx FROM task_run WHERE run = ? AND state = 'FAILED' ORDER BY idx"
-    for (index,) in tx.db.query(failed, (row.id,)) if row.ruled else ():
-        if graph.rules.breaks(index, TaskState.FAILED):
-            name = graph.tasks[index].name
-            text = f"a user has set {name} to FAILED: to run it again, say --from {name}"
-            return Refusal("conflict", text)
-    if row.ruled and row.state == RunState.FAILED:
-        return None
-    if tx.version >= EDIT_LOOP_VERSION and (element := tx.db.value(
-        "SELECT min(idx) FROM element WHERE run = ? AND state IN ('FAILED', 'TIMED_OUT')", (row.id,)
-    )):  # fmt: skip
-        name = graph.label(element)
-        text = f"run {row.id} succeeded although {name} failed. To rerun it, add --from {name}"
-        return Refusal("conflict", text)
-    text = f"every task of run {row.id} succeeded: say from which task on, as --from TASK"
-    return Refusal("conflict", text)
-
-
-def _tasks_of_round(
-    tx: RunTransaction, roots: set[int], row: RunRow, graph: Graph
-) -> dict[int, TaskState]:
-    """Returns the tasks to reset with their states, by index in ascending order."""
-    if row.ruled and not graph.is_dynamic:
-        return _tasks_by_rule(tx, roots, row, graph)
-    again: set[int] = set(graph.index.values()) if graph.is_dynamic else set()
-    if roots:
-        again = {*roots, *graph.all_downstream(sorted(roots))}
-    return {
-        index: TaskState(state)
-        for index, state in tx.db.query(
-            "SELECT idx, state FROM task_run WHERE run = ? ORDER BY idx", (row.id,)
-        )
-        if state != TaskState.SUCCEEDED or index in again
-    }
-
-
-def _tasks_by_rule(
-    tx: RunTransaction, roots: set[int], row: RunRow, graph: Graph
-) -> dict[int, TaskState]:
-    """Returns the same as `_tasks_of_round`, for a ruled run."""
-    rows = list(
-        tx.db.query(
-            "SELECT state, started IS NOT NULL, mark FROM task_run WHERE run = ? ORDER BY idx",
-            (row.id,),
-        )
-    )
-    ends = [TaskEnd(TaskState(state), bool(started)) for state, started, _ in rows]
-    again = graph.rules.next_round(
-        ends,
-        lambda index: rows[index][2] == BY_RULE,
-        roots,
-        by_hand={index for index, row in enumerate(rows) if row[2] in (BY_HAND, BY_EDIT)},
-        edited={index for index, row in enumerate(rows) if row[2] == BY_EDIT},
-    )
-    return {index: ends[index].state for index in sorted(again)}
-
-
-def _setups_of_round(
-    tx: RunTransaction, run: str, graph: Graph, reset: dict[int, TaskState]
-) -> dict[int, TaskState]:
-    """Returns the setup and teardown tasks that Airflow clears together with `reset`."""
-    if tx.version < RERUN_VERSION or not graph.is_airflow:
-        return {}
-    needed = setups_and_teardowns(graph.tasks, reset)
-    sql = "SELECT idx, state FROM task_run WHERE run = ? AND mark NOT IN (?, ?) ORDER BY idx"
-    rows = tx.db.query(sql, (run, BY_HAND, BY_EDIT))
-    return {index: TaskState(state) for index, state in rows if index in needed}
 
 
 def _begin_round(
@@ -336,29 +207,6 @@ def _reset_tasks(
         )
     for index in reset:
         tx.emit(TaskReset, at=at, run=run, task=graph.tasks[index].name, index=index)
-
-
-def _renewed_tasks(
-    tx: RunTransaction, tasks: list[str], row: RunRow, graph: Graph, reset: dict[int, TaskState]
-) -> set[int]:
-    """Returns the tasks with elements, a sub-run or checkpoints that run again completely, and not
-    only their failed parts. These are the selected `tasks`, and tasks that have an
-    upstream task which runs again or whose state a user has set, or a cleanup task that has
-    started."""
-    if not graph.maps and not graph.starts and not graph.booked:
-        return set()
-    edited = "SELECT idx FROM task_run WHERE run = ? AND mark = ? ORDER BY idx"
-    changed = {*reset, *(index for (index,) in tx.db.query(edited, (row.id, BY_EDIT)))}
-    named = set(tasks)
-    if tx.version >= PARTIAL_VERSION and graph.cleaned:
-        started = "SELECT idx FROM task_run WHERE run = ? AND started IS NOT NULL"
-        named.update(graph.tasks[i].cleanup or "" for (i,) in tx.db.query(started, (row.id,)))
-    return {
-        index
-        for index in (*graph.maps, *graph.starts, *graph.booked)
-        if index in reset
-        and (graph.tasks[index].name in named or not changed.isdisjoint(graph.upstream[index]))
-    }
 
 
 def _leave_sub_run(tx: RunTransaction, run: str, element: int) -> None:

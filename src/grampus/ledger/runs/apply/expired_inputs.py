@@ -1,4 +1,4 @@
-"""Refuses to rerun tasks whose inputs `keep` has released."""
+"""Finds the inputs that `keep` has released. Only apply version 9 uses `refuse_expired`."""
 
 from __future__ import annotations
 

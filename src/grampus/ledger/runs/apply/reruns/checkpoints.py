@@ -20,9 +20,23 @@ def inherit_checkpoints(tx: RunTransaction, at: int, run: str, rerun: Rerun, pla
         if (number := element_number(earlier)) is not None:
             index = element_index(index, number)
         if (label := rerun.graph.label(index)) not in starting_over:
-            paths = CheckpointPaths(f"{run}/{label}-{tx.next_revision()}", origin)
-            tx.db.execute(
-                "INSERT INTO restart (run, idx, since, memory, folder, checkpoints, members)"
-                " VALUES (?, ?, ?, 0, ?, ?, '[]')",
-                (run, index, at, folder, paths.text()),
-            )
+            _bind(tx, at, (run, index), label, folder, origin)
+
+
+def inherit_from_call(
+    tx: RunTransaction, at: int, earlier: tuple[str, int], own: tuple[str, int], label: str
+) -> None:
+    """Does the same for one call of a dynamic run. The pairs are runs and elements."""
+    for folder, origin in read_checkpoints(tx.db, *earlier).values():
+        _bind(tx, at, own, label, folder, origin)
+
+
+def _bind(
+    tx: RunTransaction, at: int, own: tuple[str, int], label: str, folder: str, origin: str
+) -> None:
+    paths = CheckpointPaths(f"{own[0]}/{label}-{tx.next_revision()}", origin)
+    tx.db.execute(
+        "INSERT OR REPLACE INTO restart (run, idx, since, memory, folder, checkpoints, members)"
+        " VALUES (?, ?, ?, 0, ?, ?, '[]')",
+        (*own, at, folder, paths.text()),
+    )

@@ -13,12 +13,13 @@ from typing import NamedTuple
 import msgspec
 
 from grampus.domain.flow.calls import DRIVER, MAX_CALLS, NOW, TIMER, NewCall
-from grampus.domain.flow.elements import element_index, partial_index, task_index
+from grampus.domain.flow.elements import element_index, element_name, partial_index, task_index
 from grampus.domain.reruns.plan import Plan
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import TaskState
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
+from grampus.ledger.runs.apply.reruns.checkpoints import inherit_from_call
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_history
 from grampus.ledger.runs.apply.reruns.reused_tasks import copy_output
 from grampus.ledger.runs.apply.rows.rerun_rows import (
@@ -34,6 +35,8 @@ from grampus.ledger.runs.commands import Refusal
 from grampus.storage.sqlite import Database
 
 _COLUMNS = "position, task, arguments, action, source, idx, name, state, ended"
+#: The action of an offer whose call runs again, from its checkpoints.
+_RESUME = "resume"
 
 
 class Offer(NamedTuple):
@@ -75,18 +78,9 @@ def offer_calls(db: Database, run: str, rerun: Rerun, plan: Plan) -> None:
     for number, (call, step) in enumerate(zip(calls, plan.steps, strict=True)):
         data, blob, inputs, ended = db.one(sql, (source, number))
         digest = _digest(db, source, data, blob, msgspec.json.decode(inputs))
+        action = _RESUME if step.resumes else step.action
         offers.append(
-            Offer(
-                0,
-                call.task,
-                digest,
-                step.action,
-                source,
-                call.element,
-                call.name,
-                call.state,
-                ended,
-            )
+            Offer(0, call.task, digest, action, source, call.element, call.name, call.state, ended)
         )
     offers += inherited_offers(db, rerun)
     db.executemany(
@@ -145,7 +139,7 @@ class Offers:
         for number, new in enumerate(calls, first):
             digest = _digest(self._db, self._run, new.data, new.blob, new.inputs)
             if offer := self._first("call", "arguments = ? AND task = ?", digest, new.call.task):
-                if offer.action == "reuse" and new.call.made_after > cut:
+                if offer.action in ("reuse", _RESUME) and new.call.made_after > cut:
                     offer = offer._replace(action="run")
                 self._take(number, offer)
                 if offer.action == "reuse" and not self._is_stored(offer):
@@ -225,10 +219,10 @@ class Offers:
         option = selecting_option(self._tx, self._run)
         return Refusal("conflict", f"{text}. To run it, add {option} {name} to your command")
 
-    def reuse(self, maps: OpenMaps, number: int, element: int | None) -> bool:
+    def reuse(self, maps: OpenMaps, at: int, number: int, element: int | None) -> bool:
         """Ends a new call as its offer did. Returns False if the call has to run."""
         offer, tx, run = self._taken.get(number), self._tx, self._run
-        if offer is None or offer.action not in ("reuse", "continue"):
+        if offer is None or offer.action not in ("reuse", "continue", _RESUME):
             return False
         if element is None or offer.element is None:
             maps.record_outcome(number)
@@ -236,6 +230,9 @@ class Offers:
             self._db.execute(sql, (offer.ended, run, number))  # This is the value of `now()`.
             return True
         earlier, continues = (offer.source, offer.element), offer.action == "continue"
+        if offer.action == _RESUME:
+            inherit_from_call(tx, at, earlier, (run, element), element_name(offer.task, element))
+            return False
         for child in read_children(self._db, *earlier).values():
             inside = self._selection.inside(offer.name) if continues else None
             link_child(self._db, run, element, child, inside)

@@ -20,8 +20,17 @@ from grampus.domain.run import FINAL_RUN, RunState, TaskState
 from grampus.ledger.runs.apply.expired_inputs import read_expired
 from grampus.ledger.runs.apply.flow import BY_EDIT, BY_HAND, BY_RULE
 from grampus.ledger.runs.apply.rows.booking_rows import read_checkpoints
+from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
+
+#: The tasks and elements in whose sub-run something has succeeded.
+_ADVANCED_SUB_RUNS = """
+SELECT idx FROM sub_run s WHERE run = ? AND (
+    EXISTS (SELECT 1 FROM task_run WHERE run = s.child AND state = 'SUCCEEDED')
+    OR EXISTS (SELECT 1 FROM element WHERE run = s.child AND state = 'SUCCEEDED')
+)
+"""
 
 
 class Rerun(NamedTuple):
@@ -54,7 +63,8 @@ def plan_rerun(db: Database, rerun: Rerun) -> Plan:
     if graph.is_airflow:
         selection = with_task_names(selection, graph.tasks)
     if graph.is_dynamic:
-        plan = plan_dynamic(read_history(db, source), graph.tasks, selection)
+        history = read_history(db, source)._replace(in_place=in_place)
+        plan = plan_dynamic(history, graph.tasks, selection)
     else:
         earlier = EarlierGraph(
             source,
@@ -65,14 +75,22 @@ def plan_rerun(db: Database, rerun: Rerun) -> Plan:
         )
         plan = plan_graph(earlier, graph.tasks, graph.rules, _matches(before, graph), selection)
     if plan.obstacle is not None and plan.obstacle.is_unknown_name:
-        text = f"{graph.workflow.name} {plan.obstacle.text}"
+        text = f"{f'run {source}' if in_place else graph.workflow.name} {plan.obstacle.text}"
         return Plan(obstacle=plan.obstacle._replace(text=text))
     return plan
+
+
+def refusal_for(obstacle: Obstacle, prefix: str = "") -> Refusal:
+    """`prefix` is the path of a sub-run."""
+    code = "not-found" if obstacle.is_unknown_name else "conflict"
+    return Refusal(code, obstacle.message(prefix))
 
 
 @lru_cache(maxsize=8)
 def _matches(before: Graph, graph: Graph) -> Matches:
     """All runs of a backfill compare the same few versions."""
+    if before is graph:
+        return Matches({index: index for index in range(len(graph.tasks))}, set(), {})
     return match_tasks(before.tasks, graph.tasks, graph.rules)
 
 
@@ -86,17 +104,20 @@ def read_changed_params(db: Database, rerun: Rerun) -> list[str]:
 def _read_outcomes(db: Database, run: str) -> list[Outcome]:
     results, files = (set(map(task_index, each)) for each in read_expired(db, run))
     saved = set(map(task_index, read_checkpoints(db, run)))
+    advanced = {task_index(index) for (index,) in db.query(_ADVANCED_SUB_RUNS, (run,))}
     rows = db.query(
-        "SELECT t.idx, t.state, t.started IS NOT NULL, t.mark, coalesce(m.total, 0) FROM task_run t"
-        " LEFT JOIN map m ON m.run = t.run AND m.idx = t.idx WHERE t.run = ? ORDER BY t.idx",
+        "SELECT t.idx, t.state, t.started IS NOT NULL, t.mark, coalesce(m.total, 0), m.done"
+        " FROM task_run t LEFT JOIN map m ON m.run = t.run AND m.idx = t.idx"
+        " WHERE t.run = ? ORDER BY t.idx",
         (run,),
     )
     return [
         Outcome(
             TaskEnd(TaskState(state), bool(started)), mark == BY_RULE, mark in (BY_HAND, BY_EDIT),
             mark == BY_EDIT, elements, index in results, index in files, index in saved,
+            bool(done) or index in advanced,
         )
-        for index, state, started, mark, elements in rows
+        for index, state, started, mark, elements, done in rows
     ]  # fmt: skip
 
 
@@ -106,6 +127,7 @@ def read_history(db: Database, run: str) -> EarlierHistory:
         "SELECT state, cut FROM run LEFT JOIN call_history h ON h.run = id WHERE id = ?", (run,)
     )
     expired, _ = read_expired(db, run)
+    saved = read_checkpoints(db, run)
     calls = []
     for task, element, stored, is_cancelled, made_after, end_order in db.query(
         "SELECT c.task, c.idx, e.state, c.cancelled, c.made_after, coalesce(c.end_order, ?2)"
@@ -116,5 +138,9 @@ def read_history(db: Database, run: str) -> EarlierHistory:
         ended = stored or (TaskState.CANCELLED if is_cancelled else TaskState.SUCCEEDED)
         is_gone = element is not None and (stored is None or element in expired)
         name = element_name(task, element or 0)
-        calls.append(RecordedCall(name, task, element, ended, made_after, end_order, is_gone))
+        calls.append(
+            RecordedCall(
+                name, task, element, ended, made_after, end_order, is_gone, element in saved
+            )
+        )
     return EarlierHistory(run, calls, None if state == RunState.SUCCEEDED else cut)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from grampus.domain.reruns.selection import Selection
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.reruns.offers import offer_calls
-from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
+from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun, refusal_for
 from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks
 from grampus.ledger.runs.apply.rows.rerun_rows import path_of
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -34,9 +34,8 @@ def prepare_rerun(
         return Refusal("conflict", text)
     rerun = Rerun(source, tx.graph(row.workflow, row.version), graph, selection, params)
     plan = plan_rerun(tx.db, rerun)
-    if (obstacle := plan.obstacle) is not None:
-        text = obstacle.message(prefix)
-        return Refusal("not-found" if obstacle.is_unknown_name else "conflict", text)
+    if plan.obstacle is not None:
+        return refusal_for(plan.obstacle, prefix)
 
     def take_over() -> None:
         tx.db.execute("INSERT INTO rerun VALUES (?, ?, ?)", (run, source, selection.text()))

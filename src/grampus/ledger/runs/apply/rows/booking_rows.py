@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Iterable
 
 from grampus.domain.flow.elements import element_index
@@ -27,14 +28,15 @@ def read_restart(db: Database, run: str, index: int) -> Restart | None:
     return Restart(since, memory, folder, bool(CheckpointPaths.parse(paths).origin))
 
 
-def read_checkpoints(db: Database, run: str) -> dict[int, tuple[str, str]]:
-    """Returns the directory's id and the path for each task and element that has checkpoints."""
+def read_checkpoints(db: Database, run: str, only: int | None = None) -> dict[int, tuple[str, str]]:
+    """Returns the directory's id and the path for each task and element that has checkpoints, or
+    `only` for the one with that index."""
     found = {}
     for index, folder, stored, has_run in db.query(
         "SELECT idx, folder, checkpoints, EXISTS (SELECT 1 FROM attempt a WHERE a.run = r.run"
         " AND a.task = r.idx AND coalesce(a.running, a.exit) IS NOT NULL)"
-        " FROM restart r WHERE run = ? ORDER BY idx",
-        (run,),
+        " FROM restart r WHERE run = ? AND idx BETWEEN ? AND ? ORDER BY idx",
+        (run, only or 0, sys.maxsize if only is None else only),
     ):
         paths = CheckpointPaths.parse(stored)
         # A task that never ran may not have created its own folder.
