@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 from collections import Counter
 
 import pytest
@@ -53,6 +54,7 @@ class Project:
     def __init__(self, ground, client, folder):
         self.ground, self.client, self.name = ground, client, folder.name
         self.path, self.diary = folder / "program.py", folder.parent / f"{folder.name}.diary"
+        self.diary.touch()
 
     def start(self, source):
         source = f"DIARY = {str(self.diary)!r}\n{HEAD}{source}"
@@ -66,6 +68,12 @@ class Project:
         assert old in self.path.read_text()
         self.path.write_text(self.path.read_text().replace(old, new))
         assert (done := self.ground.cli("workflow", "apply", str(self.path))).returncode == 0, done
+
+    def cli(self, *arguments, code=0):
+        """Returns what the command says."""
+        done = self.ground.cli(*arguments)
+        assert done.returncode == code, done
+        return done.stderr
 
     def fix(self):
         self.edit('BAD = "bad"', "BAD = None")
@@ -99,7 +107,12 @@ def project(ground, tmp_path):
 
 
 def advised(text):
-    return re.search(r"add --from (\S+)", str(text))[1].split(",")
+    return re.search(r"(?:add|--latest) --from ([^\s`]+)", str(text))[1].split(",")
+
+
+def commands_in(text):
+    """Returns the arguments of each command that a message advises."""
+    return [shlex.split(each) for each in re.findall(r"(?:: +|^ +|`)grampus ([^`\n]*)", text, re.M)]
 
 
 both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
@@ -126,21 +139,20 @@ def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
     needed = Counter(project.calls())
 
     edited = [task.name for task in client.tasks(first) if task.name[0] == new.edited]
-    selected = ["report", *edited]
+    run, selected, was_stopped = first, ["report", *edited], False
     for _ in range(8):
         try:
-            run = project.rerun(first, *selected)
+            run = project.rerun(run, *selected)
         except Refused as error:
-            selected += advised(error)
+            selected, was_stopped = selected + advised(error), True
             continue
         repeated = Counter(project.calls()) - (needed - finished)
         if selected == ["report"]:
             assert all(call.startswith("report") for call in repeated)
         if run.state == "SUCCEEDED":
             break
-        selected += advised(project.failures(run))
+        selected, was_stopped = advised(project.failures(run)), True
     assert project.report(run) == expected
-    was_stopped = len(selected) > 1 + len(edited)
     if (kind := EDITS[seed % len(EDITS)]) in ("body", "reorder", "argument"):
         assert was_stopped == (kind == "argument")
 
@@ -215,7 +227,7 @@ def test_a_renamed_task_is_not_repeated_unasked(project, dynamic):
     run = project.start(f"@workflow(dynamic={dynamic})\ndef FLOW(): return report(load(fetch(1)))")
     project.edit("load(", "store(")
     try:
-        why = project.failures(project.rerun(run, "report"))
+        why = project.failures(run := project.rerun(run, "report"))
     except Refused as error:
         why = error
     assert (advised(why), project.calls()) == (["store"], [])
@@ -343,6 +355,7 @@ def test_a_repair_covers_dates_and_dependents(project, dynamic):
     done = repair(*whole)
     assert done.returncode == 0, done
     assert "fetch:a" in project.calls()
+    assert "nothing to do" in repair(*whole).stderr
 
 
 @both_kinds
@@ -359,3 +372,143 @@ def test_a_repair_names_the_task_to_add_after_a_rename(project, dynamic):
     assert project.calls() == []
     done = project.ground.cli(*command, *re.search(r"add (--task \w+)", text)[1].split(), "--wait")
     assert (done.returncode, project.calls()) == (0, ["pull:1", "report"]), done
+
+
+def test_the_advice_for_a_run_works(project):
+    cli, client = project.cli, project.client
+    run = project.start("""
+@workflow(on_failure="continue")
+def FLOW(x: str = "a"):
+    return report([fetch(x), load.map(["a", "bad"])])
+""")
+    *_, retry, latest = commands_in(cli("run", "wait", run.id, code=1))
+    project.fix()
+    assert latest in commands_in(cli(*retry, "--wait", code=1))
+    project.calls()
+    cli(*latest, "--wait")
+    assert project.calls() == ["load:bad", "report"]
+
+    # The first run has been replaced, so it must not load again.
+    for command in (retry, latest):
+        (show,) = commands_in(cli(*command, code=4))
+    cli(*show)
+    (newest,) = commands_in(cli(*latest, "--from", "report", code=4))
+    cli(*newest, "--wait")
+    assert project.calls() == ["report"]
+
+    like = "run", "start", "--like", client.run("last").id, "--wait"
+    task = re.search(r"use --from (\w+)", cli(*like, "--from", "load.7", code=6))[1]
+    refused = cli(*like, "--from", task, "-p", "x=b", code=4)
+    cli(*like, "--from", task, "-p", "x=b", re.search(r"pass (--[\w-]+)", refused)[1])
+    assert project.calls() == ["load:a", "load:bad", "report"]
+    cli(*like, "--from", task, "-p", "x=b", "--from", *advised(refused))
+    assert project.calls() == ["fetch:b", "load:a", "load:bad", "report"]
+
+    project.edit('on_failure="continue"', "dynamic=True")
+    (start_over,) = commands_in(cli(*like, "--from", "report", code=4))
+    cli(*start_over, "--wait")
+    project.calls()
+    project.edit("fetch(x), ", "fetch(x + x), ")
+    stopped = cli("run", "retry", "last", "--latest", "--from", "report", "--wait", code=1)
+    assert project.calls() == []
+    cli(*commands_in(project.failures(client.run("last")))[0], "--wait")
+    assert "fetch:aa" in project.calls(), stopped
+
+
+def test_the_advice_for_a_failed_backfill_continues_its_runs(project):
+    body = "def FLOW():\n    report(load.options(after=fetch(1))('bad'))"
+    project.start(f"@workflow(schedule='0 0 29 2 *')\n{body}")
+    span = "--from", "2020-01-01", "--to", "2024-12-31"
+    retry, from_failure = commands_in(
+        project.cli("backfill", "start", project.name, *span, "--wait", code=1)
+    )
+    project.calls()
+    project.edit("report(x):", "report(x):\n    1 / 0")
+    project.fix()
+    _, again = commands_in(project.cli(*from_failure, "--wait", code=1))
+    assert project.calls() == ["load:bad"] * 2
+
+    # The old code must not run again, even though its repair has failed.
+    project.edit("\n    1 / 0", "")
+    project.cli(*retry, "--wait", code=1)
+    runs = project.client.runs(workflow=project.name)
+    assert [len(project.client.task(run, "load").attempts) for run in runs] == [1] * 5
+    project.cli(*again, "--wait")
+    assert project.calls() == ["report"] * 2
+    assert "nothing to do" in project.cli(*again)
+
+
+def test_the_plan_of_a_file_publishes_nothing(project):
+    run = project.start("""
+@workflow(name="FLOW_etl")
+def etl():
+    return load(fetch(1))
+
+@workflow
+def FLOW():
+    return report([fetch(2), etl()])
+""")
+    (etl,) = (task.name for task in project.client.tasks(run) if task.name.endswith("etl"))
+    source = project.path.read_text().replace("fetch:{x}", "new:{x}")
+    project.path.write_text(source.replace("load(fetch(1))", "report(load(fetch(1)))"))
+    like = "run", "start", f"{project.path}:{project.name}", "--like", run.id, "--dry-run"
+    for trial in ([], ["--trial"]):
+        done = project.ground.cli(*like, *trial, "--from", f"{etl}/report", "-o", "json")
+        assert done.returncode == 0, done.stderr
+        steps = {step["name"]: step for step in json.loads(done.stdout)["steps"]}
+        assert "its code was edited" in steps["fetch"]["reason"]
+        assert [steps[f"{etl}/{name}"]["action"] for name in ("load", "report")] == ["reuse", "run"]
+    assert project.client.workflow(project.name).version == run.version
+    assert project.client.run("last").id == run.id
+
+
+@pytest.mark.parametrize("send", ["send_event('FLOW', {})", "submit('FLOWb')"])
+def test_runs_that_a_task_has_started_are_rerun_once(project, send):
+    client, name = project.client, publish(project, "b", {"event": project.name})
+    run = project.start(f"""
+@task
+def notify():
+    grampus.Client().{send}
+
+@workflow
+def FLOW():
+    notify()
+    return report(1)
+""")
+
+    def repair(task):
+        """Returns the number of runs of the other workflow afterwards."""
+        newest = next(iter(client.runs(workflow=project.name)))
+        for each in until(lambda: list(client.runs(workflow=name))):
+            client.wait(each.id, timeout=120)
+        assert [each.workflow for each in client.plan_rerun(newest, task).dependents] == [name]
+        said = project.cli("run", "retry", newest.id, "--latest", "--from", task, "--dependents")
+        project.cli(*commands_in(said)[0])
+        return len(list(client.runs(workflow=name)))
+
+    assert run.state == "SUCCEEDED", project.failures(run)
+    assert [repair(task) for task in ("report", "report", "notify")] == [2, 3, 4]
+    assert client.backfills.show("last").passed == 1
+
+
+def test_a_dynamic_call_resumes_from_its_checkpoints_unless_it_is_selected(project):
+    run = project.start("""
+import os, pathlib
+
+@task(checkpoints=True)
+def fit(x):
+    steps = pathlib.Path(os.environ["GRAMPUS_CHECKPOINTS"], "steps")
+    with steps.open("a") as file:
+        file.write(x)
+    assert x != BAD
+    return steps.read_text()
+
+@workflow(dynamic=True)
+def FLOW():
+    return [fit("a"), fit("bad")]
+""")
+    project.fix()
+    project.edit('fit("a"), ', "")
+    fixed = project.rerun(run)
+    assert project.report(fixed) == ["badbad"]
+    assert project.report(project.rerun(fixed, "fit")) == ["bad"]

@@ -79,9 +79,10 @@ class TestResuming:
 
     def test_a_job_continues_from_a_copy(self, ground, client, submit):
         options = "-e", "MARK=!", "--memory", "200M", "--timeout", "1h"
-        submit("old", *options, "sh", "train.sh", "{checkpoints}", "", code=1)
+        failed = submit("old", *options, "sh", "train.sh", "{checkpoints}", "", code=1)
         first = client.run("last").id
         advice = advised(ground.cli("run", "retry", first, "--latest").stderr)
+        assert f"after you fix the code:  grampus {' '.join(advice)}\n" in failed.stderr
         assert submit("new", *advice[1:], "--cpu", "0.5").stdout == "old! new! \n"
         run = client.run("last")
         task = client.workflow(run.workflow, run.version).definition["tasks"][0]
@@ -123,10 +124,11 @@ class TestResuming:
         advice = advised(submit("new", "--resume", first, code=125).stderr)
         assert "resumes from its checkpoints" in ground.cli(*advice, "--dry-run").stdout
         assert ground.cli(*advice, "--wait").returncode == 0
-        assert ground.cli(*advice, "--wait", "--from", "fit").returncode == 1
+        newest = advised(ground.cli(*advice, "--from", "fit").stderr)
+        assert ground.cli(*newest, "--wait").returncode == 1
 
         file = str(ground.folder / "fit.yaml")
-        assert ground.cli("run", "start", file, "--wait").returncode == 1
+        assert ground.cli("run", "start", file, "--trial", "--wait").returncode == 1
         advice = advised(submit("new", "--resume", "last", code=125).stderr)
         filled = [{"FILE": file, "TASK": "fit"}.get(word, word) for word in advice]
         assert ground.cli(*filled).returncode == 0

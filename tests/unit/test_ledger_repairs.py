@@ -80,6 +80,17 @@ def test_a_date_counts_only_once_its_repair_has_succeeded():
     assert seen() == (DONE, True)
 
 
+def test_a_date_still_counts_beside_a_run_that_only_starts_like_it():
+    world, tick = Waiting(), ms("2026-11-10 02:00")
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    world.end_run(source := world.run_for("load", "11-10 02:00"))
+    world.do(SubmitPart(world.now, "new", "load", 1, b"{}", "q", 0, tick, source, "load"))
+    world.fail("new")
+    assert read_results(world.queries(), "load", tick, tick) == {tick: DONE}
+    assert world.ready(world.run_for("report", "11-10 04:00"))[0] == "SUCCEEDED"
+
+
 def test_a_single_rerun_counts_for_its_named_schedule():
     world, tick = Waiting(), ms("2026-11-10 02:00")
     world.add("load", {"eu": at(2), "us": at(2)})
@@ -104,7 +115,7 @@ def test_dependents_need_rights_and_a_successful_repair(monkeypatch):
     for date in ("11-09", "11-10", "11-11"):
         world.end_run(world.run_for("load", f"{date} 02:00"))
         world.end_run(world.run_for("report", f"{date} 04:00"))
-    found = find_dependents(world.queries(), "load", [Repaired(tick, None)], ALL_NAMES)
+    found = find_dependents(world.queries(), "load", [Repaired("", tick, None)], ALL_NAMES)
     assert [each.run for each in found] == [world.of("report")[1].id]
 
     def start(rights):

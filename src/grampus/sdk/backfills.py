@@ -57,6 +57,7 @@ class Backfills:
         version: int | None = None,
         reverse: bool = False,
         tasks: str | Sequence[str] = (),
+        from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
     ) -> Backfill:
@@ -75,9 +76,10 @@ class Backfills:
         `reverse`: run the newest tick first. `first` is still the older end.
         `tasks`: repairs each tick's run instead, as `Client.rerun` does. "missing" then skips the
             ticks that this version has already repaired.
-        `without_run`: with `tasks`, whether a tick that has no run raises Refused, is skipped, or
+        `from_failure`: repairs the runs that didn't succeed, without selecting any other tasks.
+        `without_run`: in a repair, whether a tick that has no run raises Refused, is skipped, or
             runs every task.
-        `dependents`: with `tasks`, also reruns the runs of other workflows that depend on these.
+        `dependents`: in a repair, also reruns the runs of other workflows that depend on these.
         """
         body = _body(workflow, first, last, params, only, version, reverse) | {
             "max_parallel": max_parallel,
@@ -85,7 +87,7 @@ class Backfills:
             # With an id the request can be repeated.
             "id": BACKFILL_PREFIX + run_id(os.urandom(8)),
         }
-        body |= _repair_fields(tasks, without_run, dependents)
+        body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
             return self.show(self._api.post("/backfills", _Started, body).id)
 
@@ -100,12 +102,13 @@ class Backfills:
         version: int | None = None,
         reverse: bool = False,
         tasks: str | Sequence[str] = (),
+        from_failure: bool = False,
         without_run: Literal["stop", "skip", "run"] = "stop",
         dependents: bool = False,
     ) -> BackfillPreview:
         """Returns how many runs `start` would make, and starts none."""
         body = _body(workflow, first, last, params, only, version, reverse)
-        body |= _repair_fields(tasks, without_run, dependents)
+        body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
             return self._api.post("/backfills:preview", BackfillPreview, body)
 
@@ -151,7 +154,7 @@ class Backfills:
         return view
 
     def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
-        if "tasks" in body:
+        if "tasks" in body or "from_failure" in body:
             return needing(self._api, 10, "a backfill of selected tasks needs apply version 10")
         return needing(self._api, 8, _REVERSE if "reverse" in body else "")
 
@@ -186,11 +189,12 @@ def _body(
 
 
 def _repair_fields(
-    tasks: str | Sequence[str], without_run: str, dependents: bool
+    tasks: str | Sequence[str], from_failure: bool, without_run: str, dependents: bool
 ) -> dict[str, Any]:
     """Leaves out the defaults, because older servers refuse these fields."""
     fields = {
         "tasks": [tasks] if isinstance(tasks, str) else list(tasks),
+        "from_failure": from_failure,
         "without_run": without_run != "stop" and without_run,
         "dependents": dependents,
     }

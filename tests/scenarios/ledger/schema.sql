@@ -101,7 +101,7 @@ CREATE INDEX backfill_unfinished ON backfill (workflow, seq) WHERE ended IS NULL
 
 CREATE TABLE backfill_dependent (
     backfill TEXT NOT NULL REFERENCES backfill (id) ON DELETE CASCADE, tick INTEGER NOT NULL,
-    run TEXT NOT NULL, tasks TEXT NOT NULL, needs BLOB NOT NULL,
+    run TEXT NOT NULL, tasks TEXT NOT NULL, needs BLOB NOT NULL, is_started INTEGER NOT NULL,
     PRIMARY KEY (backfill, tick)
 ) WITHOUT ROWID;
 CREATE INDEX backfill_dependent_by_tick ON backfill_dependent (tick);
@@ -650,6 +650,9 @@ CREATE TABLE staged_part (
     PRIMARY KEY (id, number)
 ) STRICT;
 
+CREATE TABLE started_run (run TEXT PRIMARY KEY, sender TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX started_run_by_sender ON started_run (sender);
+
 CREATE TABLE sub_run (
     run TEXT NOT NULL, idx INTEGER NOT NULL, child TEXT NOT NULL, due INTEGER,
     late INTEGER NOT NULL DEFAULT 0,
@@ -673,7 +676,7 @@ CREATE INDEX tick_by_time ON tick (at);
 
 CREATE TABLE topic_event (
     revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
-, request BLOB NOT NULL DEFAULT x'');
+, request BLOB NOT NULL DEFAULT x'', sender TEXT NOT NULL DEFAULT '');
 
 CREATE TABLE topic_key (
     topic TEXT NOT NULL, key TEXT NOT NULL, event INTEGER NOT NULL, at INTEGER NOT NULL,

@@ -30,11 +30,17 @@ def describe_dependents(found: Sequence[Dependent], rights: Rights) -> list[Depe
             workflow=each.workflow,
             tick=time_text(each.tick),
             tasks=sorted(each.tasks),
-            reason=f"it depends on {each.upstream if has(each.upstream) else 'another workflow'}",
+            reason=_reason(each, each.upstream if has(each.upstream) else "another workflow"),
         )
         for each in found[:MAX_DEPENDENTS]
         if has(each.workflow)
     ]
+
+
+def _reason(dependent: Dependent, upstream: str) -> str:
+    if dependent.is_started:
+        return f"{upstream} started it, and the repair may do so again"
+    return f"it depends on {upstream}"
 
 
 def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
@@ -48,10 +54,14 @@ def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
         rights.require(name, why="--dependents reruns other workflows too")
     if len(found) > MAX_DEPENDENTS:
         return f"more than {MAX_DEPENDENTS:,} runs depend on this repair. Choose a shorter range"
+    by_tick: dict[tuple[str, int], str] = {}
     for each in found:
-        if each.obstacle:
+        obstacle, other = each.obstacle, by_tick.setdefault((each.schedule, each.tick), each.run)
+        if other != each.run:
+            obstacle = f"run {other} has the same tick, and a backfill has one run for each tick"
+        if obstacle:
             return (
-                f"can't rerun the dependent run {each.run} of {each.workflow}: {each.obstacle}."
+                f"can't rerun the dependent run {each.run} of {each.workflow}: {obstacle}."
                 " Leave out --dependents, and rerun it separately"
             )
     return None
@@ -101,6 +111,7 @@ def with_dependents(
                 each.run,
                 ",".join(sorted(each.tasks)),
                 tuple((ids[name], tick) for name, tick in sorted(each.needs)),
+                each.is_started,
             )
             for each in runs
         )

@@ -1,4 +1,4 @@
-"""Finds the runs of other workflows that waited for repaired ticks, or started after them."""
+"""Finds the runs of other workflows that waited for repaired runs, or were started by them."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from grampus.api.reruns.preview import Preview, preview_repair
 from grampus.domain.access.visible import Visible
+from grampus.domain.flow.calls import DRIVER
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.following import period_of
@@ -18,9 +19,12 @@ from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.runs.apply.overlap import PUBLISHED
+from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
 from grampus.ledger.succeeded_ticks.apply import last_deletion
+from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
+from grampus.storage.sqlite import Database
 
 #: The search stops when it has found more.
 MAX_DEPENDENTS = 5_000
@@ -29,11 +33,15 @@ _HAS_WAITED = ("SUCCEEDED", "FAILED", "TIMED_OUT")
 
 
 class Repaired(NamedTuple):
+    #: The run that is repaired, or "" if the tick has none.
+    run: str
     tick: int
     #: The tasks that run again, or None if any may.
     tasks: frozenset[str] | None
     #: Set for a dependent, and "" for the repair that the user has asked for.
     schedule: str = ""
+    #: False if other workflows can't wait for it, because it stands for no planned tick.
+    is_planned: bool = True
 
 
 @dataclass
@@ -48,51 +56,66 @@ class Dependent:
     #: Schedules and ticks, as in `Repaired`.
     needs: set[tuple[str, int]] = field(default_factory=set)
     obstacle: str = ""
+    #: A task or an event of `upstream` has started it.
+    is_started: bool = False
 
     @property
     def workflow(self) -> str:
         return workflow_of(self.schedule)
 
 
-#: A run, the tasks from which it has to run again, and the repair that makes this necessary.
-_Use = tuple[str, list[str], Repaired]
+class _Use(NamedTuple):
+    """A run, the tasks from which it has to run again, and the repair that makes this necessary."""
+
+    run: str
+    tasks: list[str]
+    change: Repaired
+    is_started: bool = False
 
 
 def dependents_of_run(
     queries: RunQueries, run: str, tasks: frozenset[str] | None, visible: Visible
 ) -> list[Dependent]:
-    """Other workflows only wait for runs that stand for a tick."""
-    row = queries.database.one("SELECT workflow, tick FROM run_tick WHERE run = ?", (run,))
-    if row is None:
+    db = queries.database
+    if (row := db.one("SELECT workflow, tick FROM run WHERE id = ?", (run,))) is None:
         return []
-    return find_dependents(queries, row[0], [Repaired(row[1], tasks)], visible)
+    repaired = Repaired(run, row[1], tasks, is_planned=_is_planned(db, run))
+    return find_dependents(queries, row[0], [repaired], visible)
+
+
+def _is_planned(db: Database, run: str) -> bool:
+    return db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)) is not None
 
 
 def find_dependents(
     queries: RunQueries, workflow: str, repaired: Sequence[Repaired], visible: Visible
 ) -> list[Dependent]:
     """Returns direct and indirect dependents, each once. Some may be hidden from the caller."""
-    search, found = _Search(queries), dict[tuple[str, int], Dependent]()
+    search, found = _Search(queries), dict[str, Dependent]()
     left = deque([(workflow, repaired)] if repaired else [])
     while left:
         upstream, changes = left.popleft()
         grown = {}
-        for run, tasks, change in search.uses_of(upstream, changes):
-            new = search.describe(run, upstream)
+        for use in search.uses_of(upstream, changes):
+            new = search.describe(use, upstream)
             if new is None or new.workflow in (workflow, upstream):
                 continue
-            each = found.setdefault((new.schedule, new.tick), new)
+            each = found.setdefault(new.run, new)
             if len(found) > MAX_DEPENDENTS:
                 return list(found.values())
-            each.needs.add((change.schedule, change.tick))
-            if not each.tasks.issuperset(tasks):
-                each.tasks.update(tasks)
-                grown[each.schedule, each.tick] = each
+            each.needs.add((use.change.schedule, use.change.tick))
+            each.is_started |= use.is_started
+            if not each.tasks.issuperset(use.tasks):
+                each.tasks.update(use.tasks)
+                grown[each.run] = each
         following = defaultdict[str, list[Repaired]](list)
         for each in grown.values():
             preview = _preview(queries, each, visible)
             each.obstacle = preview.obstacle.text if preview.obstacle else ""
-            following[each.workflow].append(Repaired(each.tick, preview.running(), each.schedule))
+            is_planned = _is_planned(queries.database, each.run)
+            following[each.workflow].append(
+                Repaired(each.run, each.tick, preview.running(), each.schedule, is_planned)
+            )
         left.extend(following.items())
     return list(found.values())
 
@@ -113,19 +136,24 @@ class _Search:
         sql = "SELECT name, version FROM workflow WHERE deleted = 0 ORDER BY name"
         self._versions: dict[str, int] = {name: number for name, number in self._db.query(sql)}
 
-    def describe(self, run: str, upstream: str) -> Dependent | None:
+    def describe(self, use: _Use, upstream: str) -> Dependent | None:
         row = self._db.one(
             "SELECT r.workflow, r.tick, t.schedule FROM run r LEFT JOIN run_tick t ON t.run = r.id"
             " WHERE r.id = ?",
-            (run,),
+            (use.run,),
         )
         if row is None or row[0] not in self._versions:
             return None
         schedule = row[2] or row[0]
-        newest = find_source(self._db, schedule, row[1], run) or run
+        newest = use.run
+        if not use.is_started:
+            newest = find_source(self._db, schedule, row[1], use.run) or use.run
         return Dependent(newest, schedule, row[1], self._versions[row[0]], upstream)
 
     def uses_of(self, upstream: str, changes: Sequence[Repaired]) -> Iterator[_Use]:
+        for change in changes:
+            yield from self._started(change)
+        changes = [change for change in changes if change.is_planned]
         for name in self._versions:
             if name == upstream or (workflow := self._newest(name)) is None:
                 continue
@@ -135,19 +163,42 @@ class _Search:
                 if isinstance(wait, Wait) and (wait.after or "").partition("/")[0] == upstream:
                     yield from self._waiters(name, task.name, wait, changes)
 
+    def _started(self, change: Repaired) -> Iterator[_Use]:
+        """A rerun may have reused the task that sent the request, so the runs before it count too.
+        Of those that were started with the same params, the newest has replaced the others."""
+        sender, seen = change.run, set[tuple[object, ...]]()
+        while sender:
+            for run in read_started(self._db, sender):
+                newest, _ = newest_repair(self._db, run) or (run, "")
+                workflow, params, tick = self._db.one(
+                    "SELECT r.workflow, r.params, t.tick FROM run r"
+                    " LEFT JOIN run_tick t ON t.run = r.id WHERE r.id = ?",
+                    (run,),
+                )
+                if (workflow, params, tick) not in seen and workflow in self._versions:
+                    seen.add((workflow, params, tick))
+                    yield _Use(newest, self._roots(workflow), change, is_started=True)
+            sender = self._db.value("SELECT source FROM rerun WHERE run = ?", (sender,))
+
+    def _roots(self, workflow: str) -> list[str]:
+        """Returns the selection that reruns all of a workflow."""
+        graph = self._queries.graph(workflow, self._versions[workflow])
+        assert graph is not None
+        if graph.is_dynamic:
+            return [graph.label(DRIVER)]
+        return [task.name for index, task in enumerate(graph.tasks) if not graph.upstream[index]]
+
     def _followers(
         self, workflow: Workflow, upstream: str, changes: Sequence[Repaired]
     ) -> Iterator[_Use]:
         for name, schedule in schedules_of(workflow).items():
             if upstream not in schedule.after:
                 continue
-            graph = self._queries.graph(workflow.name, self._versions[workflow.name])
-            assert graph is not None
-            roots = [task.name for i, task in enumerate(graph.tasks) if not graph.upstream[i]]
+            roots = self._roots(workflow.name)
             for change in changes:
                 tick = period_of(schedule, change.tick).begin if schedule.per else change.tick
                 if run := find_source(self._db, name, tick):
-                    yield run, [graph.tasks[0].name] if graph.is_dynamic else roots, change
+                    yield _Use(run, roots, change)
 
     def _waiters(
         self, workflow: str, task: str, wait: Wait, changes: Sequence[Repaired]
@@ -176,7 +227,7 @@ class _Search:
         for row in runs[begin : bisect_right(runs, max(by_tick), key=tick_of)]:
             if self._has_waited(workflow, row[0], row[1], wait):
                 run, path = self._top_run(row[0], task)
-                yield from ((run, [path], change) for change in by_tick.get(tick_of(row), ()))
+                yield from (_Use(run, [path], change) for change in by_tick.get(tick_of(row), ()))
 
     def _has_waited(self, workflow: str, run: str, version: int, wait: Wait) -> bool:
         graph = self._queries.graph(workflow, version)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -12,7 +13,8 @@ from grampus.domain.access.visible import Visible
 from grampus.domain.flow.elements import element_name, task_index
 from grampus.domain.reruns.plan import Obstacle, Step
 from grampus.domain.reruns.selection import Selection
-from grampus.domain.workflow import Task
+from grampus.domain.run import FINAL_RUN, RunState
+from grampus.domain.workflow import Task, Workflow
 from grampus.errors import NotFound, Refused
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.backfills.repair_params import repair_params
@@ -20,7 +22,9 @@ from grampus.ledger.runs.apply.reruns.offers import inherited_offers
 from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
 
 #: Further sub-runs are only planned when they start.
 _MAX_SUB_RUNS = 200
@@ -50,6 +54,17 @@ class Preview:
         return frozenset(line.step.name for line in self.lines if line.step.action != "reuse")
 
 
+class _Scope(NamedTuple):
+    """What stays the same for a run and all its sub-runs."""
+
+    queries: RunQueries
+    visible: Visible
+    drafts: dict[str, Graph]
+
+    def graph(self, workflow: str, version: int) -> Graph | None:
+        return self.drafts.get(workflow) or self.queries.graph(workflow, version)
+
+
 def preview_rerun(
     queries: RunQueries,
     source: str,
@@ -57,20 +72,26 @@ def preview_rerun(
     selection: Selection,
     params: dict[str, Any] | None,
     visible: Visible,
+    drafts: Sequence[Workflow] = (),
 ) -> Preview:
-    """Plans a new run with `params`, or a new round of the same run if they are None."""
+    """Plans a new run with `params`, or a new round of the same run if they are None. `drafts` are
+    unpublished definitions, which stand in for the versions of their workflows."""
     preview, db = Preview(), queries.database
+    scope = _Scope(queries, visible, {each.name: make_graph(each) for each in drafts})
     with db.transaction():
         row = db.one("SELECT workflow, version, state FROM run WHERE id = ?", (source,))
-        before, graph = (
-            row and queries.graph(row[0], row[1]),
-            row and queries.graph(row[0], version),
-        )
+        before, graph = row and queries.graph(row[0], row[1]), row and scope.graph(row[0], version)
         if before is None or graph is None:
             return Preview(obstacle=Obstacle(f"there is no run {source}", is_unknown_name=True))
+        if (
+            selection.unfinished
+            and not drafts
+            and (text := why_replaced(queries, source, selection))
+        ):
+            return Preview(obstacle=Obstacle(text))
         encoded = None if params is None else msgspec.json.encode(params)
         rerun = Rerun(source, before, graph, selection, encoded, in_place=params is None)
-        _add(preview, queries, rerun, version, visible, "")
+        _add(preview, scope, rerun, version, "")
     preview.is_dynamic = graph.is_dynamic
     is_idle = all(line.step.action in ("reuse", "drop") for line in preview.lines)
     if row[2] == "SUCCEEDED" and not selection.names and (is_idle or graph.is_dynamic):
@@ -78,6 +99,21 @@ def preview_rerun(
             f"run {source} succeeded. Select what to rerun with --from TASK"
         )
     return preview
+
+
+def why_replaced(queries: RunQueries, run: str, selection: Selection) -> str:
+    """Returns why a run that has been repaired can't be continued, or "". It would repeat the
+    repair's work, and go back to the results that the repair has replaced."""
+    if (repair := newest_repair(queries.database, run)) is None:
+        return ""
+    id, state = repair
+    text = f"run {run} has already been continued in run {id}"
+    if state not in FINAL_RUN:
+        return f"{text}. To follow it: grampus run wait {id}"
+    if state == RunState.SUCCEEDED and not selection.names:
+        return f"{text}, which succeeded. To see it: grampus run show {id}"
+    names = f" --from {','.join(selection.names)}" if selection.names else ""
+    return f"{text}. To continue from there: grampus run retry {id} --latest{names}"
 
 
 def preview_repair(
@@ -114,10 +150,8 @@ async def check_plan(
     return Preview()
 
 
-def _add(
-    preview: Preview, queries: RunQueries, rerun: Rerun, version: int, visible: Visible, path: str
-) -> None:
-    db, graph = queries.database, rerun.graph
+def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str) -> None:
+    queries, db, graph = scope.queries, scope.queries.database, rerun.graph
     plan = plan_rerun(db, rerun)
     if plan.obstacle is not None and preview.obstacle is None:
         preview.obstacle = plan.obstacle._replace(add=tuple(path + x for x in plan.obstacle.add))
@@ -133,17 +167,17 @@ def _add(
             label = element_name(step.name, earlier) if is_whole else step.name
             inside = rerun.selection.inside(label)
             row = db.one("SELECT workflow, version, state FROM run WHERE id = ?", (child,))
-            if inside is None or row is None or not visible.has(row[0]):
+            if inside is None or row is None or not scope.visible.has(row[0]):
                 continue
             if (row[2] == "SUCCEEDED" and not inside.names) or preview.sub_runs == _MAX_SUB_RUNS:
                 continue
             in_place = rerun.in_place and not inside.names
             new_version = row[1] if in_place else _callee_version(queries, graph, version, row[0])
-            before, new = queries.graph(row[0], row[1]), queries.graph(row[0], new_version)
+            before, new = queries.graph(row[0], row[1]), scope.graph(row[0], new_version)
             if before is not None and new is not None:
                 preview.sub_runs += 1
                 sub_run = Rerun(child, before, new, inside, in_place=in_place)
-                _add(preview, queries, sub_run, new_version, visible, f"{path}{label}/")
+                _add(preview, scope, sub_run, new_version, f"{path}{label}/")
     if graph.is_dynamic and plan.obstacle is None:
         for offer in inherited_offers(db, rerun):
             if offer.action == "reuse":

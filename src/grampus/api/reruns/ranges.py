@@ -65,7 +65,7 @@ async def plan_range(
     for begin in range(0, len(ticks), _CHUNK):
         some = ticks[begin : begin + _CHUNK]
         found = await backend.reads.query(_plan_ticks, repair, some, visible)
-        for tick, (action, reason, preview) in zip(some, found, strict=True):
+        for tick, (action, reason, source, preview) in zip(some, found, strict=True):
             steps = tuple([await edits.step_of(line) for line in preview.lines])
             add = preview.obstacle.add if preview.obstacle else ()
             if steps and (action, reason, steps, add) not in plan.groups:
@@ -75,13 +75,14 @@ async def plan_range(
             plan.groups.setdefault((action, reason, steps, add), []).append(tick)
             if action not in ("skip", "stop"):
                 running = preview.running()
-                plan.repaired.append(Repaired(tick, shared.setdefault(running, running)))
+                plan.repaired.append(Repaired(source, tick, shared.setdefault(running, running)))
     return plan
 
 
 def _plan_ticks(
     queries: RunQueries, repair: Repair, ticks: Sequence[int], visible: Visible
-) -> list[tuple[Action, str, Preview]]:
+) -> list[tuple[Action, str, str, Preview]]:
+    """Returns the action, reason, run and preview for each tick."""
     found, given = [], msgspec.json.decode(repair.params)
     for tick in ticks:
         with queries.database.transaction():
@@ -99,5 +100,5 @@ def _plan_ticks(
             line._replace(step=Step(*line.step[:3])) if line.step.warning else line
             for line in preview.lines
         ]
-        found.append((action, reason, preview))
+        found.append((action, reason, source, preview))
     return found

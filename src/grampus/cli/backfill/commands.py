@@ -17,6 +17,7 @@ from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, count_text, note, print_data, print_json, print_table
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.rerun_plan import (
+    NO_DEPENDENTS,
     Dependents,
     DryRun,
     name_dependents,
@@ -104,9 +105,16 @@ def start(
             " repeated.",
         ),
     ] = None,
+    from_failure: Annotated[
+        bool,
+        typer.Option(
+            "--from-failure",
+            help="Repair only what didn't succeed in each date's run, and reuse the other results.",
+        ),
+    ] = False,
     without_run: Annotated[
         WithoutRun,
-        typer.Option(help="With --task, if a date has no run: refuse, skip it, or run every task."),
+        typer.Option(help="In a repair, if a date has no run: refuse, skip it, or run every task."),
     ] = WithoutRun.stop,
     dependents: Dependents = False,
     dry_run: DryRun = False,
@@ -135,14 +143,14 @@ def start(
     from grampus.errors import InvalidInput, NotFound, Refused, UsageError
 
     selected = selected_tasks(tasks)
-    if selected is None and (dependents or without_run is not WithoutRun.stop):
-        raise UsageError("--dependents and --without-run need --task")
+    if not (selected or from_failure) and (dependents or without_run is not WithoutRun.stop):
+        raise UsageError("--dependents and --without-run need --task or --from-failure")
     limit = wait_limit(timeout, wait)
     texts = given_params(param, params_file)
     with connect() as client:
         params = values_for(definition(client, workflow, version), texts) if texts else {}
         what: dict[str, Any] = {"params": params, "only": only.value, "version": version}
-        what["reverse"] = reverse
+        what.update(reverse=reverse, from_failure=from_failure)
         what.update(tasks=selected or (), without_run=without_run.value, dependents=dependents)
         try:
             plan = client.backfills.preview(workflow, first, last, **what)
@@ -157,6 +165,8 @@ def start(
         for group in plan.groups:
             print_group(group)
         print_dependents(plan.dependents, dependents)
+        if dry_run and dependents and not plan.dependents:
+            note(NO_DEPENDENTS)
         if dry_run and output is Format.json:
             print_json(plan)
         if plan.obstacle is not None:
@@ -164,7 +174,8 @@ def start(
         if dry_run:
             return
         if plan.runs == 0:
-            note("nothing to do; --only all runs every tick again")
+            advice = "; --only all runs every tick again" * bool(selected or not from_failure)
+            note(f"nothing to do{advice}")
             if output is Format.json:
                 print_json(None)
             return

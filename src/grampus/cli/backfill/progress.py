@@ -8,7 +8,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from grampus.cli.backfill.summary import print_backfill, progress_text
+from grampus.cli.backfill.summary import advise_fixed_code, print_backfill, progress_text
 from grampus.cli.deadline import TimeoutReached, deadline
 from grampus.cli.options import INTERRUPTED, Format
 from grampus.cli.output import escape, has_colours, note, print_json
@@ -52,6 +52,7 @@ def follow_backfill(
             note(f"  with what has failed:  grampus backfill retry {id}")
     elif view.state == "FAILED":
         note(f"  to retry the failed runs: grampus backfill retry {id}")
+        advise_fixed_code(view)
     return EXIT.get(view.state, 1)
 
 

@@ -21,10 +21,9 @@ def print_backfill(view: Backfill) -> None:
     time = f"from {short_time(view.first)} to {short_time(view.last)}"
     print(f"ticks     {view.ticks} {time}{order}")
     print(f"done      {progress_text(view)}")
-    if view.tasks:
-        print_line(
-            f"repairs   {escape(', '.join(view.tasks))}{view.cause and ' after '}{view.cause}"
-        )
+    if view.tasks or view.from_failure:
+        what = escape(", ".join(view.tasks)) or "what didn't succeed"
+        print_line(f"repairs   {what}{view.cause and ' after '}{view.cause}")
     if view.next is not None and not view.final:
         print(f"next      {short_time(view.next)}")
     for name, value in view.params.items():
@@ -43,26 +42,41 @@ def name_newer_version(view: Backfill, newest: int) -> None:
     """Prints how to use a newer version of the workflow, because a backfill keeps its own."""
     if newest <= view.version or view.cause:
         return
-    words = ["grampus", "backfill", "start", view.schedule or view.workflow]
-    words += ["--from", view.first.isoformat(), "--to", view.last.isoformat()]
+    words = _start_words(view)
     if view.only != "missing":
         words += ["--only", view.only]
-    if view.max_parallel != 1:
-        words += ["--max-parallel", str(view.max_parallel)]
     for task in view.tasks:
         words += ["--task", task]
+    if view.from_failure:
+        words.append("--from-failure")
     if view.without_run != "stop":
         words += ["--without-run", view.without_run]
-    if view.dependents:
-        words.append("--dependents")
-    if view.reverse:
-        words.append("--reverse")
     for name, value in view.params.items():
         words += ["-p", f"{name}={param_text(value)}"]
     note(f"it keeps version {view.version} of {view.workflow}; to use version {newest} instead:")
     if not view.final:
         note(f"  grampus backfill cancel {view.id}")
     note(f"  {escape(shlex.join(words))}")
+
+
+def advise_fixed_code(view: Backfill) -> None:
+    """Prints how to continue the failed runs of a backfill with the newest version."""
+    if not view.cause and all(each.run for each in view.failures):
+        words = [*_start_words(view), "--from-failure", "--without-run", "skip"]
+        note(f"  after you deploy a fix:   {escape(shlex.join(words))}")
+
+
+def _start_words(view: Backfill) -> list[str]:
+    """Returns the command that starts another backfill over the same dates, in the same order."""
+    words = ["grampus", "backfill", "start", view.schedule or view.workflow]
+    words += ["--from", view.first.isoformat(), "--to", view.last.isoformat()]
+    if view.max_parallel != 1:
+        words += ["--max-parallel", str(view.max_parallel)]
+    if view.reverse:
+        words.append("--reverse")
+    if view.dependents:
+        words.append("--dependents")
+    return words
 
 
 def progress_text(view: Backfill) -> str:

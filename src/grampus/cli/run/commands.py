@@ -160,13 +160,8 @@ def start(
     check_like(like, first, tick)
     if dependents and (first is None or trial):
         raise UsageError("--dependents needs --like RUN and --from TASK, and no --trial")
-    if dry_run:
-        if like is None or first is None or trial:
-            raise UsageError("--dry-run needs --like RUN and --from TASK, and no --trial")
-        with connect() as client:
-            plan = plan_like(client, what, like, first, texts, version, keep_results, dependents)
-            print_plan(plan, output, dependents)
-        return
+    if dry_run and first is None:
+        raise UsageError("--dry-run needs --like RUN and --from TASK")
     if keep_results and first is None:
         raise UsageError("--keep-results needs --like RUN and --from TASK")
     if what is None and like is None:
@@ -186,6 +181,13 @@ def start(
         given = f": {what} is the name of a published workflow" if what else ""
         raise UsageError(f"--trial needs a file{given}")
     with connect() as client:
+        if dry_run and like is not None and first is not None:
+            plan = plan_like(
+                client, what, loaded, like, first, texts, version=version,
+                keep_results=keep_results, trial=trial, dependents=dependents,
+            )  # fmt: skip
+            print_plan(plan, output, dependents)
+            return
         name = what or ""
         params: dict[str, Any] = {}
         if like is not None:

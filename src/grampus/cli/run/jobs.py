@@ -8,7 +8,7 @@ import msgspec
 
 from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.errors import UsageError
+from grampus.errors import GrampusError, UsageError
 from grampus.sdk.answers import Run
 from grampus.sdk.client import Client
 
@@ -25,6 +25,17 @@ def read_job(client: Client, run: Run, *, passwords: bool = False) -> tuple[Task
             if found := _COMMAND.search(command):
                 return task, found[1]
     return None
+
+
+def command_after_fix(client: Client, run: Run) -> str:
+    """Returns the command that continues a failed run with new code, or "" if there is none."""
+    if not run.trial:
+        return "" if run.parent else f"grampus run retry {run.id} --latest"
+    try:
+        job = read_job(client, run)
+    except GrampusError:
+        return ""  # The rest of the summary is still useful.
+    return f"grampus submit --resume {run.id}" if job and job[0].checkpoints else ""
 
 
 def refuse_job(client: Client, run: Run) -> None:

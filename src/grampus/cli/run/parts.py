@@ -45,21 +45,17 @@ def start_like(
 ) -> Started:
     """Starts the run. Unless it is a `trial`, publishes the file `loaded` first, if there is one.
     `texts` are the values of `-p`. Other params have the values of the run `like`."""
-    source = find_run(client, like)
-    name = source.workflow if name is None else name
-    if loaded is not None:
-        name = loaded.workflow.name
-        names = [task.name for task in loaded.workflow.tasks]
-        for head in Selection.parse(first or "").heads():
-            if head.partition(".")[0] not in names:
-                raise UsageError(f"{name} has no task {head}: it has {', '.join(names[:20])}")
-    if name != source.workflow:
-        raise UsageError(f"run {source.id} is one of {source.workflow}, not of {name}")
+    source = _find_source(client, name, loaded, like)
     if loaded is not None:
         from grampus.cli.publishing import publish
         from grampus.sdk.http.naming import idempotency_key
 
         # Check everything before the file is published: an invalid request changes nothing.
+        names = [task.name for task in loaded.workflow.tasks]
+        for head in Selection.parse(first or "").heads():
+            if head.partition(".")[0] not in names:
+                listed = ", ".join(names[:20])
+                raise UsageError(f"{source.workflow} has no task {head}: it has {listed}")
         kept = source.params if first else _chosen_params(client, source)
         params = values_for_new(loaded.workflow, texts, tick, kept)
         if key is not None:
@@ -94,20 +90,25 @@ def start_like(
 def plan_like(
     client: Client,
     name: str | None,
+    loaded: Any,
     like: str,
     first: str,
     texts: GivenParams,
+    *,
     version: int | None,
     keep_results: bool,
+    trial: bool,
     dependents: bool,
 ) -> RerunPlan:
-    """Returns what `start_like` would do with a published version."""
-    source = find_run(client, like)
-    if name not in (None, source.workflow):
-        raise UsageError(
-            f"--dry-run plans a published version of {source.workflow}: leave out {name}"
-        )
-    params = values_for(definition(client, source.workflow, version), texts) if texts else {}
+    """Returns what `start_like` would do, and publishes nothing."""
+    source, drafts = _find_source(client, name, loaded, like), []
+    if loaded is None:
+        params = values_for(definition(client, source.workflow, version), texts) if texts else {}
+    else:
+        from grampus.sdk.publishing.sub_workflows import find_callees
+
+        params = values_for_new(loaded.workflow, texts, None, source.params)
+        drafts = [*([] if trial else loaded.started()), *find_callees(loaded), loaded]
     return client.plan_rerun(
         source,
         first,
@@ -116,7 +117,17 @@ def plan_like(
         unfinished=False,
         keep_results=keep_results,
         dependents=dependents,
+        loaded=drafts,
     )
+
+
+def _find_source(client: Client, name: str | None, loaded: Any, like: str) -> Run:
+    """Raises UsageError unless the run `like` belongs to the workflow that the user has named."""
+    source = find_run(client, like)
+    name = name if loaded is None else loaded.workflow.name
+    if name not in (None, source.workflow):
+        raise UsageError(f"run {source.id} is one of {source.workflow}, not of {name}")
+    return source
 
 
 def name_reused(client: Client, run: str) -> None:

@@ -24,6 +24,7 @@ Dependents = Annotated[
         "--dependents", help="Then rerun the runs of other workflows that used this data."
     ),
 ]
+NO_DEPENDENTS = "no run of another workflow depends on it"
 _MAX_NAMED = 8
 
 
@@ -39,7 +40,8 @@ def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> Non
     if output is Format.json:
         print_json(plan)
     elif plan.steps or plan.obstacle is None:
-        note(f"plan for run {plan.source}, with version {plan.version} of {plan.workflow}:")
+        code = f"version {plan.version} of {plan.workflow}" if plan.version else "your file"
+        note(f"plan for run {plan.source}, with {code}:")
         rows = [(step.name, step.action, step.reason) for step in plan.steps]
         print_table(("CALL" if plan.dynamic else "TASK", "PLAN", "WHY"), rows)
         if plan.omitted:
@@ -47,6 +49,8 @@ def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> Non
         if plan.dynamic:
             note("A call is reused if the function makes it again with the same arguments.")
         print_dependents(plan.dependents, dependents)
+        if dependents and not plan.dependents:
+            note(NO_DEPENDENTS)
     if plan.obstacle is not None:
         raise Refused(plan.obstacle)
 
@@ -54,10 +58,10 @@ def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> Non
 def summarize_plan(plan: RerunPlan) -> None:
     """Says in a few lines what a rerun that has started does."""
     note(f"continuing run {plan.source} in a new run, with version {plan.version}")
-    for verb, actions in (("rerunning", ("run", "continue")), ("reusing", ("reuse",))):
-        if names := [step.name for step in plan.steps if step.action in actions]:
-            more = f" and {len(names) - _MAX_NAMED} more" if names[_MAX_NAMED:] else ""
-            note(f"{verb}: {', '.join(names[:_MAX_NAMED])}{more}")
+    verbs = {"run": "rerunning", "continue": "rerunning a part of", "reuse": "reusing"}
+    for action, verb in verbs.items():
+        if names := [step.name for step in plan.steps if step.action == action]:
+            note(f"{verb}: {_some_of(names)}")
     remarks = [step for step in plan.steps if step.action == "reuse" and step.reason]
     for step in remarks[:_MAX_NAMED]:
         note(f"  {step.name}: {escape(step.reason)}")
@@ -70,8 +74,13 @@ def print_dependents(runs: Sequence[DependentRun], are_included: bool) -> None:
         )
     for workflow, reason in dict.fromkeys((each.workflow, each.reason) for each in runs):
         ids = [each.run for each in runs if (each.workflow, each.reason) == (workflow, reason)]
-        more = f" and {len(ids) - _MAX_NAMED} more" if ids[_MAX_NAMED:] else ""
-        note(f"  {workflow} ({reason}): {', '.join(ids[:_MAX_NAMED])}{more}")
+        note(f"  {workflow} ({reason}): {_some_of(ids)}")
+
+
+def _some_of(names: Sequence[str]) -> str:
+    if len(names) <= _MAX_NAMED + 1:
+        return ", ".join(names)
+    return f"{', '.join(names[:_MAX_NAMED])} and {len(names) - _MAX_NAMED} more"
 
 
 def name_dependents(client: Client, cause: str) -> list[Backfill]:
@@ -81,5 +90,5 @@ def name_dependents(client: Client, cause: str) -> list[Backfill]:
     for each in found:
         note(f"{each.schedule} reruns afterwards: grampus backfill show {each.id} --watch")
     if not found:
-        note("no run of another workflow depends on it")
+        note(NO_DEPENDENTS)
     return found

@@ -24,6 +24,7 @@ from grampus.cli.output import (
     print_json,
     to_ms,
 )
+from grampus.cli.run.jobs import command_after_fix
 from grampus.cli.run.log_end import log_end
 from grampus.cli.run.progress import FAILED, Watched, change_line
 from grampus.cli.run.summary import print_warnings, time_taken
@@ -123,6 +124,8 @@ def print_summary(client: Client, run: Run) -> int:
         note(f"{len(failed) - MAX_FAILED_SHOWN} more tasks failed: grampus run show {run.id}")
     if run.state == RunState.FAILED and failed:
         note(f"  retry:    grampus run retry {run.id}")
+        if command := command_after_fix(client, run):
+            note(f"  after you {'fix the code' if run.trial else 'deploy a fix'}: {command}")
     if run.state == RunState.SUCCEEDED:
         results = [task.name for task in tasks if task.output]
         if results:

@@ -15,6 +15,7 @@ from typing import Any
 from grampus.cli.errors import INTERRUPTED
 from grampus.cli.options import Format
 from grampus.cli.output import escape, note, paint, print_json
+from grampus.cli.run.jobs import command_after_fix
 from grampus.cli.run.logs import LinePrinter
 from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.submit.definition import TASK
@@ -227,6 +228,8 @@ class _Job:
             yield f"  {element.name} failed: {self._values(element)}"
         if failed:
             yield f"  retry those that failed:  grampus run retry {view.id}"
+        if view.state == RunState.FAILED and (command := command_after_fix(self._client, view)):
+            yield f"  after you fix the code:  {command}"
         if self._grid:
             yield f"  compare them:  grampus run metrics {view.id}"
             yield f"  get their files:  grampus run files {view.id} --to DIR"

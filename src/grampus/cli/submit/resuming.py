@@ -86,7 +86,7 @@ def job_to_resume(client: Client, run: Run, name: str | None) -> EarlierJob:
     if (found := read_job(client, run, passwords=True)) is None:
         fix = f"run retry {run.id} --latest"
         if run.trial:
-            fix = f"run start FILE --like {run.id} --from TASK"
+            fix = f"run start FILE --trial --like {run.id} --from TASK"
         raise UsageError(f"run {run.id} isn't a job. To continue it: grampus {fix}")
     job = EarlierJob(run, *found)
     if not job.task.checkpoints:

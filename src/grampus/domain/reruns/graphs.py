@@ -144,7 +144,7 @@ class _Planner:
         step = self._step(index)._replace(is_selected=index in self._selected)
         if step.action not in ("run", "continue") or not self._tasks[index].checkpoints:
             return step
-        is_resumed = step.reason == SELECTED and self._selection.keeps_checkpoints
+        is_resumed = step.is_selected and self._selection.keeps_checkpoints
         if (
             self._outcomes[index].has_checkpoints
             and (is_resumed or not step.starts_over)
@@ -163,7 +163,8 @@ class _Planner:
         if index not in self._again:
             return self._reuse(index, self._matches.same[index])
         if name in self._selection.names:
-            return from_scratch._replace(reason=SELECTED)
+            may_skip = "; its conditions may skip it again" * self._outcomes[index].is_settled
+            return from_scratch._replace(reason=SELECTED + may_skip)
         if not self._is_asked(index) and (reason := self._why_repeated(index)):
             return Step(name, "stop", reason, there)
         if reason := self._why_from_scratch(index):

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 #: The most characters in the text of a selection.
 MAX_SELECTION = 8_000
-_UNFINISHED, _KEEP, _CHECKPOINTS = _FLAGS = "+unfinished", "+keep", "+checkpoints"
+UNFINISHED, _KEEP, _CHECKPOINTS = _FLAGS = "+unfinished", "+keep", "+checkpoints"
 
 
 class Selection(NamedTuple):
@@ -24,11 +24,11 @@ class Selection(NamedTuple):
         """Reads the result of `text`. A task's name alone is a selection too."""
         words = dict.fromkeys(filter(None, map(str.strip, text.split(","))))
         names = tuple(word for word in words if word not in _FLAGS)
-        return cls(names, _UNFINISHED in words, _KEEP in words, _CHECKPOINTS in words)
+        return cls(names, UNFINISHED in words, _KEEP in words, _CHECKPOINTS in words)
 
     def text(self) -> str:
         flags = {
-            _UNFINISHED: self.unfinished,
+            UNFINISHED: self.unfinished,
             _KEEP: self.keeps_results,
             _CHECKPOINTS: self.keeps_checkpoints,
         }

@@ -51,6 +51,7 @@ from grampus.ledger.runs.apply.runs import Part, cancel_run, create_run, find_fr
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import CancelRun, RetryRun, SubmitRun
+from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
 
 #: Maximum number of planned ticks of a backfill, and of backfills that have not finished.
 MAX_TICKS, MAX_UNFINISHED = 100_000, 100
@@ -275,6 +276,11 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
     if tx.version >= REPAIRED_TICK_VERSION and (other := _successor(tx, row, tick, run)):
         # Running the backfill's older version would overwrite that run's results.
         set_tick(tx, row.id, tick, other, SUCCEEDED)
+        return "passed"
+    if (repair := newest_repair(tx.db, run)) is not None:
+        # Running the older code would undo the repair, even one that hasn't succeeded yet.
+        if repair[1] == SUCCEEDED:
+            set_tick(tx, row.id, tick, repair[0], SUCCEEDED)
         return "passed"
     there = tx.db.value("SELECT state FROM run WHERE id = ?", (run,))
     if there == RunState.FAILED:

@@ -10,8 +10,10 @@ from grampus.domain.reruns.selection import Selection
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ids import BACKFILL_PREFIX
+from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING, SUCCEEDED
+from grampus.ledger.runs.apply.rows.started_rows import has_started
 from grampus.ledger.succeeded_ticks.apply import last_deletion
-from grampus.ledger.succeeded_ticks.open_repairs import has_repairs
+from grampus.ledger.succeeded_ticks.open_repairs import has_repairs, newest_repair
 from grampus.storage.sqlite import Database
 
 Action = Literal["repair", "wait", "whole", "skip", "stop"]
@@ -22,6 +24,12 @@ SELECT id FROM run WHERE id IN (
     UNION ALL SELECT run FROM tick WHERE workflow = ?4 AND tick = ?2 UNION ALL SELECT ?5
 ) AND version > ?6 AND (state != 'CANCELLED' OR started IS NOT NULL)
 ORDER BY ended IS NULL DESC, seq DESC LIMIT 1
+"""
+#: A run that a repair has made for a date without one has no selection, but covers the repair's.
+_EARLIER = """
+SELECT r.state, r.version, r.params, coalesce(e.selection, b.tasks) FROM run r
+LEFT JOIN rerun e ON e.run = r.id LEFT JOIN run_tick t ON t.run = r.id
+LEFT JOIN backfill b ON b.id = t.backfill WHERE r.id = ?
 """
 _NO_RUN = "there is no run to reuse results from"
 
@@ -64,31 +72,37 @@ def find_source(db: Database, schedule: str, tick: int, known: str = "") -> str 
 
 def source_in(db: Database, backfill: str, schedule: str, tick: int) -> str | None:
     """Like `find_source`, but also finds a dependent run that stands for no planned tick."""
-    sql = "SELECT run FROM backfill_dependent WHERE backfill = ? AND tick = ?"
-    return find_source(db, schedule, tick, db.value(sql, (backfill, tick)) or "")
+    sql = "SELECT run, is_started FROM backfill_dependent WHERE backfill = ? AND tick = ?"
+    known, is_started = db.one(sql, (backfill, tick)) or ("", False)
+    if not is_started:
+        return find_source(db, schedule, tick, known)
+    newest, _ = newest_repair(db, known) or (known, "")
+    run: str | None = db.value("SELECT id FROM run WHERE id = ?", (newest,))
+    return run
 
 
 def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
-    known, tasks = "", repair.tasks
+    tasks = repair.tasks
     if repair.cause:
-        sql = "SELECT run, tasks, needs FROM backfill_dependent WHERE backfill = ? AND tick = ?"
-        known, tasks, needs = db.one(sql, (repair.id, tick))
+        tasks, needs, is_started = db.one(
+            "SELECT tasks, needs, is_started FROM backfill_dependent"
+            " WHERE backfill = ? AND tick = ?",
+            (repair.id, tick),
+        )
         for upstream, its_tick in msgspec.json.decode(needs):
-            if held := _held_by(db, upstream or repair.cause, its_tick):
+            if held := _held_by(db, repair, upstream or repair.cause, its_tick, is_started):
                 return held
-    source = find_source(db, repair.schedule, tick, known)
+    source = source_in(db, repair.id, repair.schedule, tick)
     if source is None:
         return _without_run(repair)
     selection = Selection(Selection.parse(tasks).names, unfinished=True)
-    state, version, params, earlier = db.one(
-        "SELECT state, version, params, selection FROM run LEFT JOIN rerun ON run = id"
-        " WHERE id = ?",
-        (source,),
-    )
+    state, version, params, earlier = db.one(_EARLIER, (source,))
     if state not in FINAL_RUN:
         return TickRepair("wait", f"run {source} is still {state} and has to end first", source)
     if repair.selected == "failed" and state != RunState.FAILED:
         return TickRepair("skip", "the run didn't fail")
+    if state == RunState.SUCCEEDED and not selection.names:
+        return TickRepair("skip", "the run succeeded")
     if repair.selected == "missing" and (state, version) == (RunState.SUCCEEDED, repair.version):
         values: dict[str, Any] = msgspec.json.decode(params)
         is_covered = set(selection.names) <= set(Selection.parse(earlier or "").names)
@@ -108,32 +122,40 @@ def _without_run(repair: Repair) -> TickRepair:
     return TickRepair("stop", f"{_NO_RUN}. {advice}")
 
 
-def _held_by(db: Database, upstream: str, tick: int) -> TickRepair | None:
-    """Returns None once a run, or a tick of a backfill, has been repaired."""
+def _held_by(
+    db: Database, repair: Repair, upstream: str, tick: int, is_started: bool
+) -> TickRepair | None:
+    """Returns None once a run, or a tick of a backfill, has been repaired. `is_started` is True if
+    a task or an event has started the dependent run."""
     waits = TickRepair("wait", f"{upstream} has to repair its input first")
-    run = upstream
+    run, state = upstream, None
     if upstream.startswith(BACKFILL_PREFIX):
-        run, state, is_active, is_retrying = db.one(
-            "SELECT t.run, t.state, b.ended IS NULL, b.again IS NOT NULL FROM backfill b"
+        run, state, whole, is_retrying = db.one(
+            "SELECT t.run, t.state, b.state, b.again IS NOT NULL FROM backfill b"
             " LEFT JOIN backfill_tick t ON t.backfill = b.id AND t.tick = ? WHERE b.id = ?",
             (tick, upstream),
-        ) or ("", None, False, False)
-        if state == RunState.SUCCEEDED:
-            return None
-        if is_active and (state is None or is_retrying):
+        ) or ("", None, CANCELLED, False)
+        if whole in (RUNNING, PAUSED) and state != SUCCEEDED and (state is None or is_retrying):
             return waits
+        if is_started and state is None and whole != CANCELLED:
+            return TickRepair("skip", f"{upstream} didn't rerun the run that started it")
     # If the repair failed, a user may have continued it in another run.
-    rows = db.query(
-        "WITH RECURSIVE later (id) AS"
-        " (SELECT ?1 UNION SELECT run FROM rerun JOIN later ON source = id)"
-        " SELECT state FROM later CROSS JOIN run USING (id)"
-        " WHERE id = ?1 OR created >= (SELECT ended FROM run WHERE id = ?1)",
-        (run,),
+    states = dict(
+        db.query(
+            "WITH RECURSIVE later (id) AS"
+            " (SELECT ?1 UNION SELECT run FROM rerun JOIN later ON source = id)"
+            " SELECT id, state FROM later CROSS JOIN run USING (id)"
+            " WHERE id = ?1 OR created >= (SELECT ended FROM run WHERE id = ?1)",
+            (run,),
+        )
     )
-    states = {state for (state,) in rows}
-    if RunState.SUCCEEDED in states:
+    if state == SUCCEEDED or RunState.SUCCEEDED in states.values():
+        since = db.value("SELECT created FROM backfill WHERE id = ?", (repair.id,))
+        workflow = workflow_of(repair.schedule)
+        if is_started and any(has_started(db, each, workflow, since) for each in states):
+            return TickRepair("skip", f"the repair has started {workflow} again")
         return None
-    if states.difference(FINAL_RUN):
+    if set(states.values()).difference(FINAL_RUN):
         return waits
     return TickRepair("stop", f"{upstream} hasn't repaired its input")
 

@@ -19,6 +19,8 @@ class DependentTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=
     tasks: str
     #: The backfills and ticks that have to succeed first. "" stands for the cause.
     needs: tuple[tuple[str, int], ...]
+    #: A task or an event has started the run. It is skipped if the repair starts it again.
+    is_started: bool = False
 
 
 class WithDependents(

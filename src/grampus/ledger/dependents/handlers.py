@@ -47,8 +47,11 @@ def apply_with_dependents(
         start_backfill(tx, start)
         tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
         tx.db.executemany(
-            "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?)",
-            [(start.backfill, t.tick, t.run, t.tasks, msgspec.json.encode(t.needs)) for t in ticks],
+            "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?, ?)",
+            [
+                (start.backfill, t.tick, t.run, t.tasks, msgspec.json.encode(t.needs), t.is_started)
+                for t in ticks
+            ],
         )
     return answer
 

@@ -24,3 +24,8 @@ CREATE INDEX rerun_offer_by_call ON rerun_offer (run, arguments, task, position)
 CREATE INDEX rerun_offer_by_task ON rerun_offer (run, task, position) WHERE taken IS NULL;
 CREATE INDEX rerun_offer_rerunning ON rerun_offer (run, taken)
     WHERE taken IS NOT NULL AND action != 'reuse' AND idx IS NOT NULL;
+
+-- A run that a task of the run `sender` has started, through the API or with an event.
+CREATE TABLE started_run (run TEXT PRIMARY KEY, sender TEXT NOT NULL) WITHOUT ROWID;
+CREATE INDEX started_run_by_sender ON started_run (sender);
+ALTER TABLE topic_event ADD COLUMN sender TEXT NOT NULL DEFAULT '';

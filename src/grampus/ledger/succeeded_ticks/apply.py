@@ -31,6 +31,12 @@ MAX_TICKS = 10_000
 #: When the first workflow waits for a task, its successes are searched among this many of the
 #: newest ticks.
 ASKED_TICKS = 100
+#: A run that stands for no planned tick starts no followers, so its repair doesn't either.
+_STARTS_FOLLOWERS = """
+SELECT dependents FROM backfill WHERE id = ? AND NOT EXISTS (
+    SELECT 1 FROM rerun e WHERE run = ? AND NOT EXISTS (SELECT 1 FROM run_tick WHERE run = e.source)
+)
+"""
 
 
 class RunTick(NamedTuple):
@@ -134,8 +140,7 @@ def _record(
     if tx.version >= RERUN_VERSION:
         if db.one("SELECT 1 FROM data WHERE name = ? AND tick = ?", (name, of_run.tick)) is None:
             # The followers of a tick that had failed have never started.
-            sql = "SELECT dependents FROM backfill WHERE id = ?"
-            follows = follows or bool(db.value(sql, (of_run.backfill,)))
+            follows = follows or bool(db.value(_STARTS_FOLLOWERS, (of_run.backfill, event.run)))
         elif db.one("SELECT 1 FROM rerun WHERE run = ?", (event.run,)) is not None:
             # Wakes the waits that this repair has held back.
             tx.emit(

@@ -7,7 +7,9 @@ oldest waiting event. So an event starts only one run even if two leaders evalua
 from __future__ import annotations
 
 from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.rows.started_rows import record_start
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
 from grampus.ledger.runs.apply.workflows.schedules import Outcome
@@ -43,6 +45,9 @@ def fire_event(tx: RunTransaction, command: FireEvent) -> str | Refusal:
         outcome = start_or_queue(tx, submit, schedule, event=(command.event, next_[1]))
     if isinstance(outcome, Refusal):
         return outcome
+    if outcome.run and tx.version >= RERUN_VERSION:
+        sender = db.value("SELECT sender FROM topic_event WHERE revision = ?", (command.event,))
+        record_start(tx, outcome.run, sender)
     _record(tx, command, outcome)
     return outcome.kind
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import name_range, schedules_of
-from grampus.ledger.apply_versions import DELIVERY_VERSION, KEY_AGE_VERSION
+from grampus.ledger.apply_versions import DELIVERY_VERSION, KEY_AGE_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.topics.commands import PublishEvent
@@ -52,6 +52,9 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
             "INSERT INTO topic_event (revision, topic, at, data) VALUES (?, ?, ?, ?)",
             (event, topic, command.at, command.data),
         )
+        if tx.actor is not None and tx.actor.run and tx.version >= RERUN_VERSION:
+            sql = "UPDATE topic_event SET sender = ? WHERE revision = ?"
+            db.execute(sql, (tx.actor.run, event))
         db.executemany(
             "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
             " received, at) VALUES (?, ?, ?, 1, ?, 'waiting', '', '', ?, ?)",

@@ -95,6 +95,7 @@ class Backfill(Struct, frozen=True, kw_only=True):
     max_failed: int = 10
     reverse: bool = False
     tasks: tuple[str, ...] = ()
+    from_failure: bool = False
     without_run: str = "stop"
     dependents: bool = False
     cause: str = ""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+import msgspec
 
 from grampus.errors import NotFound, VersionMismatch
 from grampus.sdk.answers import RerunPlan, Started
@@ -11,6 +13,9 @@ from grampus.sdk.http.naming import AnyRun
 from grampus.sdk.http.versions import UPGRADE, cluster_version, needing
 from grampus.sdk.operations.starts import StartOperations
 from grampus.sdk.tracing.param_values import param_json
+
+if TYPE_CHECKING:
+    from grampus.sdk.loading.loaded import Loaded
 
 _APPLY_VERSION = 10
 _NEEDS = f"this rerun needs apply version {_APPLY_VERSION}"
@@ -51,10 +56,14 @@ class RerunOperations(StartOperations):
         keep_results: bool = False,
         in_place: bool = False,
         dependents: bool = False,
+        loaded: Sequence[Loaded] = (),
     ) -> RerunPlan:
         """Returns what `rerun` would reuse and run, without starting anything.
 
         With `in_place=True` it plans `retry` instead, and with `unfinished=False`, `start_like`.
+
+        `loaded`: plans with these results of `grampus.sdk.loading.load` instead of the published
+            versions. Their files are uploaded, but nothing is published.
         """
         body = self._rerun_request(run, tasks) | {
             "params": param_json(dict(params or {})),
@@ -63,6 +72,7 @@ class RerunOperations(StartOperations):
             "keep_results": keep_results,
             "in_place": in_place,
             "dependents": dependents,
+            "definitions": [msgspec.Raw(self._uploaded_definition(each)) for each in loaded],
         }
         try:
             return self._api.post("/runs:plan", RerunPlan, body=body)

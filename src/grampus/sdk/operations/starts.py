@@ -224,7 +224,6 @@ class StartOperations(WorkflowOperations, RunOperations):
 
         The workflows that it calls as functions are tried with it. Raises
         VersionMismatch while a server of the cluster has a version without trials."""
-        from grampus.sdk.publishing.notebook_params import with_written_params
         from grampus.sdk.publishing.server import for_cluster
 
         callees = []
@@ -232,13 +231,10 @@ class StartOperations(WorkflowOperations, RunOperations):
         if loaded.starts or getattr(loaded, "declared_in", None):
             from grampus.sdk.publishing.sub_workflows import find_callees
 
-            for each in find_callees(loaded):
-                self._store_bundle(each)
-                callees.append(with_written_params(self._transport, each).workflow.content())
+            callees = [self._uploaded_definition(each) for each in find_callees(loaded)]
         if not callees:  # Otherwise, an older cluster would silently run the published ones.
             (loaded,) = for_cluster(self._transport, [loaded])
-        self._store_bundle(loaded)
-        definition = with_written_params(self._transport, loaded).workflow.content()
+        definition = self._uploaded_definition(loaded)
         body: dict[str, Any] = {
             "definition": msgspec.Raw(definition),
             "callees": [msgspec.Raw(each) for each in callees] or None,
@@ -265,6 +261,13 @@ class StartOperations(WorkflowOperations, RunOperations):
                 "this server does not support trials: install the newest Grampus on every server,"
                 " and try again"
             ) from error
+
+    def _uploaded_definition(self, loaded: Loaded) -> bytes:
+        """Uploads the files of a workflow, and returns its definition as JSON."""
+        from grampus.sdk.publishing.notebook_params import with_written_params
+
+        self._store_bundle(loaded)
+        return with_written_params(self._transport, loaded).workflow.content()
 
     def _submit(self, path: str, body: dict[str, Any], key: str | None, work: int = 0) -> Started:
         id = ids.run_id(os.urandom(8)) if key is None else ids.run_id_of_key(key)

@@ -43,7 +43,7 @@ from grampus.api.schemas.runs.backfills import (
     FailedTick,
 )
 from grampus.domain.reruns.dags import with_task_names
-from grampus.domain.reruns.selection import MAX_SELECTION, Selection
+from grampus.domain.reruns.selection import MAX_SELECTION, UNFINISHED, Selection
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.schedules.planned_ticks import scope_of_defaults
 from grampus.domain.schedules.schedule import is_planned
@@ -144,12 +144,12 @@ async def _read_request(
         )
     if body.reverse:
         _check_reverse(definition)
-    if body.tasks:
+    if body.is_repair:
         await require_version(backend, RERUN_VERSION, "a backfill of selected tasks")
         _check_repair(definition, body)
     elif body.dependents or body.without_run != "stop":
         field = "dependents" if body.dependents else "without_run"
-        raise InvalidInput([Problem("needs `tasks`", field=field)])
+        raise InvalidInput([Problem("needs `tasks` or `from_failure`", field=field)])
     ticks = await asyncio.to_thread(
         ticks_of_range, schedule, body.first, body.last, backend.clock.now(), MAX_TICKS
     )
@@ -164,7 +164,7 @@ async def _read_request(
 
 
 def _tasks_text(body: BackfillRequest) -> str:
-    return ",".join(sorted(Selection.parse(",".join(body.tasks)).names))
+    return ",".join(sorted(Selection.parse(",".join(body.tasks)).names)) or UNFINISHED
 
 
 def _check_repair(workflow: Workflow, body: BackfillRequest) -> None:
@@ -230,7 +230,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
         first=local_text(ticks[0], schedule.tz),
         last=local_text(ticks[-1], schedule.tz),
     )
-    if not body.tasks:
+    if not body.is_repair:
         return answer
     plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
     found = await backend.reads.query(find_dependents, view.name, plan.repaired, rights.visible)
@@ -274,7 +274,7 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
         max_failed=body.max_failed,
         by=author_name(),
     )
-    if body.tasks:
+    if body.is_repair:
         command = repair = StartRepair(
             **msgspec.structs.asdict(command),
             tasks=_tasks_text(body),
@@ -383,6 +383,7 @@ def _fields(view: BackfillView) -> dict[str, Any]:
         "max_parallel": view.max_parallel,
         "max_failed": view.max_failed,
         "reverse": view.reverse,
+        "from_failure": view.tasks == UNFINISHED,
         "tasks": list(Selection.parse(view.tasks).names),
         "without_run": view.without_run,
         "dependents": view.dependents,

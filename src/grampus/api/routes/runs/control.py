@@ -17,7 +17,7 @@ from grampus.api.requests.author import author_name
 from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
 )
-from grampus.api.reruns.preview import check_plan
+from grampus.api.reruns.preview import check_plan, why_replaced
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.runs.runs import RetryAnswer, RunStateAnswer
@@ -94,8 +94,10 @@ async def retry_run(
     command: RetryRun | WithDependents = retry
     if inputs := await backend.reads.query(RunQueries.run_inputs, run):
         await check_version(backend, rights, *inputs[:2])
+        selection = Selection(Selection.parse(task or "").names, unfinished=True)
+        if text := await backend.reads.query(why_replaced, run, selection):
+            raise Refused(text)
         if dependents or "/" in (task or ""):
-            selection = Selection(Selection.parse(task or "").names, unfinished=True)
             plan = await check_plan(backend, run, inputs[1], selection, None, rights.visible)
             if dependents:
                 command = await with_dependents_of_run(backend, rights, retry, run, plan)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import Annotated
 
+from grampus.api.backend import Backend
+from grampus.api.definitions.admission import admit
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
-from grampus.api.requests.bodies import json_body
+from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import require_version
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
@@ -15,13 +17,15 @@ from grampus.api.reruns.dependent_backfills import (
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
 from grampus.api.reruns.preview import preview_rerun
-from grampus.api.rights.rights import TheRights
+from grampus.api.rights.uploads import TheUploads
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.routes.runs.starts import find_source, find_taken, window_and_params
 from grampus.api.schemas.runs.reruns import RerunPlanAnswer, RerunPlanRequest, RerunStepAnswer
+from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.views import RunView
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
@@ -36,8 +40,11 @@ _MAX_STEPS = 10_000
     responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def plan_rerun(
-    backend: TheBackend, rights: TheRights, body: Annotated[RerunPlanRequest, json_body()]
+    backend: TheBackend,
+    uploads: TheUploads,
+    body: Annotated[RerunPlanRequest, json_body(WORKFLOW_LIMIT)],
 ) -> RerunPlanAnswer:
+    rights = uploads.rights
     rights.require_visible("workflow", body.workflow)
     if body.like is not None and await find_taken(backend, rights.visible, [body.like]):
         raise NotFound(f"there is no run {body.like}")
@@ -45,18 +52,13 @@ async def plan_rerun(
     source = await find_source(backend, body, body.workflow)
     if source is None or not body.reuses:
         raise InvalidInput([Problem("is needed, with `from` or `unfinished`", field="like")])
-    version = source.version if body.in_place else body.version
-    workflow = await backend.reads.query(RunQueries.workflow, body.workflow, version)
-    if workflow is None:
-        raise no_workflow(body.workflow, version)
+    drafts = [(await admit(backend, uploads, each))[0] for each in body.definitions]
+    workflow, version = await _find_version(backend, body, source, drafts)
     params = None
     if not body.in_place:
-        if workflow.trial:
-            raise not_published(workflow)
-        now = backend.clock.now()
-        _, params = await window_and_params(backend, workflow.definition, body, source, now)
+        _, params = await window_and_params(backend, workflow, body, source, backend.clock.now())
     preview = await backend.reads.query(
-        preview_rerun, source.id, workflow.version, body.selection, params, rights.visible
+        preview_rerun, source.id, version, body.selection, params, rights.visible, drafts
     )
     edits, obstacle = Edits(backend), preview.obstacle
     found = await backend.reads.query(
@@ -66,11 +68,30 @@ async def plan_rerun(
     return RerunPlanAnswer(
         source=source.id,
         workflow=source.workflow,
-        version=workflow.version,
-        dynamic=bool(workflow.definition.tasks[0].dynamic),
+        version=version,
+        dynamic=bool(workflow.tasks[0].dynamic),
         steps=[RerunStepAnswer.of(await edits.step_of(x)) for x in preview.lines[:_MAX_STEPS]],
         omitted=max(len(preview.lines) - _MAX_STEPS, 0),
         obstacle=of_dependents if obstacle is None else obstacle.message(),
         add=[] if obstacle is None else list(obstacle.add),
         dependents=describe_dependents(found, rights),
     )
+
+
+async def _find_version(
+    backend: Backend, body: RerunPlanRequest, source: RunView, drafts: list[Workflow]
+) -> tuple[Workflow, int]:
+    """Returns the definition that would run, and its number."""
+    if drafts:
+        own = [each for each in drafts if each.name == body.workflow]
+        if not own or body.in_place or body.version is not None:
+            text = "must include the workflow, and can't be combined with `in_place` or `version`"
+            raise InvalidInput([Problem(text, field="definitions")])
+        return own[-1], 0
+    version = source.version if body.in_place else body.version
+    found = await backend.reads.query(RunQueries.workflow, body.workflow, version)
+    if found is None:
+        raise no_workflow(body.workflow, version)
+    if found.trial and not body.in_place:
+        raise not_published(found)
+    return found.definition, found.version

@@ -65,9 +65,13 @@ class BackfillRequest(Request):
         description="Repair each tick's run: rerun these tasks, their downstream and whatever"
         " didn't succeed. `missing` then skips the ticks that this version has already repaired.",
     )
+    from_failure: bool = Field(
+        default=False,
+        description="Repair the runs that didn't succeed, without selecting any `tasks`.",
+    )
     without_run: Literal["stop", "skip", "run"] = Field(
         default="stop",
-        description="With `tasks`, if a tick has no run: refuse, skip it, or run every task.",
+        description="In a repair, if a tick has no run: refuse, skip it, or run every task.",
     )
     dependents: bool = Field(
         default=False,
@@ -78,6 +82,10 @@ class BackfillRequest(Request):
         default=None,
         description="Chosen by the client, so that the request can be repeated.",
     )
+
+    @property
+    def is_repair(self) -> bool:
+        return bool(self.tasks) or self.from_failure
 
 
 class RepairGroup(Answer):
@@ -158,6 +166,7 @@ class BackfillAnswer(Answer):
     max_failed: int
     reverse: bool = Field(default=False, description="True if the newest tick comes first.")
     tasks: list[str] = Field(default=[], description="The tasks that it repairs, if any.")
+    from_failure: bool = Field(default=False, description="It only repairs what didn't succeed.")
     without_run: str = "stop"
     dependents: bool = False
     cause: str = Field(default="", description="The backfill or run whose dependents it reruns.")

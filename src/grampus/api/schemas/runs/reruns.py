@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Time
@@ -14,6 +16,12 @@ class RerunPlanRequest(StartRequest):
 
     in_place: bool = Field(
         default=False, description="Plan a retry within the same run, which keeps its version."
+    )
+    definitions: list[dict[str, Any]] = Field(
+        default_factory=list,
+        max_length=1_000,
+        description="Plan with these definitions, as in `WorkflowRequest`, without publishing them:"
+        " the workflow's, and those of its sub-workflows. You need the author role on each.",
     )
 
 
@@ -39,7 +47,7 @@ class DependentRun(Answer):
 class RerunPlanAnswer(Answer):
     source: str = Field(description="The earlier run.")
     workflow: str
-    version: int = Field(description="The version that would run.")
+    version: int = Field(description="The version that would run, or 0 with `definitions`.")
     dynamic: bool = Field(description="If true, a call is only reused if it is made again.")
     steps: list[RerunStepAnswer]
     omitted: int = Field(description="How many more steps there are.")

@@ -39,6 +39,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
     set_run_state,
     unstarted_tasks,
 )
+from grampus.ledger.runs.apply.rows.started_rows import record_start
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, Refusal, Retain, SubmitRun
@@ -126,6 +127,8 @@ def create_run(
     to which the run belongs, or "". `owner` is the run whose task starts this one, with the name of
     that task. `part` contains the tasks that have ended before the run begins."""
     _insert(tx, command, graph, reason, alone)
+    if tx.actor is not None and not (trial or owner or part):
+        record_start(tx, command.run, tx.actor.run)
     if graph.package_lists and tx.version >= PACKAGE_VERSION:
         keep_package_lists(tx, command.workflow, command.version)
     if graph.callees and tx.version >= BOUND_CALL_VERSION:
@@ -324,7 +327,7 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         drop_blob_refs_of_run(tx, run)
         newer = (*newer, "output_expiry")
     if tx.version >= RERUN_VERSION:
-        newer = (*newer, "rerun", "rerun_child", "rerun_offer")
+        newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run")
     if tx.version >= DYNAMIC_VERSION:
         newer = (*newer, "call", "call_history")
     if tx.version >= AIRFLOW_VERSION:

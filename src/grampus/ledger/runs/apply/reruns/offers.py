@@ -23,10 +23,9 @@ from grampus.ledger.runs.apply.reruns.checkpoints import inherit_from_call
 from grampus.ledger.runs.apply.reruns.planning import Rerun, read_history
 from grampus.ledger.runs.apply.reruns.reused_tasks import copy_output
 from grampus.ledger.runs.apply.rows.rerun_rows import (
+    advise_selecting,
     link_child,
-    path_of,
     read_children,
-    selecting_option,
 )
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.rows.warning_rows import copy_warnings
@@ -215,9 +214,7 @@ class Offers:
             f"the rerun stopped before {call.task}({call.preview}) at {call.line}, because it would"
             f" repeat {offer.name} of run {offer.source}: {reason}"
         )
-        name = path_of(self._tx, self._run) + call.task
-        option = selecting_option(self._tx, self._run)
-        return Refusal("conflict", f"{text}. To run it, add {option} {name} to your command")
+        return Refusal("conflict", f"{text}. {advise_selecting(self._tx, self._run, call.task)}")
 
     def reuse(self, maps: OpenMaps, at: int, number: int, element: int | None) -> bool:
         """Ends a new call as its offer did. Returns False if the call has to run."""

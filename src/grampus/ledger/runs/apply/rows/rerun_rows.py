@@ -53,8 +53,20 @@ def path_of(tx: RunTransaction, run: str) -> str:
     return path
 
 
-def selecting_option(tx: RunTransaction, run: str) -> str:
-    """Returns the option that selects tasks in the command that has started a rerun."""
-    while owner := tx.db.value("SELECT owner FROM origin WHERE run = ?", (run,)):
-        run = owner
-    return "--task" if run.startswith(BACKFILL_PREFIX) else "--from"
+def advise_selecting(tx: RunTransaction, run: str, task: str) -> str:
+    """Returns how to run a task of a rerun, or of one of its sub-runs, that it has stopped at."""
+    name, top = path_of(tx, run) + task, run
+    while owner := tx.db.value("SELECT owner FROM origin WHERE run = ?", (top,)):
+        if owner.startswith(BACKFILL_PREFIX):
+            if not tx.db.value("SELECT cause FROM backfill WHERE id = ?", (owner,)):
+                return f"To run it, add --task {name} to your command"
+            break
+        top = owner
+    selection, is_trial = tx.db.one(
+        "SELECT e.selection, v.trial FROM run r LEFT JOIN rerun e ON e.run = r.id"
+        " JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version WHERE r.id = ?",
+        (top,),
+    )
+    if is_trial or not Selection.parse(selection or "").unfinished:
+        return f"To run it, add --from {name} to your command"
+    return f"To run it, use `grampus run retry {top} --latest --from {name}`"
