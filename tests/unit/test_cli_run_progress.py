@@ -374,6 +374,7 @@ def test_a_failure_in_a_list_or_another_run_says_where_to_read_on(
 
     print_summary(OneTask(), run(RunState.FAILED))  # type: ignore[arg-type]
     lines = [line.strip() for line in capsys.readouterr().err.splitlines()]
+    assert lines.pop() == "after you deploy a fix: grampus run retry aaaaaaaaaaaa --latest"
     assert lines.pop() == "retry:    grampus run retry aaaaaaaaaaaa"
     assert lines[-len(expected) :] == expected
 
