@@ -88,3 +88,51 @@ def test_load_is_summed_over_gateways_and_outlives_the_leader(tmp_path: Path) ->
             assert [each.result() for each in answers] == ["done"] * 4
             cluster.launch(leader)
             until(lambda: not service.info().members, 60)
+
+
+#: The second revision passes its health check, and fails every request.
+SLEEPY = """
+import os, time
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from grampus import service
+
+class Held(BaseHTTPRequestHandler):
+    def do_POST(self):
+        file = self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(STATUS)
+        self.end_headers()
+        while not os.path.exists(file):
+            time.sleep(0.05)
+        self.wfile.write(b"done")
+
+@service(replicas={"max": MAX}, update={"steps": [10, 100], "each": "1s", "least": 50})
+def held():
+    ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Held).serve_forever()
+"""
+
+
+def test_an_update_cuts_no_stream_and_a_revision_that_fails_later_is_rolled_back(tmp_path):
+    ground, end = Ground(tmp_path), tmp_path / "end"
+
+    def apply(status, most):
+        code = SLEEPY.replace("STATUS", str(status)).replace("MAX", str(most))
+        ground.write("held.py", code)
+        assert ground.cli("service", "apply", str(tmp_path / "held.py")).returncode == 0
+
+    with ground.up(), ground.client() as client:
+        apply(200, 1)
+        service = client.service("held")
+        until(lambda: service.info().ready and not service.info().url_pending)
+        with httpx.Client(headers=service.headers(), timeout=60) as http:
+            with http.stream("POST", service.url, content=str(end)) as stream:
+                apply(500, 1)
+                assert ground.cli("service", "rollout", "held", "finish").returncode == 0
+                until(lambda: service.info().probation)
+                assert "finishing its open requests" in service.info().members[-1].reason
+                end.touch()
+                assert stream.read() == b"done"
+            until(lambda: len(service.info().members) == 1)
+            until(lambda: http.post(service.url, content=str(end)).status_code == 200)
+        assert "revision 2 failed its probation" in ground.cli("service", "story", "held").stdout
+        apply(500, 1)
+        assert service.info().version == 3

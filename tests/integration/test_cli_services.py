@@ -189,8 +189,8 @@ def test_an_update_in_steps_is_followed_and_controlled(
     shown = grampus("service", "show", "pages")[1]
     assert "replicas  1 of 1 ready, and 1 of revision 2\n" in shown
     *_, live, following = (line.split() for line in shown.splitlines())
-    assert live == "1 95 % 4000 0 (0.0 %) 0 3.2 ms 3.2 ms".split()
-    assert following == "2 5 % 60 3 (5.0 %) 0 3.2 ms 3.2 ms".split()
+    assert live == "1 95 % 4000 0 (0.0 %) 0 3.2 ms 3.2 ms 0".split()
+    assert following == "2 5 % 60 3 (5.0 %) 0 3.2 ms 3.2 ms 0".split()
     waits = "step 1 of 3 ends after 1m and 200 requests (revision 2 has received 60), at the latest"
     assert waits in grampus("service", "explain", "pages")[1]
     node.traffic = None  # there is no leader

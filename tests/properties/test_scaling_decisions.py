@@ -7,9 +7,8 @@ from msgspec.structs import replace
 
 from grampus.domain.workflow import Scaling
 from grampus.gateway.core.load import LoadMeter
-from grampus.gateway.core.replica_selection import Replica
-from grampus.gateway.core.waiting_room import MAX_WAITING
-from grampus.ledger.services.queries.views import EndpointView, ScaledService
+from grampus.gateway.core.request_queue import MAX_WAITING, RequestQueue
+from grampus.ledger.services.queries.views import ScaledService
 from grampus.protocol.traffic import ServiceLoad
 from grampus.scheduler.core.scaling import Scaler
 
@@ -65,22 +64,8 @@ def test_quiet_time_starts_again_after_load_that_the_leader_has_not_seen(cause):
         assert service.replicas == (now < 35), now
 
 
-def test_a_replica_ends_only_after_its_last_request_at_any_gateway():
-    service = replace(SERVICE, replicas=1, leaving=(("run", 7),))
-    scaler, meter = Scaler(), LoadMeter(service)
-    replica = Replica(EndpointView("run", "web", 1, "run", "w", 1, 1, 80, "", 1))
-    meter.replicas.add(replica)
-    states = [(False, 0, 0)] * 5 + [(True, 1, 0)] + [(True, 0, 1)] * 50 + [(True, 0, 0)]
-    for now, state in enumerate(states, 1):
-        replica.is_gone, replica.connecting, replica.open = state
-        scaler.add(now * 1000, "a", [ServiceLoad("web", 1)])
-        scaler.add(now * 1000, "b", [ServiceLoad(*meter.read())])
-        commands = scaler.decide(now * 1000, 0, [service], "ab")
-        assert any(each.unused for each in commands) == (now == len(states))
-
-
 def test_waiting_requests_are_limited_and_count_as_load():
-    meter = LoadMeter(SERVICE)
-    assert sum(meter.room.enter() for _ in range(1000)) == MAX_WAITING
+    meter = LoadMeter(SERVICE, RequestQueue("web"))
+    assert sum(meter.queue.enter(object()) for _ in range(1000)) == MAX_WAITING
     meter.sample()
     assert meter.read().concurrent == MAX_WAITING

@@ -163,6 +163,7 @@ class History:
             book.at += 60_000
             for key in list(book.live):
                 book.tell(key, ready=not book.is_broken(book.live[key]))
+        self.control("finish")  # This ends the probation.
 
 
 @pytest.mark.parametrize("block", range(4))

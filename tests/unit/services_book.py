@@ -26,7 +26,8 @@ from grampus.ledger.runs.commands import (
 from grampus.ledger.runs.events import AttemptFinished, AttemptStarted, RunCancelling, TaskReady
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.services.commands import ApplyService, ReportHealth
+from grampus.ledger.services.commands import ApplyService, ReportHealth, RetireReplica
+from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.services import read_service
 from grampus.ledger.services.queries.views import ServiceView
 from grampus.ledger.versions import newest
@@ -61,6 +62,8 @@ class ServiceBook:
         self.draining: set[int] = set()
         self.endpoints, self.leased = endpoints, leased
         self.change = 0
+        #: Runs that have open requests, so that they don't end when they retire.
+        self.busy: set[str] = set()
         self.do(RaiseVersion(0, version or newest()))
         self.epoch = self.do(BeginLeadership(0, "n", 1))
         self.sessions = [self.open(f"w{i}") for i in range(1, workers + 1)]
@@ -148,6 +151,10 @@ class ServiceBook:
 
     def step(self) -> bool:
         """Does one thing that is due. Returns False if there is none."""
+        for each in list_retiring(self.queries):
+            if not each.is_surplus and each.run not in self.busy:
+                self.do(RetireReplica(self.at, each.service, each.run, each.since))
+                return True
         for run in list(self.killed):
             for key in [k for k, r in self.live.items() if r == run and k[0] not in self.silent]:
                 self.end(key, AttemptState.CANCELLED)

@@ -21,6 +21,7 @@ UNRELEASED = [
     "unit/test_ledger_packages.py",
     "unit/test_ledger_parking.py",
     "unit/test_ledger_repairs.py",
+    "unit/test_ledger_service_requests.py",
 ]
 SEEDS = ("1", "2", "3")
 REPLAY = """

@@ -4,8 +4,15 @@ import pytest
 
 from grampus.domain.workflow import Scaling, StepwiseUpdate
 from grampus.ledger.models.commands import DeleteModelVersion, RollBackModelAlias
-from grampus.ledger.services.commands import FollowLoad, RollBackService, ScaleService, StopService
+from grampus.ledger.services.commands import (
+    FollowLoad,
+    RetireReplica,
+    RollBackService,
+    ScaleService,
+    StopService,
+)
 from grampus.ledger.services.plan import Replica
+from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.scaling import list_scaled
 from grampus.ledger.services.queries.services import list_endpoints, list_model_users
 from grampus.ledger.services.scaling import choose_leaving
@@ -17,9 +24,11 @@ RULES = Scaling(min=0, max=3)
 
 def follow(book, replicas, unused=()):
     """Returns the replicas that are leaving afterwards."""
-    book.do(FollowLoad(book.at, "web", replicas, "load", unused))
+    book.do(FollowLoad(book.at, "web", replicas, "load"))
+    for run, since in unused:
+        book.do(RetireReplica(book.at, "web", run, since))
     book.settle()
-    return list_scaled(book.queries)[0].leaving
+    return [(each.run, each.since) for each in list_retiring(book.queries)]
 
 
 def running_and_routed(book):

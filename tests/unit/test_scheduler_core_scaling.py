@@ -7,7 +7,7 @@ from grampus.domain.workflow import Scaling
 from grampus.ledger.services.commands import FollowLoad
 from grampus.ledger.services.queries.views import ScaledService
 from grampus.protocol.traffic import ServiceLoad
-from grampus.scheduler.core.scaling import FRESH_MS, SETTLE_MS, Scaler
+from grampus.scheduler.core.scaling import FRESH_MS, Scaler
 
 RULES = Scaling(min=0, max=5, target=3, down_after=2_000)
 SILENT = "not scaling down without a report from the gateway of b"
@@ -101,22 +101,3 @@ def test_a_silent_gateway_is_named_while_it_prevents_shrinking():
     named = web(2, reason=SILENT)
     assert decide(scaler, 8_200, named, a=0) is None
     assert decide(scaler, 8_300, named, a=2, b=0) == (2, "the load was 2 concurrent requests")
-
-
-@pytest.mark.parametrize(
-    ("reported", "load", "used", "unused"),
-    [
-        (SETTLE_MS, 1, (), [("x", 7), ("y", 8)]),
-        (SETTLE_MS, 1, ("x",), [("y", 8)]),
-        (SETTLE_MS - 1, 1, (), []),
-        (SETTLE_MS, 4, (), []),
-    ],
-    ids=["both", "one is in use", "too early", "needed again"],
-)
-def test_which_leaving_replicas_end(reported, load, used, unused):
-    service = web(1, leaving=(("x", 7), ("y", 8)))
-    scaler = began(service)
-    scaler.add(SETTLE_MS, "a", [ServiceLoad("web", load)])
-    scaler.add(reported, "b", [ServiceLoad("web", 0, used)])
-    commands = scaler.decide(SETTLE_MS, 0, [service], "ab")
-    assert [each for command in commands for each in command.unused] == unused

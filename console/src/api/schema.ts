@@ -200,6 +200,8 @@ export interface components {
             ended: string | null;
             failed: number;
             first: string;
+            /** @default false */
+            from_failure: boolean;
             id: string;
             last: string;
             max_failed: number;
@@ -241,6 +243,8 @@ export interface components {
             failed: number;
             failures: components["schemas"]["FailedTick"][];
             first: string;
+            /** @default false */
+            from_failure: boolean;
             id: string;
             last: string;
             max_failed: number;
@@ -289,6 +293,8 @@ export interface components {
             /** @default false */
             dependents: boolean;
             first: string;
+            /** @default false */
+            from_failure: boolean;
             /** @default null */
             id: string | null;
             /** @default null */
@@ -1919,6 +1925,9 @@ export interface components {
             workflow: string;
         };
         RerunPlanRequest: {
+            definitions?: {
+                [key: string]: unknown;
+            }[];
             /** @default false */
             dependents: boolean;
             /** @default false */
@@ -2279,6 +2288,10 @@ export interface components {
             items: string[];
         };
         Service: {
+            /** @default null */
+            concurrency: number | null;
+            /** @default null */
+            drain: number | null;
             /** @default false */
             exclusive: boolean;
             /** @default null */
@@ -2293,6 +2306,7 @@ export interface components {
             alias_rejected: string;
             /** Format: date-time */
             applied_at: string;
+            errors: string;
             failing: boolean;
             live: number;
             live_model: string;
@@ -2300,6 +2314,7 @@ export interface components {
             model: string;
             name: string;
             note: string;
+            probation: number;
             ready: number;
             rejected: string;
             replicas: number;
@@ -2330,6 +2345,7 @@ export interface components {
             definition: {
                 [key: string]: unknown;
             };
+            errors: string;
             failing: boolean;
             live: number;
             live_model: string;
@@ -2337,6 +2353,7 @@ export interface components {
             model: string;
             name: string;
             note: string;
+            probation: number;
             ready: number;
             rejected: string;
             replicas: number;

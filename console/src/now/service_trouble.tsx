@@ -36,7 +36,9 @@ export function ServiceTrouble({ service, why, now }: ServiceTroubleProps) {
         </p>
         <Why service={service} why={why} />
         <div className="buttons">
-          {service.failing && !service.rejected && <RollBack service={service} />}
+          {(service.failing || service.errors) && !service.rejected && (
+            <RollBack service={service} />
+          )}
           <AfterRejection service={service} />
           <a className="button" href={href(servicePath(name))}>
             View service

@@ -55,6 +55,8 @@ const service = (name: string, fields: Partial<Service> = {}): Service => ({
   alias: "",
   alias_rejected: "",
   scaling: "",
+  errors: "",
+  probation: 0,
   rolled_back: null,
   ...fields,
 })
@@ -106,6 +108,7 @@ test("services that need a person come first", () =>
 test.each([
   [[], ""],
   [[service("a")], "a is healthy"],
+  [[service("a"), service("b", { errors: "9 of 9 requests failed" })], "b is failing requests"],
   [[service("a"), service("b")], "Both services are healthy"],
   [[service("a"), few, down], "churn is not responding, maps has too few replicas"],
   [[service("a", { stopped: true, ready: 0 })], "No services are running"],

@@ -14,6 +14,7 @@ export type Condition =
   | "rolled back"
   | "too few ready"
   | "not responding"
+  | "failing requests"
   | "no replicas"
   | "asleep"
   | "stopped"
@@ -29,6 +30,7 @@ export const MARKS: Record<Condition, string> = {
   "rolled back": "FAILED",
   "too few ready": "UNREACHABLE",
   "not responding": "FAILED",
+  "failing requests": "FAILED",
   "no replicas": "CANCELLED",
   asleep: "SUCCEEDED",
   stopped: "CANCELLED",
@@ -50,8 +52,9 @@ const isLate = (service: Service, now: number): boolean =>
 export function conditionOf(service: Service, now: number): Condition {
   const { stopped, replicas, ready, updating, failing } = service
   if (stopped) return "stopped"
+  if (replicas > 0 && ready === 0 && (failing || isLate(service, now))) return "not responding"
+  if (service.errors) return "failing requests"
   if (replicas === 0) return service.scaling ? "asleep" : "no replicas"
-  if (ready === 0 && (failing || isLate(service, now))) return "not responding"
   if (failing) return "update failing"
   if (isLate(service, now)) return "too few ready"
   if (service.rejected) return "update rejected"
@@ -68,13 +71,14 @@ export const takesRequests = ({ ready, scaling, stopped, failing }: Service): bo
 
 const URGENT: Condition[] = [
   "not responding",
+  "failing requests",
   "update failing",
   "too few ready",
   "update rejected",
   "rolled back",
 ]
 
-/** True if too few replicas answer for a while, or an update stands still or was rejected. */
+/** True if callers get errors, too few replicas answer, or an update stands still or was rejected. */
 export const needsPerson = (service: Service, now: number): boolean =>
   URGENT.includes(conditionOf(service, now)) || service.alias_rejected !== ""
 
@@ -96,6 +100,7 @@ export function sentence(services: Service[], now: number): string {
   }
   const wrong = [
     ...say("not responding", "is not responding", "are not responding"),
+    ...say("failing requests", "is failing requests", "are failing requests"),
     ...say("update failing", "cannot be updated", "cannot be updated"),
     ...say("too few ready", "has too few replicas", "have too few replicas"),
     ...say("update rejected", "rejected an update", "rejected an update"),

@@ -41,7 +41,7 @@ function Row({ traffic, isLive }: { traffic: VersionTraffic; isLive: boolean }) 
   return (
     <li>
       <b>
-        {revisionName(version, model)}
+        {version === 0 ? "at the gateway" : revisionName(version, model)}
         {isLive && <span className="quiet"> serving</span>}
       </b>
       <span>

@@ -15,11 +15,12 @@ interface WhyProps {
 /** What is wrong with a service: each reason once. */
 export function Why({ service, why }: WhyProps) {
   const reasons = missingReasons(service, why)
-  const { rejected, alias, alias_rejected } = service
+  const { rejected, alias, alias_rejected, errors } = service
   const newest = revisionName(service.version, service.model)
   const live = revisionName(service.live, service.live_model)
   return (
     <div className="alert">
+      {errors && <p>Its callers get errors: {errors}.</p>}
       {service.failing && service.ready > 0 && !rejected && (
         <p>
           {live} keeps serving because {newest} fails to start.
@@ -43,7 +44,7 @@ export function Why({ service, why }: WhyProps) {
           {reason}
         </p>
       ))}
-      {reasons.length === 0 && !rejected && !alias_rejected && <p>{service.note}</p>}
+      {reasons.length === 0 && !rejected && !alias_rejected && !errors && <p>{service.note}</p>}
     </div>
   )
 }

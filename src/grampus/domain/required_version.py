@@ -216,6 +216,10 @@ def _has_steps(workflow: Workflow) -> bool:
     return workflow.service is not None and workflow.service.update is not None
 
 
+def _has_setting(workflow: Workflow, name: str) -> bool:
+    return workflow.service is not None and getattr(workflow.service, name) is not None
+
+
 def _uses_ends(workflow: Workflow) -> bool:
     """Returns True if a template uses `either(...)`, or the state of a task."""
     for task in workflow.tasks:
@@ -359,6 +363,10 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "Service.scaling",
         "replicas that follow the load",
         lambda workflow: workflow.service is not None and workflow.service.scaling is not None,
+    ),
+    *(
+        Feature(10, f"Service.{name}", f"`{name}`", partial(_has_setting, name=name))
+        for name in ("concurrency", "drain")
     ),
     Feature(10, "Workflow.tested_params", "type tests of params", lambda w: bool(w.tested_params)),
     Feature(10, "Workflow.warnings", "warnings on its runs", lambda w: bool(w.warnings)),

@@ -14,6 +14,8 @@ ENDPOINT_TASK = "main"
 #: Maximum duration of a step of an update, as a multiple of `each`. It applies if there are few
 #: requests.
 MAX_STEP_TIMES = 10
+#: Stands for the version in the counts of requests that have reached no replica.
+NO_VERSION = 0
 #: Prefixes of the keys with the addresses of endpoints. Only `apply` writes below them.
 SERVICE_KEYS, INTERPRETER_KEYS = b"/grampus/services/", b"/grampus/interpreters/"
 #: Name of the service that runs the notebook server.
@@ -26,6 +28,14 @@ def service_path(name: str) -> str:
     """Returns the path at which gateways serve the service `name`, without a slash at its end. The
     processes of the service get it in `GRAMPUS_PATH`."""
     return "/workbench" if name == WORKBENCH else f"/services/{name}"
+
+
+def drain_time(drain: int | None, *, is_exclusive: bool) -> int:
+    """Returns how long a replica may finish its open requests, in ms. The default is shorter for an
+    exclusive service, because it is down meanwhile."""
+    if drain is not None:
+        return drain
+    return 60_000 if is_exclusive else 300_000
 
 
 def revision_text(version: int, model: str = "") -> str:

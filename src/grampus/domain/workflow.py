@@ -503,6 +503,11 @@ class Service(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     update: StepwiseUpdate | None = None
     #: None for a fixed number of replicas.
     scaling: Scaling | None = None
+    #: How many requests a replica gets at once. None is no limit, or what a model can work on.
+    concurrency: int | None = None
+    #: How long a replica that isn't needed any more may finish its open requests, in ms. None is
+    #: the default of `domain.service.drain_time`.
+    drain: int | None = None
 
 
 class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -26,12 +26,10 @@ from msgspec.structs import replace
 from grampus.clock import SystemClock
 from grampus.gateway.access_log import AccessLog
 from grampus.gateway.certificates import RelayTls, ServerCertificates
-from grampus.gateway.core.tally import Counts
 from grampus.gateway.messages import (
     MAX_FRAME_BYTES,
     Audience,
     CodeUsed,
-    Counted,
     Endpoints,
     FromGateway,
     Listening,
@@ -45,6 +43,7 @@ from grampus.gateway.messages import (
 )
 from grampus.gateway.proxy import MAX_CLIENTS, Proxy
 from grampus.gateway.relay_router import RelayRouter
+from grampus.gateway.reporter import Reporter
 from grampus.gateway.router import GatewayRouter
 from grampus.gateway.supervision.fork_server import run_fork_server
 from grampus.gateway.supervision.succession import next_parent
@@ -57,10 +56,6 @@ log = logging.getLogger("grampus.gateway")
 
 #: How long the server may take to use up the code of a login, in s.
 CODE_TIMEOUT_S = 10.0
-#: Interval in s at which the counts of requests are sent to the server.
-COUNT_INTERVAL_S = 1.0
-#: How often the load is sampled in that interval.
-SAMPLES = 10
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -114,6 +109,7 @@ class GatewayProcess(asyncio.Protocol):
         self._proxy: Proxy | None = None
         self._running: list[asyncio.Task[None]] = []
         self._counts_anew = False
+        self._reporter = Reporter(self._send)
         #: Set when the first table of endpoints or ports has arrived.
         self._has_table = asyncio.Event()
         #: Results of `UseCode` that have not arrived yet, by the id of the message.
@@ -150,11 +146,12 @@ class GatewayProcess(asyncio.Protocol):
                     self._router.replace_site(site)
                     if self._proxy is not None:
                         self._proxy.end_forbidden()
-                case Endpoints(views, wanted) if isinstance(self._router, GatewayRouter):
+                case Endpoints(views, wanted, retiring) if isinstance(self._router, GatewayRouter):
                     if self._counts_anew:
                         self._counts_anew = False
                         self._router.endpoints.count_anew()
                     self._router.replace(views, wanted)
+                    self._reporter.on_table(retiring)
                     self._has_table.set()
                 case Ports(ports) if isinstance(self._router, RelayRouter):
                     self._router.replace(ports)
@@ -189,7 +186,7 @@ class GatewayProcess(asyncio.Protocol):
                 start.keys, SystemClock(), os.urandom, self._use_code,
                 start.version.partition(" ")[0], start.trusted_proxies,
             )  # fmt: skip
-            self._running.append(self._tasks.create_task(self._count(self._router)))
+            self._running.append(self._tasks.create_task(self._reporter.run(self._router)))
         if start.certificates:
             self._certificates = ServerCertificates(start.certificates)
         relay_tls = RelayTls(start.authority) if start.authority else None
@@ -217,21 +214,6 @@ class GatewayProcess(asyncio.Protocol):
             await proxy.run()
         finally:
             server.close()
-
-    async def _count(self, router: GatewayRouter) -> None:
-        """Sends the counts of requests to the server when they have changed."""
-        last: list[Counts] = []
-        while True:
-            samples = SAMPLES if router.meters else 1
-            for _ in range(samples):
-                await asyncio.sleep(COUNT_INTERVAL_S / samples)
-                for meter in router.meters.values():
-                    meter.sample()
-            loads = tuple(meter.read() for meter in router.meters.values())
-            counts = router.endpoints.counts()
-            if loads or counts != last:
-                last = counts
-                self._send(Counted(tuple(counts), loads))
 
     async def stop(self) -> None:
         for task in self._running:

@@ -20,7 +20,7 @@ from grampus.ledger.services.queries.views import EndpointView, Wanted
 #: user with many groups and grants some KiB.
 MAX_FRAME_BYTES = 128 << 20
 #: Increase it when a process of an earlier build must not be taken over.
-MESSAGES_NUMBER = 3
+MESSAGES_NUMBER = 4
 
 
 class Certificate(Struct, frozen=True):
@@ -63,6 +63,8 @@ class Endpoints(Struct, frozen=True, tag="endpoints"):
     views: tuple[EndpointView, ...]
     #: How many replicas each service wants; None for one that is stopped.
     wanted: dict[str, Wanted] = {}
+    #: The replicas that end after their open requests: since when, by run.
+    retiring: dict[str, int] = {}
 
 
 class Audience(Struct, frozen=True, tag="audience"):
@@ -108,8 +110,11 @@ class Counted(Struct, frozen=True, tag="counted"):
     parent, by service and version. They are sent at most once a second, when they have changed."""
 
     versions: tuple[Counts, ...]
-    #: While a service follows its load, the message is sent every second, changed or not.
+    #: While a service follows its load or a replica retires, the message is sent every second,
+    #: changed or not.
     loads: tuple[Load, ...] = ()
+    #: The fields of `protocol.traffic.IdleReplica`. A change is sent without delay.
+    idle: tuple[tuple[str, int, int], ...] = ()
 
 
 ToGateway = Start | Renewed | Audience | Endpoints | Ports | CodeUsed | Stop

@@ -5,7 +5,7 @@ worker removes the secret when the attempt ends.
 
 Rule: a relay repeats no request, because only the gateway knows the other replicas. It answers with
 the header `Grampus-Moved` if nothing has reached the attempt, and closes the connection if an
-answer was lost.
+answer was lost. It also enforces the attempt's limit for all gateways (`core/concurrency.py`).
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.connections.interfaces import Client
 from grampus.gateway.core.answer_head import MOVED
 from grampus.gateway.core.answers import Answer, unavailable
+from grampus.gateway.core.concurrency import BUSY, read_limit
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import Group, Replica
 from grampus.gateway.core.request import Request
@@ -29,6 +30,8 @@ _GONE = unavailable(
     "The service has moved", "It does not run on this worker any more. Try again in a moment."
 )
 _MOVED_ANSWER = replace(_GONE, headers=(*_GONE.headers, (MOVED.decode(), "yes")))
+_FULL = unavailable("The service is busy", "Try again in a moment.")
+_BUSY_ANSWER = replace(_FULL, headers=(*_FULL.headers, (BUSY.decode(), "yes")))
 
 
 class RelayRouter:
@@ -51,6 +54,7 @@ class RelayRouter:
             gone.is_gone = True
             for connection in gone.idle:
                 connection.transport.close()
+            gone.queue.wake()
 
     def plan(self, request: Request, client: Client) -> Plan[EndpointConnection] | Answer:
         secrets = [value for name, value in request.headers.pairs if name.lower() == SECRET]
@@ -58,10 +62,14 @@ class RelayRouter:
         if attempt is None:
             return _MOVED_ANSWER
         headers = request.headers
-        return Plan(
+        plan = Plan(
             Group([attempt]), "", lambda _: headers.for_relay + headers.framing,
             moved=_MOVED_ANSWER,
         )  # fmt: skip
+        if limit := read_limit(headers.pairs):
+            plan.busy = replace(_BUSY_ANSWER, queue=attempt.queue, patience=limit.patience)
+            attempt.limit = limit.concurrency
+        return plan
 
 
 def _at_port(port: int) -> EndpointView:

@@ -118,7 +118,7 @@ class GatewayRouter:
         `messages.Endpoints`)."""
         self._wanted = wanted
         before, now = self.endpoints.services, self._clock.now()
-        for gone in self.endpoints.replace(views, now / 1000):
+        for gone in self.endpoints.replace(views, now / 1000, wanted):
             for connection in gone.idle:
                 connection.transport.close()
             gone.idle.clear()
@@ -130,6 +130,8 @@ class GatewayRouter:
         lost = {name: at for name, at in self._lost.items() if now - at < LOST_MS}
         # A service can lose its last replica again within that time. Then the time begins again.
         self._lost = lost | dict.fromkeys(set(before) - set(present), now)
+        for queue in self.endpoints.queues.values():
+            queue.wake()
 
     def _headers_for(self, view: EndpointView) -> bytes:
         secret = attempt_secret(self._keys.endpoints, view.run, view.token)
@@ -177,7 +179,8 @@ class GatewayRouter:
             # should run counts as lost since then.
             since = self._lost.get(service, self._began if service in self._wanted else 0)
             is_passing = now - since < LOST_MS
-            return replace(no_replica(service), is_passing=is_passing)
+            queue = self.endpoints.queues.get(service)
+            return replace(no_replica(service), is_passing=is_passing, queue=queue)
         view = group.replicas[0].view
         if service == WORKBENCH and view.workflow != WORKBENCH:
             refusal = admission.refuse_interpreter(caller, view.owner, place.interpreter, request)

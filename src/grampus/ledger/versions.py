@@ -66,6 +66,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bookings.BOOKINGS,
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
+    services.REQUESTS,
     backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
@@ -170,6 +171,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     ),
     10: (
         ("grampus.ledger.packages", "schema_10.sql"),
+        ("grampus.ledger.services", "schema_10.sql"),
         ("grampus.ledger.calls", "schema_10.sql"),
         ("grampus.ledger.runs", "schema_10_reruns.sql"),
         ("grampus.ledger.backfills", "schema_10.sql"),

@@ -21,7 +21,12 @@ from grampus.domain.access.table import AccessTable
 from grampus.domain.service import OPENED_PORT
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.runs.events import AttemptFinished, EndpointChanged, ServiceChanged
-from grampus.ledger.services.queries.views import EndpointView, ScaledService, Wanted
+from grampus.ledger.services.queries.views import (
+    EndpointView,
+    RetiringReplica,
+    ScaledService,
+    Wanted,
+)
 from grampus.protocol import Traffic
 
 if TYPE_CHECKING:
@@ -64,6 +69,7 @@ class ServerGateway:
         #: were revoked. Set it before `run`, and also the address of the console.
         self.read_access: Callable[[], Awaitable[AccessTable]] = _no_users
         self.console_url: Callable[[], str] = lambda: ""
+        self.list_retiring: Callable[[], Awaitable[list[RetiringReplica]]] = _none_retiring
         self._changed = asyncio.Event()
         self._access_changed = asyncio.Event()
         self.opened_ports = OpenedPorts(lambda: self._token.endpoint_key, self._changed.set)
@@ -173,7 +179,7 @@ class ServerGateway:
             self._list_wanted, self._changed, use_code,
             self._make_certificates() if self.tls else None, self._take_traffic,
             self._config.access_log, self._config.trusted_proxies, self._config.workbench_port,
-            self._read_site, self._access_changed,
+            self._read_site, self._access_changed, self.list_retiring,
         )  # fmt: skip
         await self._feed.run()
 
@@ -209,6 +215,10 @@ class ServerGateway:
             config.data, config.name, config.listen.host, self._clock, browser or None,
             config.service_domain, config.certificate_names,
         )  # fmt: skip
+
+
+async def _none_retiring() -> list[RetiringReplica]:
+    return []
 
 
 async def _no_users() -> AccessTable:

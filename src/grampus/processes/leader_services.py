@@ -31,6 +31,7 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workers.kept_attempts import advice_on_kept
 from grampus.ledger.runs.queries.workers.worker_sessions import present_workers, slots_of_ended
+from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.services.queries.services import list_endpoints, list_wanted
 from grampus.ledger.services.queries.views import EndpointView, ScaledService
 from grampus.processes.gateway import ServerGateway
@@ -44,6 +45,7 @@ from grampus.scheduler.leadership import LeaderService, Leadership
 from grampus.scheduler.notification_driver import NotificationDriver
 from grampus.scheduler.restarted_service import ENDS_LEADERSHIP, restarted
 from grampus.scheduler.retention import Retention
+from grampus.scheduler.retiring_driver import RetiringDriver
 from grampus.scheduler.scaling_driver import ScalingDriver
 from grampus.scheduler.service_update_driver import ServiceUpdateDriver
 from grampus.scheduler.spread_driver import SpreadDriver
@@ -144,6 +146,7 @@ class LeaderServices:
         self._gateway = ServerGateway(
             config, cluster, token, self._list_endpoints, self._list_wanted, SystemClock()
         )
+        self._gateway.list_retiring = partial(connections.run_readers.query, list_retiring)
         replica.subscribe(_contained("waking the gateway", self._gateway.on_commit))
         self._traffic_counts = TrafficCounts()
         self._replica = replica
@@ -263,6 +266,10 @@ class LeaderServices:
                 ScalingDriver(
                     self.proposer, connections.run_readers, self.clock, self._traffic_counts.scaler,
                     self._server_names,
+                ),
+                RetiringDriver(
+                    self.proposer, connections.run_readers, self.clock,
+                    self._traffic_counts.retirements, self._server_names,
                 ),
                 SpreadDriver(self.proposer, connections.run_readers, self.clock),
                 OrphanedInterpreters(self.proposer, connections.run_readers, self.clock),

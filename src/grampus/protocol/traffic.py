@@ -12,7 +12,8 @@ from grampus.domain.scalars.integers import Count
 
 
 class VersionTraffic(Struct, frozen=True, array_like=True):
-    """The requests that replicas of one version of a service got, since the gateway started."""
+    """The requests that replicas of one version of a service got, since the gateway started.
+    Version 0 has those that reached no replica."""
 
     service: str
     version: int
@@ -26,7 +27,7 @@ class VersionTraffic(Struct, frozen=True, array_like=True):
     repeated: Count = 0
     #: Requests that have no answer yet.
     waiting: Count = 0
-    #: Number of requests by the time until their answer began, see `domain.cluster.latency`.
+    #: Number of requests by the time from arrival to last byte, see `domain.cluster.latency`.
     latency: dict[int, int] = {}
     #: Sum of these durations in ms.
     latency_ms: Count = 0
@@ -41,8 +42,18 @@ class ServiceLoad(Struct, frozen=True, array_like=True):
     service: str
     #: Mean number of open and waiting requests. It is 0 only if there was no request at all.
     concurrent: float
-    #: Replicas that have open requests from this gateway, or may get new ones.
+    #: Replicas that have open requests from this gateway, or may get new ones. Only leaders of
+    #: earlier releases read it.
     runs: tuple[str, ...] = ()
+
+
+class IdleReplica(Struct, frozen=True, array_like=True):
+    """A retiring replica whose requests from one gateway have ended."""
+
+    run: str
+    #: Since when it is retiring, as the ledger has it.
+    since: int
+    websockets: Count = 0
 
 
 class Traffic(Struct, frozen=True, array_like=True, tag="traffic"):
@@ -55,6 +66,7 @@ class Traffic(Struct, frozen=True, array_like=True, tag="traffic"):
     #: One for each service that follows its load.
     loads: list[ServiceLoad] = []
     server: str = ""
+    idle: list[IdleReplica] = []
 
 
 class TrafficCounted(Struct, frozen=True, array_like=True, tag="traffic-counted"):

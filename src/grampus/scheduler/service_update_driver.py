@@ -1,4 +1,4 @@
-"""Checks the updates of services that proceed in steps, and proposes the next step or a rejection.
+"""Judges services by their requests: the steps of updates, probations, and callers' errors.
 
 The present step is stored in the ledger. Counts of requests are only in memory, so a new leader
 begins to count again in the middle of a step.
@@ -9,13 +9,18 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import ServiceChanged
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.ledger.services.commands import ServiceCommand
+from grampus.ledger.services.queries.requests import list_probations, list_watched
 from grampus.ledger.services.queries.services import list_updates
-from grampus.scheduler.core.service_update import decide_all
+from grampus.ledger.services.queries.views import Probation, UpdateInStep, WatchedService
+from grampus.scheduler.core.service_update import decide_all, judge_probation
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -26,6 +31,16 @@ log = logging.getLogger("grampus.master")
 #: Time between two checks of the updates, in seconds. A version with too many errors is rejected at
 #: the next check.
 INTERVAL_S = 1.0
+
+
+class _Judged(NamedTuple):
+    updates: list[UpdateInStep]
+    probations: list[Probation]
+    services: list[WatchedService]
+
+
+def _read(queries: RunQueries) -> _Judged:
+    return _Judged(list_updates(queries), list_probations(queries), list_watched(queries))
 
 
 class ServiceUpdateDriver:
@@ -53,15 +68,25 @@ class ServiceUpdateDriver:
         self._counts.clear()
         while not self._changed.stopped:
             self._changed.clear()
-            updates = await self._reads.query_with_retries(list_updates)
-            trusted = self._clock.is_trusted()
-            commands = decide_all(updates, self._counts, self._clock.now(), trusted)
-            if commands:
+            judged = await self._reads.query_with_retries(_read)
+            if commands := self._decide(judged):
                 for answer in await propose_or_refuse(self._proposer, commands, INTERVAL_S):
                     if isinstance(answer, Refusal):
                         # The next read of the ledger shows what has changed.
-                        log.info("an update was not changed: %s", answer.reason)
-            if updates:
+                        log.info("a service was not changed: %s", answer.reason)
+            if any(judged):
                 await asyncio.sleep(INTERVAL_S)
             else:
                 await self._changed.wait()
+
+    def _decide(self, judged: _Judged) -> list[ServiceCommand]:
+        counts, at = self._counts, self._clock.now()
+        commands: list[ServiceCommand] = []
+        commands += decide_all(judged.updates, counts, at, self._clock.is_trusted())
+        commands += counts.errors.decide(self._clock.ticks(), at, judged.services)
+        for each in judged.probations:
+            before = counts.total(each.service, each.previous)
+            command = judge_probation(each, at, before, counts.total(each.service, each.version))
+            if command is not None:
+                commands.append(command)
+        return commands

@@ -21,7 +21,7 @@ from grampus.serving.batch_check import BatchCheck
 from grampus.serving.blame import blame
 from grampus.serving.refusal import Refusal
 from grampus.serving.tensors import as_output
-from grampus.serving.waiting import Query, Result, WaitingQueries
+from grampus.serving.waiting import MAX_WAITING, Query, Result, WaitingQueries
 from grampus.tasks.failure import one_line
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.user_traceback import user_traceback
@@ -42,6 +42,9 @@ _SHOWN_FAILURES = 5
 #: A computation counts as hanging if it takes longer than this time in s, and no client waits for
 #: its result any more. While one waits, a computation may take any time.
 MAX_UNWANTED_S = 60.0
+#: A replica asks for this much work in advance, in s, so that a quick model doesn't idle while the
+#: next request is on its way. The limit in batches applies if the next ones turn out to be slow.
+_AHEAD_S, _MAX_AHEAD = 0.01, 7
 Predict = Callable[[dict[str, Array]], Mapping[str, Array]]
 
 
@@ -98,6 +101,10 @@ class Computation:
         self._computing: list[Query] = []
         self._began = 0.0
         self._shown_since, self._shown = 0.0, 0
+        #: Whether the last request could share a batch, and the recent time of a batch in s. The
+        #: example doesn't count, because it may be much quicker than real requests.
+        self._shares_batches = False
+        self._recent_seconds = 2 * _AHEAD_S
 
     def warm_up(self, times: int = 3) -> None:
         """Computes the example, so that everything is loaded before the first request. Exceptions
@@ -114,8 +121,17 @@ class Computation:
         is_long = bool(batch) and now - self._began > MAX_UNWANTED_S
         return is_long and all(query.is_late(now) for query in batch)
 
+    @property
+    def concurrency(self) -> int:
+        """How many requests gateways should send at once. The others wait there, so that they can
+        go to whichever replica is free first."""
+        batch = self.waiting.most if self._shares_batches else 1
+        ahead = min(int(_AHEAD_S / (self._recent_seconds or 1)), _MAX_AHEAD)
+        return min(batch * (1 + ahead), MAX_WAITING)
+
     def submit(self, query: Query) -> None:
         """Computes the request as soon as possible. Raises Refusal if too many requests wait."""
+        self._shares_batches = not query.is_alone
         if self.is_busy:
             self.waiting.add(query)
             return
@@ -207,6 +223,8 @@ class Computation:
         counts, result = self.counts, computed.result
         counts.batches += 1
         counts.seconds += computed.seconds
+        # It rises at once, and falls gradually.
+        self._recent_seconds = max(computed.seconds, 0.8 * self._recent_seconds)
         if len(batch) == 1:
             counts.requests += 1
             if isinstance(result, Exception) and not isinstance(result, Refusal):

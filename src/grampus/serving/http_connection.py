@@ -87,6 +87,11 @@ class Host(Protocol):
     #: True when the process ends. Then connections are closed after their next answer.
     is_ending: bool
 
+    @property
+    def concurrency(self) -> int:
+        """How many requests gateways should send at once. Each answer announces it."""
+        ...
+
     def on_request(self, request: Request) -> None: ...
 
 
@@ -250,10 +255,11 @@ class HttpConnection(asyncio.Protocol):
         closes = self._closes or self._host.is_ending
         self.active = self._loop.time()
         self.transport.write(
-            b"HTTP/1.1 %b\r\nContent-Type: %b\r\nContent-Length: %d\r\n%b%b%b\r\n%b"
+            b"HTTP/1.1 %b\r\nContent-Type: %b\r\nContent-Length: %d\r\n"
+            b"Grampus-Concurrency: %d\r\n%b%b%b\r\n%b"
             % (
-                _STATUS[status], content_type, len(body), self._host.version_line, headers,
-                b"Connection: close\r\n" if closes else b"",
+                _STATUS[status], content_type, len(body), self._host.concurrency,
+                self._host.version_line, headers, b"Connection: close\r\n" if closes else b"",
                 b"" if request.method == b"HEAD" else body,
             )
         )  # fmt: skip

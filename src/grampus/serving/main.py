@@ -161,6 +161,10 @@ class Replica:
             mlflow = for_mlflow(model)
         self._routes = Routes(settings, model, check, self._computation, mlflow)
 
+    @property
+    def concurrency(self) -> int:
+        return self._computation.concurrency
+
     def connect(self) -> HttpConnection:
         return HttpConnection(self, self._connections)
 

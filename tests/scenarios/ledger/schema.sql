@@ -481,7 +481,7 @@ CREATE TABLE quota (
 
 CREATE TABLE replica (
     service TEXT NOT NULL, run TEXT NOT NULL, version INTEGER NOT NULL, outdated INTEGER NOT NULL,
-    stopping INTEGER, leaving INTEGER, PRIMARY KEY (service, run)
+    stopping INTEGER, leaving INTEGER, ends_for TEXT, PRIMARY KEY (service, run)
 ) WITHOUT ROWID;
 
 CREATE TABLE rerun (
@@ -592,7 +592,7 @@ CREATE TABLE service (
     name TEXT PRIMARY KEY, version INTEGER NOT NULL, first INTEGER NOT NULL, live INTEGER NOT NULL,
     replicas INTEGER NOT NULL, stopped INTEGER NOT NULL, updating INTEGER NOT NULL,
     failing INTEGER NOT NULL, token_number INTEGER NOT NULL, applied_at INTEGER NOT NULL
-, step INTEGER NOT NULL DEFAULT 0, step_since INTEGER NOT NULL DEFAULT 0, paused INTEGER NOT NULL DEFAULT 0, rejected TEXT, follows INTEGER NOT NULL DEFAULT 0, scaled_for TEXT) WITHOUT ROWID;
+, step INTEGER NOT NULL DEFAULT 0, step_since INTEGER NOT NULL DEFAULT 0, paused INTEGER NOT NULL DEFAULT 0, rejected TEXT, follows INTEGER NOT NULL DEFAULT 0, scaled_for TEXT, errors TEXT) WITHOUT ROWID;
 
 CREATE TABLE service_event (
     service TEXT NOT NULL, revision INTEGER NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL,
@@ -602,6 +602,11 @@ CREATE TABLE service_event (
 CREATE TABLE service_failure (
     service TEXT PRIMARY KEY, times INTEGER NOT NULL, crashed INTEGER NOT NULL
 ) WITHOUT ROWID;
+
+CREATE TABLE service_probation (
+    service TEXT NOT NULL, version INTEGER NOT NULL, previous INTEGER NOT NULL,
+    PRIMARY KEY (service, version)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE service_run (
     run TEXT PRIMARY KEY, service TEXT NOT NULL, version INTEGER NOT NULL

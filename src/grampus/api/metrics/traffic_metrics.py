@@ -45,7 +45,7 @@ def _lines(versions: Iterable[VersionTraffic]) -> Iterator[str]:
         yield f"{name}_sum{{{labels}}} {each.batched}"
         yield f"{name}_count{{{labels}}} {each.batches}"
     name = "grampus_service_request_duration_seconds"
-    yield f"# HELP {name} Time until a service's response began."
+    yield f"# HELP {name} Time from the arrival of a request to the end of its response."
     yield f"# TYPE {name} histogram"
     for labels, each in labelled:
         total = 0

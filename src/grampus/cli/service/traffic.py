@@ -38,13 +38,13 @@ def print_traffic(info: ServiceInfo, traffic: ServiceTraffic) -> None:
     print(f"requests of the last {traffic.seconds // 60} minutes")
     rows = [
         (
-            str(each.version), each.model, _share(info, each.version), str(each.requests),
+            str(each.version or "none"), each.model, _share(info, each.version), str(each.requests),
             f"{each.failed} ({error_rate(each)})", str(each.refused), _ms(each.p50_ms),
-            _ms(each.p99_ms),
+            _ms(each.p99_ms), str(each.waiting),
         )
         for each in traffic.versions
     ]  # fmt: skip
-    head = ("REVISION", "MODEL", "SHARE", "REQUESTS", "FAILED", "REFUSED", "P50", "P99")
+    head = ("REVISION", "MODEL", "SHARE", "REQUESTS", "FAILED", "REFUSED", "P50", "P99", "OPEN")
     print_with_models(head, rows)
 
 
@@ -58,6 +58,8 @@ def print_with_models(head: Sequence[str], rows: Sequence[Sequence[str]]) -> Non
 
 
 def _share(info: ServiceInfo, version: int) -> str:
+    if not version:
+        return ""
     if info.update is None:
         return "100 %" if version == (info.live or info.version) else "0 %"
     if version == info.version:

@@ -170,7 +170,7 @@ def update(
     \b
     pause   keep the current share of requests; gates still reject a bad revision
     resume  continue with the steps
-    finish  give the new revision all requests now
+    finish  give the new revision all requests now, or end its probation
     reject  return to the live revision
     retry   apply what was rejected or rolled back
 
@@ -182,6 +182,8 @@ def update(
             note(f"{name} is being updated to {newest_text(info)}")
         case Action.reject:
             note(f"{name} {newest_text(info)} is rejected; {live_text(info)} is serving")
+        case Action.finish if not info.updating:
+            note(f"{name} keeps {live_text(info)}")
         case Action.finish:
             note(
                 f"{name} {newest_text(info)} gets all requests, and its replicas replace the others"

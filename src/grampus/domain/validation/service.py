@@ -67,6 +67,7 @@ def check_service(workflow: Workflow) -> Iterator[Problem]:
     if workflow.notify:
         yield Problem("a service has no alerts", field="notify")
     yield from _check_update(service)
+    yield from _check_requests(service)
     if service.scaling is not None:
         yield from _check_scaling(service.scaling, service.exclusive)
     yield from _check_task(endpoints[0], service)
@@ -85,6 +86,14 @@ def _check_scaling(scaling: Scaling, exclusive: bool) -> Iterator[Problem]:
     if not 1 <= scaling.target <= 10_000:
         yield wrong("target", scaling.target, "1 to 10000 concurrent requests per replica")
     yield from _check_duration("replicas.down_after", scaling.down_after, 1_000, 86_400_000)
+
+
+def _check_requests(service: Service) -> Iterator[Problem]:
+    if service.concurrency is not None and not 1 <= service.concurrency <= 10_000:
+        allowed = "1 to 10000 requests that a replica gets at once"
+        yield Problem("out of range", None, None, "concurrency", str(service.concurrency), allowed)
+    if service.drain is not None:
+        yield from _check_duration("drain", service.drain, 0, 86_400_000)
 
 
 def _check_update(service: Service) -> Iterator[Problem]:

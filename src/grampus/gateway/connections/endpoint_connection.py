@@ -21,6 +21,7 @@ from grampus.gateway.core.answer_head import (
     make_answer_head,
     read_batches,
 )
+from grampus.gateway.core.concurrency import BUSY, read_concurrency
 from grampus.gateway.core.replica_selection import Replica
 
 #: Largest head of an answer, in bytes.
@@ -49,6 +50,8 @@ class EndpointConnection(asyncio.Protocol):
         #: The head of the last answer that was passed on as it was, the length of that answer, and
         #: the result of `read_batches` for the head.
         self._plain_head, self._plain_bytes, self._plain_batches = b"", 0, (0, 0)
+        #: The concurrency that the last such answer has announced.
+        self._announced = 0
         #: Called after the connection was aborted because its answer is not passed on, or None.
         self._on_ended: Callable[[], None] | None = None
         #: Data that is sent to the client at the end of the present call of `data_received`.
@@ -65,6 +68,8 @@ class EndpointConnection(asyncio.Protocol):
         self._keeps_alive = False
         #: Status of an answer that is held back until it is complete, else 0.
         self._held_status = 0
+        #: True for the answer with which a relay sends the request back.
+        self._is_busy = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
@@ -84,6 +89,8 @@ class EndpointConnection(asyncio.Protocol):
             if not is_rejected:
                 exchange.on_answer_begins(status)
                 exchange.client.write(data)
+            if self._announced != self.replica.limit and self.replica.view.is_model_server:
+                self.replica.on_announced(self._announced)
             self._wait(exchange, is_reusable=True)
             if is_rejected:
                 exchange.on_rejected()
@@ -113,6 +120,14 @@ class EndpointConnection(asyncio.Protocol):
         if not self._has_head and self._head_bytes > MAX_HEAD_BYTES:
             self._fail(exchange, f"the head of its response has more than {MAX_HEAD_BYTES} bytes")
             return
+        if self._is_busy:
+            self._out.clear()
+            if self._is_complete:
+                keeps_alive = self._keeps_alive
+                self._begin_answer()
+                self._wait(exchange, is_reusable=keeps_alive)
+                exchange.on_busy()
+            return
         if self._held_status:
             if not self._is_complete:
                 return
@@ -134,6 +149,8 @@ class EndpointConnection(asyncio.Protocol):
             return False
         self._plain_head, self._plain_bytes = data[: data.find(b"\r\n\r\n") + 4], len(data)
         self._plain_batches = read_batches(self._plain_head)
+        if self.replica.view.is_model_server:
+            self._announced = read_concurrency(self._plain_head)
         return True
 
     @staticmethod
@@ -175,6 +192,12 @@ class EndpointConnection(asyncio.Protocol):
         if exchange.may_be_sent_again() and (MOVED, b"yes") in self._headers:
             self._on_ended = exchange.on_refused
             raise ValueError("the worker does not have the attempt any more")
+        if exchange.may_be_sent_back and (BUSY, b"yes") in self._headers:
+            self._is_busy = self._has_head = True
+            # The parser would wait for the body of an answer to HEAD.
+            self._is_complete = exchange.request.method == b"HEAD"
+            self._keeps_alive = self._parser.should_keep_alive() and not self._is_complete
+            return
         exchange.is_own_fault = status == 500 and OWN_FAULT in self._headers
         if status >= 500 and exchange.is_answered_better():
             self._on_ended = exchange.on_rejected
@@ -190,6 +213,8 @@ class EndpointConnection(asyncio.Protocol):
             upgrade=headers.upgrade if status == 101 else b"",
         )  # fmt: skip
         self.replica.tally.add_batches(*read_batches(head))
+        if self.replica.view.is_model_server:
+            self.replica.on_announced(read_concurrency(head))
         if may_hold and length is not None and length <= MAX_HELD_BYTES:
             self._held_status = status
         else:

@@ -3,6 +3,9 @@
 A request that was sent is repeated only if it is a GET or HEAD, or if its service allows it, and
 only while its answer has not begun. For all others it is unknown whether they had an effect.
 `core/failures.py` has the rules.
+
+Each request is counted when it ends, with the time since its arrival. One that is sent again also
+counts as a failure of the replica that didn't answer it.
 """
 
 from __future__ import annotations
@@ -16,13 +19,23 @@ from msgspec.structs import replace
 from grampus.gateway.connections.carrier import Carrier, EndpointReplica
 from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.connections.interfaces import Client
-from grampus.gateway.core.answers import Answer, encode, too_late, too_many_waiting, unavailable
+from grampus.gateway.connections.queue_entry import QueueEntry
+from grampus.gateway.core.answers import (
+    Answer,
+    encode,
+    no_room,
+    too_late,
+    too_many_waiting,
+    unavailable,
+)
+from grampus.gateway.core.concurrency import BUSY_FOR_S, Limit
 from grampus.gateway.core.failures import Failures
 from grampus.gateway.core.plan import Plan
 from grampus.gateway.core.replica_selection import AVOIDED_FOR_S
 from grampus.gateway.core.request import Request
+from grampus.gateway.core.request_queue import MAX_WAIT_S
 from grampus.gateway.core.silence import MIN_LEFT_S, MIN_OVERDUE_S, is_overdue
-from grampus.gateway.core.waiting_room import WaitingRoom
+from grampus.gateway.core.tally import Tally
 
 #: A body of up to `MAX_KEPT_BODY_BYTES` is kept for a repeat. The first `SHORT_BODY_BYTES` of each
 #: are always kept; of the rest, all requests together keep at most `MAX_ALL_KEPT_BYTES`.
@@ -44,36 +57,18 @@ PROBE_AFTER_S = 0.5
 LEFT, LOST = 0, 502
 #: The status with which a bug of Grampus is counted: as an error, but not as one of the version.
 _NOT_FAILED = 400
+#: A client that leaves after this time in s has given up, if it was waiting in the queue or for a
+#: model. Other services may keep requests open on purpose, as in long polling.
+GIVEN_UP_S = 10.0
 
 
 class Exchange:
     __slots__ = (
-        "_arrived",
-        "_body",
-        "_body_bytes",
-        "_carrier",
-        "_deadline",
-        "_entered",
-        "_failures",
-        "_is_over",
-        "_kept_bytes",
-        "_may_repeat",
-        "_on_done",
-        "_plan",
-        "_room",
-        "_sends",
-        "_sent_at",
-        "_status",
-        "_timer",
-        "_waits_until",
-        "client",
-        "closes_client",
-        "connection",
-        "has_begun",
-        "is_own_fault",
-        "is_received",
-        "now",
-        "request",
+        "_arrived", "_awaits_body", "_body", "_body_bytes", "_carrier", "_deadline", "_entry",
+        "_failures", "_is_body_long", "_is_continued", "_is_for_next", "_is_over", "_kept_bytes",
+        "_may_repeat", "_on_done", "_place", "_plan", "_sends", "_sent_at", "_status", "_tally",
+        "_timer", "_waits_until", "client", "closes_client", "connection", "has_begun",
+        "is_own_fault", "is_received", "may_be_sent_back", "now", "request",
     )  # fmt: skip
 
     def __init__(
@@ -88,8 +83,10 @@ class Exchange:
         self._on_done = on_done
         self.request = request
         self.now = carrier.now
-        self._arrived = self.now() if carrier.access_log is not None else 0.0
+        self._arrived = self.now()
         self._status = 0
+        #: Where the request counts when it ends; None if it isn't one to a service.
+        self._tally: Tally | None = None
         #: True when the whole request has arrived.
         self.is_received = not request.has_body
         #: True if the connection of the client is closed after the answer.
@@ -105,9 +102,17 @@ class Exchange:
         self._sent_at = 0.0
         self._may_repeat = False
         self._waits_until: float | None = None
-        #: Where it waits for the service to start, and since when, in s.
-        self._room: WaitingRoom | None = None
-        self._entered = 0.0
+        #: None until it has to wait in the queue of its service.
+        self._entry: QueueEntry | None = None
+        #: The replica at which it has one of a limited number of places.
+        self._place: EndpointReplica | None = None
+        #: Whether it belongs to the share of the next version; None until it needs a place.
+        self._is_for_next: bool | None = None
+        #: It takes no place before its body has arrived, unless that is too long to be kept.
+        self._awaits_body = self._is_body_long = False
+        #: True after `100 Continue` was sent.
+        self._is_continued = False
+        self.may_be_sent_back = False
         #: None while there was no failure.
         self._failures: Failures[EndpointConnection] | None = None
         #: True after a part of the answer was sent.
@@ -135,31 +140,41 @@ class Exchange:
         elif isinstance(decision, Answer):
             self._answer_or_wait(decision)
         else:
+            self._leave_queue()
             self._carrier.start(self._answer_later(decision))
 
     def _answer_or_wait(self, answer: Answer) -> None:
         """Sends the answer, unless the cause is temporary. Then it tries again, until the time for
         waiting has passed."""
-        if answer.room is not None:
-            self._wait_for_start(answer.room, answer)
+        if answer.queue is not None:
+            self._tally = answer.queue.tally
+        if answer.patience:
+            self._wait_in_queue(answer)
             return
         if self._waits_until is None:
             self._waits_until = self.now() + self._carrier.patience
         if answer.is_passing and self.now() < self._waits_until:
-            self._carrier.start(self._look_again())
+            self._look_later()
         else:
             self.answer(answer)
 
-    def _wait_for_start(self, room: WaitingRoom, otherwise: Answer) -> None:
-        if self._room is None:
-            if not room.enter():
-                self.answer(too_many_waiting(room.service))
-                return
-            self._room, self._entered = room, self._entered or self.now()
-        if self.now() < self._entered + room.patience:
-            self._carrier.start(self._look_again())
-        else:
+    def _wait_in_queue(self, otherwise: Answer) -> None:
+        assert otherwise.queue is not None
+        if self._entry is None:
+            self._entry = QueueEntry(self._carrier, self.client, self.begin)
+        if self._entry.has_waited(otherwise.patience):
             self.answer(otherwise)
+        elif not self._entry.enter(otherwise.queue, otherwise.patience):
+            is_relay = self._plan is not None and self._plan.moved is not None
+            self.answer(otherwise if is_relay else too_many_waiting(otherwise.queue.service))
+
+    def _leave_queue(self) -> None:
+        if self._entry is not None:
+            self._entry.leave()
+
+    def _look_later(self) -> None:
+        self._leave_queue()
+        self._carrier.start(self._look_again())
 
     async def _look_again(self) -> None:
         await asyncio.sleep(LOOK_INTERVAL_S)
@@ -187,20 +202,25 @@ class Exchange:
             self._body_bytes += len(data)
         if self.connection is not None:
             self.connection.transport.write(self._frame(data))
-            if self._body_bytes > SHORT_BODY_BYTES and self._body is not None:
-                self._keep_long_body(len(data))
-        elif self._body_bytes > MAX_WAITING_BYTES:
+            is_long = self._body_bytes > SHORT_BODY_BYTES and self._body is not None
+            if is_long and not self._keep(len(data)):
+                self._forget_body()
+        elif not self._awaits_body:
+            if self._body_bytes > MAX_WAITING_BYTES:
+                self.client.block(True)
+        elif self._body_bytes > SHORT_BODY_BYTES and not self._keep(len(data)):
+            self._awaits_body, self._is_body_long = False, True
             self.client.block(True)
+            self.begin()
 
-    def _keep_long_body(self, more: int) -> None:
-        """Counts `more` bytes as kept. If a limit is exceeded, drops the body, so that the request
-        cannot be repeated."""
+    def _keep(self, more: int) -> bool:
+        """Counts `more` bytes of a long body as kept. Returns False if that exceeds a limit."""
         carrier = self._carrier
         if self._body_bytes > MAX_KEPT_BODY_BYTES or carrier.kept_bytes + more > MAX_ALL_KEPT_BYTES:
-            self._forget_body()
-        else:
-            carrier.kept_bytes += more
-            self._kept_bytes += more
+            return False
+        carrier.kept_bytes += more
+        self._kept_bytes += more
+        return True
 
     def _forget_body(self) -> None:
         self._body = None
@@ -211,15 +231,24 @@ class Exchange:
         self.is_received = True
         if self.connection is not None and self.request.headers.is_chunked:
             self.connection.transport.write(b"0\r\n\r\n")
+        if self._awaits_body:
+            self._awaits_body = False
+            self.begin()
 
     def on_client_lost(self) -> None:
+        self._count(self._status if self.has_begun else LOST if self._has_given_up() else LEFT)
         self._status = self._status or 499
         self._end()
         if self.connection is not None:
-            # An overdue request counts as lost, because a version may be so slow that no client
-            # waits for its answer.
-            is_lost = not self.has_begun and self._is_overdue(MIN_LEFT_S)
-            self._leave(LOST if is_lost else LEFT).transport.abort()
+            self._detach().transport.abort()
+
+    def _has_given_up(self) -> bool:
+        """Returns True if the client has left because the service took too long. The next version
+        may be so slow that no client waits for its answers."""
+        if self._is_overdue(MIN_LEFT_S):
+            return True
+        may_be_held = self.connection is not None and not self.connection.replica.view.model
+        return self.is_received and not may_be_held and self.now() - self._arrived > GIVEN_UP_S
 
     # The connection to the endpoint calls these.
 
@@ -231,7 +260,7 @@ class Exchange:
     def on_answer_begins(self, status: int) -> None:
         assert self.connection is not None
         replica, now = self.connection.replica, self.now()
-        replica.tally.add(_NOT_FAILED if self.is_own_fault else status, now - self._sent_at)
+        replica.tally.add_beginning(now - self._sent_at)
         replica.heard = now
         self._status = status
         self.has_begun = True
@@ -257,26 +286,30 @@ class Exchange:
         return self._is_repeatable and not has_tried and self._plan.has_live(self.now())
 
     def on_answered(self) -> None:
-        self._end()
-        connection, self.connection = self.connection, None
+        self._count(_NOT_FAILED if self.is_own_fault else self._status)
+        connection = self.connection
         if connection is not None:
             connection.replica.open -= 1
             if self.client.is_full:
                 connection.transport.resume_reading()
+        self._end()
+        self.connection = None
         self._on_done(self)
 
     def on_refused(self) -> None:
-        connection, self.connection = self.connection, None
-        assert connection is not None
-        connection.replica.open -= 1
-        self._refuse(connection.replica)
+        self._refuse(self._detach().replica)
+
+    def on_busy(self) -> None:
+        self._detach().replica.busy_until = self.now() + BUSY_FOR_S
+        self._sends -= 1
+        self._move(self.begin)
 
     def on_rejected(self) -> None:
         replica = self._leave(_NOT_FAILED if self.is_own_fault else LOST).replica
         self.is_own_fault = False
         replica.tally.repeated += 1
         self._failed.avoids_next = True
-        self.begin()
+        self._move(self.begin)
 
     def on_lost(self, reason: str) -> None:
         if self.connection is None:
@@ -287,7 +320,6 @@ class Exchange:
             other.transport.close()
         replica.idle.clear()
         if self.has_begun:
-            replica.tally.failed += self._status < 500
             self._end()
             if self.request.headers.is_old:
                 # For HTTP/1.0 a normal close marks the end of the answer, so a lost answer needs a
@@ -301,7 +333,7 @@ class Exchange:
             self.client.abort()
         elif self._failed.on_lost(replica) and self._is_repeatable:
             replica.tally.repeated += 1
-            self.begin()
+            self._move(self.begin)
         else:
             self.answer(
                 Answer(
@@ -376,12 +408,15 @@ class Exchange:
     def on_upgraded(self, answer: bytes, more: bytes) -> None:
         connection, self.connection = self.connection, None
         assert connection is not None
+        self._count(self._status)
         self._end()
         replica, client = connection.replica, self.client
         client.write(answer + more)
+        replica.tunnels += 1
 
         def on_end() -> None:
             replica.open -= 1
+            replica.tunnels -= 1
 
         sent = client.leave()
         self._carrier.add_tunnel(client, connection, on_end).is_allowed = self.is_allowed
@@ -399,6 +434,7 @@ class Exchange:
     def _try_next(self) -> None:
         plan, failures, now = self._plan, self._failures, self.now()
         assert plan is not None
+        self._tally = plan.replicas[0].queue.tally
         replica = plan.choose(now) if failures is None else failures.choose(plan, now)
         if replica is None and plan.moved is not None:
             self.answer(plan.moved)
@@ -417,8 +453,13 @@ class Exchange:
             self._answer_or_wait(replace(answer, is_passing=True))
             return
         if failures is not None and failures.must_wait(replica):
-            self._carrier.start(self._look_again())
+            self._look_later()
             return
+        if replica.limit or self._entry is not None:
+            replica = self._take_place(plan, replica, now)
+            if replica is None:
+                return
+            self._leave_queue()
         # After a lost connection only a new one shows whether a replica is alive, because several
         # replicas may end at the same moment.
         while replica.idle and not (failures and failures.lost):
@@ -429,6 +470,55 @@ class Exchange:
                     return
                 connection.transport.close()
         self._carrier.start(self._connect(replica))
+
+    def _take_place(
+        self, plan: Plan[EndpointConnection], chosen: EndpointReplica, now: float
+    ) -> EndpointReplica | None:
+        """Returns the replica that gets the request: `chosen`, or another one with room. Returns
+        None if the request waits, or was answered."""
+        if not plan.needs_place(self.request, chosen):
+            return chosen
+        if chosen.limit and self._await_body():
+            return None
+        replica: EndpointReplica | None = chosen
+        if self._is_for_next is None:
+            self._is_for_next = chosen.is_next
+        if self._entry is not None or chosen.busy_until > now or not chosen.has_room():
+            avoided = () if self._failures is None else self._failures.avoided_beside(chosen, plan)
+            replica = plan.find_room(now, avoided, self._is_for_next)
+        if replica is None:
+            self._wait_in_queue(plan.busy or no_room(chosen.queue))
+        elif replica.limit:
+            replica.taken += 1
+            self._place = replica
+        return replica
+
+    def _await_body(self) -> bool:
+        """Returns True if the body has to arrive first. Otherwise a slow upload would hold a place,
+        and the gateway wouldn't notice that a waiting client has left."""
+        is_long = self._is_body_long or (self.request.length or 0) > MAX_KEPT_BODY_BYTES
+        if self.is_received or is_long:
+            return False
+        self._leave_queue()
+        self._awaits_body = True
+        self._ask_for_body()
+        return True
+
+    def _ask_for_body(self) -> None:
+        if self.request.headers.expects and not (self.is_received or self._is_continued):
+            self._is_continued = True
+            self.client.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        self.client.block(False)
+
+    def _move(self, look: Callable[[], None] | None = None) -> None:
+        """Frees its place. It gets to `look` for a new one before the waiting requests do."""
+        place, self._place = self._place, None
+        if place is not None:
+            place.taken -= 1
+        if look is not None:
+            look()
+        if place is not None:
+            place.offer_room()
 
     async def _connect(self, replica: EndpointReplica) -> None:
         slow = self._carrier.call_at(self.now() + PROBE_AFTER_S, lambda: self._probe(replica))
@@ -458,9 +548,9 @@ class Exchange:
         self._failed.refused += (replica,)
         if self._plan is not None and self._plan.moved is None and not self._plan.is_current:
             # The other replicas of this plan may be about to stop.
-            self.begin()
+            self._move(self.begin)
         else:
-            self._try_next()
+            self._move(self._try_next)
 
     def _send(self, connection: EndpointConnection, now: float) -> None:
         assert self._plan is not None
@@ -468,22 +558,20 @@ class Exchange:
         self.connection, connection.exchange = connection, self
         replica, request = connection.replica, self.request
         replica.open += 1
-        if self._room is not None:
-            self._room.leave()
-            self._room = None
+        self._tally = replica.tally
         replica.used = self._sent_at = now
         self._sends += 1
         if replica.needs_watch:
             self._carrier.watch(replica)
         left = max(int((self._deadline - now) * 1000), 0) if self._deadline else None
-        data = self._plan.make_head(request, replica, left)
+        limit = self._limit_at(replica, now) if self._place and replica.view.relay else None
+        self.may_be_sent_back = limit is not None and self.is_received
+        data = self._plan.make_head(request, replica, left, limit)
         if request.has_body:
             data += b"".join(map(self._frame, self._body))
             if self.is_received and request.headers.is_chunked:
                 data += b"0\r\n\r\n"
-            if request.headers.expects and not self.is_received and self._sends == 1:
-                self.client.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-            self.client.block(False)
+            self._ask_for_body()
         connection.transport.write(data)
         if self.client.is_full:
             # The client has not read an earlier answer yet.
@@ -493,20 +581,34 @@ class Exchange:
             # service.
             self._forget_body()
 
+    def _limit_at(self, replica: EndpointReplica, now: float) -> Limit:
+        """Returns the limit for a relay. A request first tries the replicas that may be free, and
+        then waits briefly at a busy one. A long one stays, because resending it costs too much."""
+        if not self.is_received or self._body_bytes > SHORT_BODY_BYTES:
+            return Limit(replica.limit, MAX_WAIT_S)
+        return Limit(replica.limit, BUSY_FOR_S if replica.busy_until > now else 0)
+
     def _frame(self, data: bytes) -> bytes:
         return b"%x\r\n%b\r\n" % (len(data), data) if self.request.headers.is_chunked else data
 
-    def _leave(self, status: int) -> EndpointConnection:
-        """Detaches the request from its connection, and returns the connection. If the answer has
-        not begun, the request is counted with this status."""
+    def _detach(self) -> EndpointConnection:
+        """Detaches the request from its connection, and returns the connection."""
         connection, self.connection = self.connection, None
         assert connection is not None
-        connection.exchange = None
-        replica = connection.replica
-        replica.open -= 1
-        if not self.has_begun:
-            replica.tally.add(status, self.now() - self._sent_at)
+        if connection.exchange is self:
+            connection.exchange = None
+        connection.replica.open -= 1
         return connection
+
+    def _leave(self, status: int) -> EndpointConnection:
+        """Counts the request with this status, and detaches it."""
+        self._count(status)
+        return self._detach()
+
+    def _count(self, status: int) -> None:
+        tally, self._tally = self._tally, None
+        if tally is not None:
+            tally.add(status, self.now() - self._arrived)
 
     def _on_deadline(self) -> None:
         if self.has_begun or self._is_over:
@@ -518,6 +620,7 @@ class Exchange:
     def answer(self, answer: Answer) -> None:
         """Sends the client an answer of the gateway itself."""
         self._status = answer.status
+        self._count(answer.status)
         self._end()
         request = self.request
         self.closes_client = self.closes_client or not self.is_received
@@ -535,10 +638,12 @@ class Exchange:
             took = self.now() - self._arrived
             sender = self.request.headers.sender or self.client.peer
             access_log.add(self.request, sender.address, self._status, took, view)
-        self._is_over = True
-        if self._room is not None:
-            self._room.leave()
-            self._room = None
+        self._is_over, self._awaits_body = True, False
+        if self._entry is not None:
+            self._entry.leave()
+            self._entry = None
+        if self._place is not None:
+            self._move()
         if self._kept_bytes:
             self._forget_body()
         if self._timer is not None:

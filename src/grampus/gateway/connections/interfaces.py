@@ -50,6 +50,8 @@ class Asker(Protocol):
     closes_client: bool
     #: True if the endpoint has answered that Grampus has failed, and its model hasn't.
     is_own_fault: bool
+    #: True if a relay whose attempt has no room may send the request back.
+    may_be_sent_back: bool
     now: Callable[[], float]
 
     @property
@@ -71,6 +73,10 @@ class Asker(Protocol):
 
     def on_refused(self) -> None:
         """Sends the request to another replica, because nothing of it has reached the service."""
+        ...
+
+    def on_busy(self) -> None:
+        """Looks for a place again, because a relay has sent the request back."""
         ...
 
     def on_rejected(self) -> None:

@@ -11,8 +11,9 @@ from collections.abc import Callable, Coroutine, Iterable
 from typing import Any, cast
 
 from grampus.domain.service import service_path
-from grampus.gateway.connections.endpoint_connection import EndpointConnection
+from grampus.gateway.connections.endpoint_connection import MAX_HEAD_BYTES, EndpointConnection
 from grampus.gateway.connections.interfaces import Asker
+from grampus.gateway.core.concurrency import read_concurrency
 from grampus.gateway.core.replica_selection import Replica
 from grampus.gateway.core.silence import ASK_AFTER, LOOK_INTERVAL_S, Finding, Silence
 
@@ -93,37 +94,45 @@ class ReplicaWatch:
         async with asyncio.timeout(ANSWER_TIMEOUT_S):
             question = await self._connect(replica, Question)
             try:
-                await question.ask(
+                head = await question.ask(
                     b"GET %b/live HTTP/1.1\r\nHost: gateway\r\n%b\r\n" % (path, replica.added)
                 )
             finally:
                 question.transport.abort()
         replica.heard = self._now()
         replica.is_silent = False
+        replica.on_announced(read_concurrency(head))
+        replica.offer_room()
 
 
 class Question(asyncio.Protocol):
-    """A connection for one liveness request. Only the status of its answer is read."""
+    """A connection for one liveness request. Only the head of its answer is read."""
 
     transport: asyncio.Transport
 
     def __init__(self) -> None:
-        self._status = asyncio.get_running_loop().create_future()
+        self._received = b""
+        self._head: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast("asyncio.Transport", transport)
 
-    async def ask(self, request: bytes) -> None:
-        """Sends the request, and returns when an answer with a status below 400 has begun. Raises
+    async def ask(self, request: bytes) -> bytes:
+        """Sends the request, and returns the head of an answer with a status below 400. Raises
         OSError for other answers, and if the connection ends."""
         self.transport.write(request)
-        if not await self._status:
+        head = await self._head
+        if head[9:10] not in (b"2", b"3"):
             raise ConnectionError("the replica does not live")
+        return head
 
     def data_received(self, data: bytes) -> None:
-        if not self._status.done():
-            self._status.set_result(data[9:10] in (b"2", b"3"))
+        if self._head.done():
+            return
+        self._received += data
+        if b"\r\n\r\n" in self._received or len(self._received) > MAX_HEAD_BYTES:
+            self._head.set_result(self._received)
 
     def connection_lost(self, error: Exception | None) -> None:
-        if not self._status.done():
-            self._status.set_result(False)
+        if not self._head.done():
+            self._head.set_result(b"")

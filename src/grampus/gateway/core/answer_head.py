@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from grampus.gateway.core.body_length import split_length
+from grampus.gateway.core.concurrency import BUSY
 from grampus.gateway.core.hop_by_hop import HOP_BY_HOP, named_by_connection
 from grampus.gateway.core.mount import MOUNTED
 
@@ -26,7 +27,7 @@ _PLAIN = re.compile(rb"HTTP/1\.1 (?:20[0-35-9]|30[0-35-9]|[45]\d\d) [\t -~]*\Z")
 #: A header line in lower case; the groups are its name and its value.
 _LINE = re.compile(rb"([a-z0-9!#$%&'*+.^_`|~-]+):([\t -~\x80-\xff]*)\Z")
 #: An answer with one of these headers has to be parsed.
-_NOT_PLAIN = HOP_BY_HOP | MOUNTED | {b"content-length", MOVED.lower()}
+_NOT_PLAIN = HOP_BY_HOP | MOUNTED | {b"content-length", MOVED.lower(), BUSY.lower()}
 #: Header of a replica of a model: its batches since the last answer, and the requests in them.
 _BATCHES = re.compile(rb"\r\nGrampus-Batches: (\d{1,9}) (\d{1,9})\r\n")
 #: Longer heads are always parsed, so that the cache of `_is_plain_head` stays small.

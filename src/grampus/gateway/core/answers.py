@@ -12,9 +12,10 @@ from http import HTTPStatus
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.service import OPENED_PORT
-from grampus.gateway.core.waiting_room import MAX_WAITING, WaitingRoom
+from grampus.gateway.core.request_queue import MAX_WAIT_S, MAX_WAITING, RequestQueue
 
 #: A page that shows a 503 reloads itself after this time in s.
 RETRY_AFTER_S = 2
@@ -52,8 +53,10 @@ class Answer(Struct, frozen=True):
     is_passing: bool = False
     #: JSON that is sent instead of the text, or b"".
     data: bytes = b""
-    #: Where the request waits for a replica. It gets this answer only if none comes in time.
-    room: WaitingRoom | None = None
+    #: The queue of the service that fails to answer. It counts the request.
+    queue: RequestQueue | None = None
+    #: How long the request waits in that queue for a replica before it gets this answer, in s.
+    patience: float = 0.0
 
 
 def encode(answer: Answer, form: Form, *, has_body: bool, closes: bool, date: str) -> bytes:
@@ -93,7 +96,17 @@ def unavailable(title: str, *lines: str) -> Answer:
 
 def too_many_waiting(service: str) -> Answer:
     text = f"{MAX_WAITING} requests are already waiting for it. Try again in a moment."
-    return unavailable(f"{service} is starting", text)
+    return unavailable(f"{service} is busy", text)
+
+
+def no_room(queue: RequestQueue) -> Answer:
+    """Returns the answer for a request that finds all replicas of its service busy."""
+    answer = unavailable(
+        f"{queue.service} is busy",
+        f"None of its replicas had room for this request within {MAX_WAIT_S / 60:.0f} minutes.",
+        "Try again later, or give the service more `replicas`.",
+    )
+    return replace(answer, queue=queue, patience=MAX_WAIT_S)
 
 
 def too_late(ms: int) -> Answer:

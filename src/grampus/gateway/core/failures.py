@@ -44,6 +44,13 @@ class Failures(Generic[Connection]):
                 return found
         return plan.choose(now, self.refused)
 
+    def avoided_beside(
+        self, chosen: Replica[Connection], plan: Plan[Connection]
+    ) -> list[Replica[Connection]]:
+        """Returns the replicas that must not get the request in place of `chosen`."""
+        of_next = plan.of_next_version if self.avoids_next else ()
+        return [each for each in (*self.refused, *self.lost, *of_next) if each is not chosen]
+
     def on_lost(self, replica: Replica[Connection]) -> bool:
         """Records a lost replica. Returns True if another one may get the request."""
         self.lost += (replica,)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Generic
 
 from grampus.gateway.core.answers import Answer
+from grampus.gateway.core.concurrency import Limit, write_limit
 from grampus.gateway.core.mount import Mount
 from grampus.gateway.core.replica_selection import Connection, Group, Replica
 from grampus.gateway.core.request import Request
@@ -17,7 +18,8 @@ from grampus.gateway.core.request import Request
 
 class Plan(Generic[Connection]):
     __slots__ = (
-        "_find_lines", "_group", "_lines", "_login", "_mount", "is_allowed", "moved", "repeats",
+        "_find_lines", "_group", "_lines", "_login", "_mount", "busy", "is_allowed", "moved",
+        "repeats",
     )  # fmt: skip
 
     def __init__(
@@ -37,6 +39,8 @@ class Plan(Generic[Connection]):
         self._lines: dict[Replica[Connection], bytes] = {}
         self._mount = mount
         self.moved = moved
+        #: For relays only: the answer if the attempt has no room; None if it needs no place there.
+        self.busy: Answer | None = None
         #: Returns False when the visitor has lost the right to an answer that is still open.
         self.is_allowed: Callable[[], bool] | None = None
         #: True if the service also allows repeats of requests that change something.
@@ -73,6 +77,22 @@ class Plan(Generic[Connection]):
         """Returns the replica that gets the request, or None if all have refused it."""
         return self._group.choose(self._login, now, refused)
 
+    def needs_place(self, request: Request, replica: Replica[Connection]) -> bool:
+        """Returns True if the request counts towards the limit of a replica. A WebSocket never
+        does, and a model server answers a GET without computing."""
+        if self.moved is not None:
+            return self.busy is not None
+        is_quick = replica.view.is_model_server and request.may_repeat
+        return not (request.headers.upgrade or is_quick)
+
+    def find_room(
+        self, now: float, avoided: Sequence[Replica[Connection]], is_for_next: bool
+    ) -> Replica[Connection] | None:
+        """See `Group.find_room`. A model server keeps no sessions, so any replica suits a
+        browser."""
+        login = "" if self._group.replicas[0].view.is_model_server else self._login
+        return self._group.find_room(login, now, avoided, is_for_next)
+
     def adapt(
         self, headers: list[tuple[bytes, bytes]], replica: Replica[Connection]
     ) -> list[tuple[bytes, bytes]]:
@@ -80,10 +100,14 @@ class Plan(Generic[Connection]):
         return headers if self._mount is None else self._mount.adapt(headers, replica.view)
 
     def make_head(
-        self, request: Request, replica: Replica[Connection], deadline: int | None = None
+        self,
+        request: Request,
+        replica: Replica[Connection],
+        deadline: int | None = None,
+        limit: Limit | None = None,
     ) -> bytes:
         """Returns the head of the request for this replica. `deadline` is how long the client still
-        waits, in ms."""
+        waits, in ms. `limit` is for its relay."""
         lines = self._lines.get(replica)
         if lines is None:
             lines = self._lines[replica] = self._find_lines(replica)
@@ -92,6 +116,8 @@ class Plan(Generic[Connection]):
             target = target[len(self._mount.prefix) :]
         if deadline is not None:
             lines = b"Grampus-Deadline: %d\r\n%b" % (deadline, lines)
+        if limit is not None:
+            lines = write_limit(limit) + lines
         if request.length is None:
             return b"%b %b HTTP/1.1\r\n%b" % (request.method, target, lines)
         return b"%b %b HTTP/1.1\r\nContent-Length: %d\r\n%b" % (

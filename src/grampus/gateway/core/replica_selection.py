@@ -2,7 +2,8 @@
 
 A browser stays at one replica, because many programs keep its session in memory. The replica is
 chosen by rendezvous hashing: when one comes or goes, only the browsers that belong to it move.
-Programs get the replica with the fewest open requests.
+Programs get the replica with the fewest open requests. If replicas have a limit, a request takes a
+*place* at one of them, or waits in the queue of the service.
 
 During an update in steps, the next version gets a share of the browsers and of the requests of
 programs. The version is selected before the replica. This module does no I/O.
@@ -15,6 +16,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
 from typing import Generic, TypeVar
 
+from grampus.domain.service import NO_VERSION
+from grampus.gateway.core.request_queue import RequestQueue
 from grampus.gateway.core.request_target import INTERPRETER, Place
 from grampus.gateway.core.silence import LeavingLimit
 from grampus.gateway.core.tally import Counts, Tally
@@ -37,8 +40,9 @@ class Replica(Generic[Connection]):
     replaced."""
 
     __slots__ = (
-        "added", "avoided_until", "connecting", "heard", "idle", "is_cut_off", "is_gone",
-        "is_silent", "leaving_limit", "needs_watch", "open", "tally", "used", "view",
+        "added", "avoided_until", "busy_until", "connecting", "heard", "idle", "is_cut_off",
+        "is_gone", "is_silent", "leaving_limit", "limit", "needs_watch", "open", "queue", "taken",
+        "tally", "tunnels", "used", "view",
     )  # fmt: skip
 
     def __init__(self, view: EndpointView) -> None:
@@ -51,6 +55,16 @@ class Replica(Generic[Connection]):
         self.is_gone = False
         #: Number of requests that were sent and are not answered yet.
         self.open = 0
+        #: How many of these are WebSockets.
+        self.tunnels = 0
+        #: Its number of places, or 0 if it is unlimited, and how many are taken. A model server
+        #: gets one request at a time until it has announced its concurrency.
+        self.limit = view.concurrency or int(view.is_model_server)
+        self.taken = 0
+        #: Until this time in s, requests of other gateways probably fill its places.
+        self.busy_until = 0.0
+        #: Where the requests of its service wait. All replicas of a service share it.
+        self.queue = RequestQueue(view.workflow)
         #: Number of requests that wait for a connection to it.
         self.connecting = 0
         #: When the last request was sent, and when the last answer began, in s.
@@ -71,6 +85,26 @@ class Replica(Generic[Connection]):
     def is_next(self) -> bool:
         """True if it runs the next version of an update in steps."""
         return self.view.share is not None
+
+    def has_room(self) -> bool:
+        return not self.limit or self.taken < self.limit
+
+    def offer_room(self) -> None:
+        """Gives its free places to waiting requests."""
+        if self.queue.waiting:
+            self.queue.wake(self.has_room)
+
+    def on_announced(self, concurrency: int) -> None:
+        """Adopts the concurrency that a model server has announced, unless the user has set one."""
+        view = self.view
+        if concurrency != self.limit and view.is_model_server and not view.concurrency:
+            self.limit = concurrency
+            self.offer_room()
+
+    def set_view(self, view: EndpointView) -> None:
+        if view.concurrency != self.view.concurrency:
+            self.limit = view.concurrency or int(view.is_model_server)
+        self.view = view
 
     def is_doubtful(self, now: float) -> bool:
         """Returns True if other replicas should be tried first."""
@@ -126,6 +160,32 @@ class Group(Generic[Connection]):
             default=None,
         )
 
+    def find_room(
+        self, login: str, now: float, avoided: Sequence[Replica[Connection]], is_for_next: bool
+    ) -> Replica[Connection] | None:
+        """Returns a replica with a free place, or None if the request has to wait.
+
+        It waits rather than go to a doubtful replica, or beyond the share of the next version. The
+        live version may take any request, so that a slow next version holds up none."""
+        if login:
+            own = self.choose(login, now, avoided)
+            return own if own is not None and own.has_room() else None
+        usable = [each for each in self.replicas if each not in avoided]
+        usable = [each for each in usable if not each.is_doubtful(now)] or usable
+        has_share = self._share is not None
+        if has_share and not is_for_next:
+            usable = [each for each in usable if not each.is_next] or usable
+        return min(
+            (each for each in usable if each.has_room()),
+            key=lambda each: (
+                each.busy_until > now,
+                has_share and each.is_next is not is_for_next,
+                each.taken,
+                each.used,
+            ),
+            default=None,
+        )
+
     def _order(self, login: str) -> Sequence[Replica[Connection]]:
         """Returns all replicas in order of rank for this browser. The first one gets its
         requests."""
@@ -154,9 +214,15 @@ class EndpointTable(Generic[Connection]):
         #: Counts by (service, version).
         self._tallies: dict[tuple[str, int], Tally] = {}
         self._turns = count()
+        self.queues: dict[str, RequestQueue] = {}
+        #: Replicas that have left the table, until their requests have ended.
+        self._gone: list[Replica[Connection]] = []
 
-    def replace(self, views: Iterable[EndpointView], now: float = 0) -> list[Replica[Connection]]:
-        """Replaces the content of the table. Returns the replicas that are gone. `now` is in s."""
+    def replace(
+        self, views: Iterable[EndpointView], now: float = 0, services: Iterable[str] = ()
+    ) -> list[Replica[Connection]]:
+        """Replaces the content of the table. Returns the replicas that are gone. `now` is in s.
+        `services` also names those without a replica."""
         for group in (*self._groups.values(), *self._interpreters.values()):
             group.is_current = False
         old, self._replicas = self._replicas, {}
@@ -165,7 +231,8 @@ class EndpointTable(Generic[Connection]):
         for view in views:
             key = (view.run, view.token)
             replica = old.pop(key, None) or Replica(view)
-            replica.view, replica.tally = view, self._tally(view)
+            replica.set_view(view)
+            replica.tally = self._tally(view)
             self._replicas[key] = replica
             if view.workflow == INTERPRETER or view.workflow.startswith(f"{INTERPRETER}."):
                 interpreters.setdefault(view.name.lower(), []).append(replica)
@@ -177,12 +244,34 @@ class EndpointTable(Generic[Connection]):
         self._interpreters = {name: Group(found) for name, found in interpreters.items()}
         for replica in old.values():
             replica.is_gone = True
+        self._gone = [each for each in (*self._gone, *old.values()) if each.open or each.connecting]
+        self._replace_queues([*services, *self.services])
         self._forget_counts(now)
         return list(old.values())
+
+    def _replace_queues(self, services: Iterable[str]) -> None:
+        before = self.queues
+        self.queues = {name: queue for name, queue in before.items() if queue.waiting}
+        for name in services:
+            self.queues[name] = before[name] if name in before else RequestQueue(name)
+        for replica in self:
+            replica.queue = self.queues.get(replica.view.workflow, replica.queue)
+
+    def count_websockets(self, run: str) -> int | None:
+        """Returns how many WebSockets a replica that has left the table still has. Returns None if
+        it has other requests too, or can get new ones."""
+        if any(each.view.run == run for each in self):
+            return None
+        gone = [each for each in self._gone if each.view.run == run]
+        if any(each.connecting or each.open > each.tunnels for each in gone):
+            return None
+        return sum(each.tunnels for each in gone)
 
     def count_anew(self) -> None:
         """Removes all counts. `replace` has to be called next, to give the replicas new ones."""
         self._tallies.clear()
+        for queue in self.queues.values():
+            queue.tally = Tally()
 
     def _tally(self, view: EndpointView) -> Tally:
         return self._tallies.setdefault((view.workflow, view.version), Tally())
@@ -199,11 +288,15 @@ class EndpointTable(Generic[Connection]):
 
     def counts(self) -> list[Counts]:
         """Returns the counts of the requests to each version, also before its first one: metrics
-        have to begin at 0."""
+        have to begin at 0. Requests that have reached no replica count for `NO_VERSION`."""
         waiting = dict.fromkeys(self._tallies, 0)
         for replica in self:
             waiting[replica.view.workflow, replica.view.version] += replica.open
-        return [tally.read(*key, waiting[key]) for key, tally in self._tallies.items()]
+        counts = [tally.read(*key, waiting[key]) for key, tally in self._tallies.items()]
+        for name, queue in self.queues.items():
+            if queue.waiting or queue.tally.requests:
+                counts.append(queue.tally.read(name, NO_VERSION, len(queue.waiting)))
+        return counts
 
     def __iter__(self) -> Iterator[Replica[Connection]]:
         return iter(self._replicas.values())

@@ -136,9 +136,9 @@ class Headers:
 
     @property
     def for_relay(self) -> bytes:
-        """The header lines that a relay passes on: all but hop-by-hop headers, length and deadline,
-        which are written for each request."""
-        dropped = HOP_BY_HOP | {b"content-length", b"grampus-deadline"}
+        """The header lines that a relay passes on: all but hop-by-hop headers, the limit, and
+        length and deadline, which are written for each request."""
+        dropped = HOP_BY_HOP | {b"content-length", b"grampus-deadline", b"grampus-limit"}
         return b"".join(b"%b: %b\r\n" % (n, v) for n, v in self.pairs if n.lower() not in dropped)
 
     @property

@@ -36,8 +36,8 @@ class Counts(NamedTuple):
 
 class Tally:
     __slots__ = (
-        "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "refused", "repeat_limit",
-        "repeated", "requests",
+        "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "refused",
+        "repeat_limit", "repeated", "requests",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -50,11 +50,12 @@ class Tally:
         #: Time since which no replica of the version answers, in s; None while one does.
         self.gone_since: float | None = None
         self._buckets = [0] * (LAST_BUCKET + 1)
+        self._beginnings = [0] * (LAST_BUCKET + 1)
         self._ms = 0.0
 
     def add(self, status: int, seconds: float) -> None:
         """Counts a request. `status` is that of the answer, or one of `exchange.LEFT` and
-        `exchange.LOST` if there was none. `seconds` is the time until the answer began."""
+        `exchange.LOST` if there was none. `seconds` is the time from its arrival to its end."""
         self.requests += 1
         if status >= 500:
             self.failed += 1
@@ -64,6 +65,10 @@ class Tally:
         self._ms += ms
         self._buckets[bisect_left(_LIMITS, ms)] += 1
 
+    def add_beginning(self, seconds: float) -> None:
+        """Notes how long a replica took to begin an answer."""
+        self._beginnings[bisect_left(_LIMITS, seconds * 1000)] += 1
+
     def add_batches(self, batches: int, requests: int) -> None:
         self.batches += batches
         self.batched += requests
@@ -71,7 +76,7 @@ class Tally:
     @property
     def usual(self) -> float | None:
         """The p99 of the time until the answer began, in s; None without answers."""
-        found = quantile(dict(enumerate(self._buckets)), 0.99)
+        found = quantile(dict(enumerate(self._beginnings)), 0.99)
         return None if found is None else found / 1000
 
     def read(self, service: str, version: int, waiting: int) -> Counts:

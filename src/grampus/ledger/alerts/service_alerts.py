@@ -7,7 +7,9 @@ so on. So a service that answers for a moment after each start does not alternat
 and recovery all day.
 
 An update whose version was rejected raises an alert, unless a user has rejected it. The previous
-version keeps answering.
+version keeps answering. So does a version that fails its probation.
+
+A service has also failed while its callers get errors, however well its replicas run.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from grampus.domain.service import revision_text
 from grampus.domain.workflow import Serve
 from grampus.ledger.alerts.raising import is_muted, raise_alert
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
+from grampus.ledger.apply_versions import ERRORS_VERSION
 from grampus.ledger.runs.apply.endpoints import STEADY_MS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged, RunFinished, ServiceChanged, TaskReady
@@ -93,23 +96,54 @@ def report_answer(tx: RunTransaction, event: EndpointChanged | RunFinished) -> N
     if isinstance(event, EndpointChanged) and not event.ready:
         return
     failing = tx.db.one(_FAILING, (event.run,))
-    if failing is None:
-        return
-    service, since = failing
+    if failing is not None:
+        service, since = failing
+        _report_recovery(tx, event.at, service, since, event.run)
+
+
+def _report_recovery(tx: RunTransaction, at: int, service: str, since: int, run: str) -> None:
     answering, crashing = tx.db.one(_REPLICAS, (MAX_CRASHES, service))
-    if answering and not crashing:
+    # Without a run, errors have ended. That can happen while the service is asleep.
+    if (answering or not run) and not crashing and not _has_errors(tx, service):
         tx.db.execute("DELETE FROM failing WHERE workflow = ?", (service,))
         raise_alert(
-            tx, event.at, "recovered", workflow=service, run=event.run, text="",
-            duration=max(0, event.at - since), subject=SERVICE,
+            tx, at, "recovered", workflow=service, run=run, text="",
+            duration=max(0, at - since), subject=SERVICE,
         )  # fmt: skip
+
+
+def _has_errors(tx: RunTransaction, service: str) -> bool:
+    return tx.version >= ERRORS_VERSION and bool(
+        tx.db.value("SELECT errors FROM service WHERE name = ?", (service,))
+    )
+
+
+def _report_requests(tx: RunTransaction, event: ServiceChanged) -> None:
+    """Reports the changes that follow from the outcomes of requests."""
+    service, at = event.service, event.at
+    if event.change == "errors" and not is_muted(tx, at, service):
+        if tx.db.one(
+            "INSERT OR IGNORE INTO failing (workflow, run, since) VALUES (?, '', ?) RETURNING 1",
+            (service, at),
+        ):
+            text = f"callers get errors: {event.reason}"
+            raise_alert(tx, at, "failed", workflow=service, text=text, subject=SERVICE)
+    elif event.change == "errors-ended":
+        since = tx.db.value("SELECT since FROM failing WHERE workflow = ?", (service,))
+        if since is not None:
+            _report_recovery(tx, at, service, since, "")
+    elif event.change == "probation-failed":
+        revision = _revision(tx, service, event.version)
+        text = f"{revision} failed its probation, and is rolled back: {event.reason}"
+        raise_alert(tx, at, "failed", workflow=service, text=text, subject=UPDATE)
 
 
 def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
     """Reports a version that was rejected because it crashes, fails or is slow. Forgets the
     failures of a service that a user has changed, so that a stopped service can fail anew after its
     next start."""
-    if event.change == "stopped" or event.replicas == 0:
+    _report_requests(tx, event)
+    if event.change == "stopped" or (event.replicas == 0 and not _has_errors(tx, event.service)):
         tx.db.execute("DELETE FROM failing WHERE workflow = ?", (event.service,))
         forget_service(tx, event.service)
     elif event.change in _RENEWALS:

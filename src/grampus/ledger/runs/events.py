@@ -390,7 +390,10 @@ class ServiceChanged(Event, frozen=True, tag="service.changed", kw_only=True):
     `change` is `applied`, `scaled`, `restarted`, `stopped`, `deleted`, `token` when its token was
     replaced, or `updated` when enough replicas of the version answer. Updates in steps also have
     `step` when the share of requests of the next version changes, `paused`, `resumed`, and
-    `rejected`. `spread` means that a replica moves to a worker that is available again."""
+    `rejected`. `spread` means that a replica moves to a worker that is available again.
+    `retiring` and `recalled` say that a replica gets no more requests, or gets them again. The
+    outcomes of requests lead to `errors`, `errors-ended`, `probation-passed` and
+    `probation-failed`."""
 
     service: str
     change: str

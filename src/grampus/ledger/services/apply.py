@@ -4,10 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
+from msgspec.structs import replace
+
 from grampus.domain.service import ENDPOINT_TASK
 from grampus.domain.workflow import Workflow, read_workflow
 from grampus.ledger.access.scopes import inherit_scope
-from grampus.ledger.apply_versions import MODEL_VERSION, ROLLBACK_VERSION, SCALING_VERSION
+from grampus.ledger.apply_versions import (
+    MODEL_VERSION,
+    RETIRING_VERSION,
+    ROLLBACK_VERSION,
+    SCALING_VERSION,
+)
 from grampus.ledger.models.rejections import Definitions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.workflows import apply_workflow_2, check_needed_version
@@ -19,14 +26,17 @@ from grampus.ledger.services.commands import (
     FollowLoad,
     RenewServiceToken,
     RestartService,
+    RetireReplica,
     RollBackService,
     ScaleService,
     StopService,
 )
+from grampus.ledger.services.errors import forget_errors
 from grampus.ledger.services.guards import mark_workflow
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import check_version, fill_in_version
-from grampus.ledger.services.reconcile import end_replica
+from grampus.ledger.services.probation import forget_replaced, pass_on_probation
+from grampus.ledger.services.reconcile import end_replica, retire_or_end
 from grampus.ledger.services.scaling import SCALED_DOWN, read_scaling, set_replicas
 from grampus.ledger.services.steps import begin_steps
 from grampus.ledger.services.withdrawn.holds import find_hold, fingerprint
@@ -187,25 +197,34 @@ def _keep_equal_replicas(tx: RunTransaction, name: str, version: int) -> None:
     """Assigns replicas with the same content to the new version, so that a rollback during an
     update keeps running replicas."""
     live = tx.db.value("SELECT live FROM service WHERE name = ?", (name,))
-    equal = [
-        old
-        for (old,) in tx.db.query(
-            # Only these versions are read, because a service that follows an alias can have
-            # thousands.
-            "SELECT v.version FROM ("
-            " SELECT ?3 AS version UNION SELECT version FROM replica WHERE service = ?1"
+    # Only these versions are read, because a service that follows an alias can have thousands.
+    contents = dict(
+        tx.db.query(
+            "SELECT v.version, v.content FROM ("
+            " SELECT ?2 AS version UNION SELECT ?3 UNION SELECT version FROM replica"
+            " WHERE service = ?1"
             ") u CROSS JOIN workflow_version v ON v.name = ?1 AND v.version = u.version"
-            " CROSS JOIN workflow_version n ON n.name = ?1 AND n.version = ?2"
-            " WHERE v.content = n.content ORDER BY v.version",
+            " ORDER BY v.version",
             (name, version, live),
         )
-    ]
+    )
+    if tx.version >= RETIRING_VERSION:
+        contents = {each: _for_replicas(tx.graph(name, each).workflow) for each in contents}
+    equal = [old for old, content in contents.items() if content == contents[version]]
     for old in equal:
         tx.db.execute(
             "UPDATE replica SET version = ? WHERE service = ? AND version = ?", (version, name, old)
         )
     if live in equal:
         tx.db.execute("UPDATE service SET live = ? WHERE name = ?", (version, name))
+        pass_on_probation(tx, name, live, version)
+
+
+def _for_replicas(workflow: Workflow) -> bytes:
+    """Returns the content of a definition without the settings that no replica depends on."""
+    assert workflow.service is not None
+    service = replace(workflow.service, scaling=None, concurrency=None, drain=None)
+    return replace(workflow, service=service).content()
 
 
 def scale_service(tx: RunTransaction, command: ScaleService) -> int | Refusal:
@@ -249,6 +268,18 @@ def follow_load(tx: RunTransaction, command: FollowLoad) -> int | Refusal:
     return replicas
 
 
+def retire_replica(tx: RunTransaction, command: RetireReplica) -> str:
+    row = tx.db.one(
+        "SELECT ends_for FROM replica WHERE service = ? AND run = ? AND leaving = ?"
+        " AND (stopping IS NULL OR ends_for IS NOT NULL)",
+        (command.name, command.run, command.since),
+    )
+    if row is None:
+        return "stale"
+    end_replica(tx, command.at, command.name, command.run, row[0] or SCALED_DOWN)
+    return "done"
+
+
 def restart_service(tx: RunTransaction, command: RestartService) -> str | Refusal:
     """Marks all replicas as old, so that they are replaced as in an update."""
     if not _exists(tx, command.name):
@@ -290,6 +321,7 @@ def stop_service(tx: RunTransaction, command: StopService) -> str | Refusal:
     if stopped is None:
         return not_found(command.name)
     if not stopped:
+        forget_errors(tx, command.name)
         _change(tx, command, "stopped", "stopped = ?", 1)
     return "stopped"
 
@@ -304,9 +336,10 @@ def delete_service(tx: RunTransaction, command: DeleteService) -> str | Refusal:
         "SELECT run FROM replica WHERE service = ? AND stopping IS NULL ORDER BY run",
         (command.name,),
     ):
-        end_replica(tx, command.at, command.name, run, "it was deleted")
+        retire_or_end(tx, command.at, command.name, run, "it was deleted")
     for table, column in (("service", "name"), ("service_event", "service")):
         tx.db.execute(f"DELETE FROM {table} WHERE {column} = ?", (command.name,))
+    forget_replaced(tx, command.name)
     if tx.version >= ROLLBACK_VERSION:
         tx.db.execute("DELETE FROM service_withdrawn WHERE service = ?", (command.name,))
     tx.db.execute("UPDATE workflow SET deleted = 1 WHERE name = ?", (command.name,))

@@ -47,7 +47,47 @@ class FollowLoad(
     replicas: int
     reason: str
     #: Leaving replicas that no gateway uses, as (run, since when it is leaving). They end.
+    #: Since apply version 10, `RetireReplica` does that.
     unused: tuple[tuple[str, int], ...] = ()
+
+
+class RetireReplica(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="retire-replica"
+):
+    """Ends a replica that has finished its open requests, or has run out of time. Answer: "done",
+    or "stale" if it has ended or is needed again."""
+
+    at: int
+    name: str
+    run: str
+    #: Since when it gets no new requests.
+    since: int
+
+
+class ReportErrors(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-errors"
+):
+    """Records that the callers of a service get errors, or no longer do. Answer: "done"."""
+
+    at: int
+    name: str
+    #: The live version that the leader has watched.
+    live: int
+    #: Such as `12 of 60 requests failed`, or "".
+    errors: str
+
+
+class EndProbation(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="end-probation"
+):
+    """Accepts a version that has had enough requests, or rolls it back. Answer: "done"."""
+
+    at: int
+    name: str
+    version: int
+    has_passed: bool
+    #: The outcomes of its requests.
+    reason: str
 
 
 class RestartService(
@@ -161,6 +201,9 @@ ServiceCommand = (
     | ControlUpdate
     | SpreadReplicas
     | FollowLoad
+    | RetireReplica
+    | ReportErrors
+    | EndProbation
     | ReportHealth
 )
 

@@ -14,6 +14,7 @@ from grampus.ledger.apply_versions import (
     ACCESS_VERSION,
     FLOW_VERSION,
     MODEL_VERSION,
+    RETIRING_VERSION,
     ROLLBACK_VERSION,
     SCALING_VERSION,
     SERVICE_VERSION,
@@ -50,15 +51,27 @@ from grampus.ledger.runs.commands import (
     SubmitTrial,
 )
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, SubmitPart
-from grampus.ledger.services import apply, guards, health, model_handlers, rollback, spread, steps
+from grampus.ledger.services import (
+    apply,
+    errors,
+    guards,
+    health,
+    model_handlers,
+    rollback,
+    spread,
+    steps,
+)
 from grampus.ledger.services.commands import (
     ApplyService,
     ControlUpdate,
     DeleteService,
+    EndProbation,
     FollowLoad,
     RenewServiceToken,
+    ReportErrors,
     ReportHealth,
     RestartService,
+    RetireReplica,
     RollBackService,
     ScaleService,
     SpreadReplicas,
@@ -148,6 +161,15 @@ SCALING = Subject(
     SCALING_VERSION,
     commands={FollowLoad: apply.follow_load},
     wraps=[after(reconcile_changed, FollowLoad)],
+)
+REQUESTS = Subject(
+    RETIRING_VERSION,
+    commands={
+        RetireReplica: apply.retire_replica,
+        ReportErrors: errors.report_errors,
+        EndProbation: rollback.judge_probation,
+    },
+    wraps=[after(reconcile_changed, RetireReplica, EndProbation)],
 )
 SCOPES = Subject(
     ACCESS_VERSION,

@@ -27,6 +27,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, pack_definition
 from grampus.ledger.services.apply import start_update
 from grampus.ledger.services.models import find_users, with_version
+from grampus.ledger.services.probation import find_predecessor
 from grampus.ledger.services.scaling import read_scaling
 from grampus.ledger.services.withdrawn.targets import list_followers
 
@@ -155,12 +156,24 @@ def delete_version(tx: RunTransaction, command: DeleteModelVersion) -> str | Ref
     """Deletes a version that no service uses."""
     for service, _, action in find_users(tx, command.model):
         if action.version == command.version:
-            return Refusal("conflict", f"service {service} uses {command.model}@{action.version}")
+            return _refuse_used(tx, service, action)
     return models.delete_version(tx, command)
 
 
 def delete_model(tx: RunTransaction, command: DeleteModel) -> int | Refusal:
     """Deletes a model that no service uses."""
     for service, _, action in find_users(tx, command.model):
-        return Refusal("conflict", f"service {service} uses {command.model}@{action.version}")
+        return _refuse_used(tx, service, action)
     return models.delete_model(tx, command)
+
+
+def _refuse_used(tx: RunTransaction, service: str, action: Serve) -> Refusal:
+    model = f"{action.model}@{action.version}"
+    previous = find_predecessor(tx, service)
+    if previous is None or Definitions.of(tx).serve(service, previous) != action:
+        return Refusal("conflict", f"service {service} uses {model}")
+    return Refusal(
+        "conflict",
+        f"service {service} keeps {model} while its successor is on probation. To end the"
+        f" probation: grampus service rollout {service} finish",
+    )

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from grampus.domain.model import ModelReference
 from grampus.domain.workflow import CONTENT_LIMIT, Serve, Workflow
+from grampus.ledger.apply_versions import PROBATION_VERSION
 from grampus.ledger.models.followed import (
     find_unfollowed,
 )
@@ -27,10 +28,11 @@ MAX_NUMBER_BYTES = 20
 _IN_USE = """
 SELECT u.name, u.version FROM (
     SELECT name, version FROM service UNION SELECT name, live FROM service
-    UNION SELECT service, version FROM replica
+    UNION SELECT service, version FROM replica {kept}
 ) u JOIN workflow_version v ON v.name = u.name AND v.version = u.version
 WHERE instr(v.content, ?) ORDER BY u.name, u.version
 """
+_KEPT = "UNION SELECT service, previous FROM service_probation"
 _NEWEST = """
 SELECT v.name, v.version FROM service v
 JOIN workflow_version w ON w.name = v.name AND w.version = v.version
@@ -51,7 +53,8 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
     `newest`, excludes versions that a newer one replaces."""
     found = []
     text = f'"model":"{model}"'.encode()
-    for name, version in tx.db.query(_NEWEST if newest else _IN_USE, (text,)):
+    in_use = _IN_USE.format(kept=_KEPT if tx.version >= PROBATION_VERSION else "")
+    for name, version in tx.db.query(_NEWEST if newest else in_use, (text,)):
         workflow = tx.graph(name, version).workflow
         action = workflow.tasks[0].action
         if isinstance(action, Serve) and action.model == model:

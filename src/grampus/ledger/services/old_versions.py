@@ -7,6 +7,7 @@ which can be every minute.
 from __future__ import annotations
 
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.services.probation import find_predecessor
 
 #: Number of the newest versions that always stay.
 KEPT_VERSIONS = 100
@@ -29,5 +30,6 @@ def forget_version(tx: RunTransaction, run: str) -> None:
         (run,),
     )
     if found is not None:
-        tx.db.execute(_DELETE, (*found, KEPT_VERSIONS))
+        if found[1] != find_predecessor(tx, found[0]):
+            tx.db.execute(_DELETE, (*found, KEPT_VERSIONS))
         tx.forget_graph(*found)

@@ -11,13 +11,14 @@ import hashlib
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import MODEL_VERSION, SCALING_VERSION
+from grampus.ledger.apply_versions import MODEL_VERSION, RETIRING_VERSION, SCALING_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.runs import cancel_run, create_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import CancelRun, Refusal, ReportAttempt, SubmitRun
+from grampus.ledger.services.errors import end_errors, forget_errors
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.plan import (
     Replica,
@@ -27,6 +28,8 @@ from grampus.ledger.services.plan import (
     is_failing,
     make_plan,
 )
+from grampus.ledger.services.probation import forget_replaced
+from grampus.ledger.services.retiring import begin_retiring, list_finished, recall
 from grampus.ledger.services.scaling import keep_bounds, set_aside
 from grampus.ledger.services.steps import count_next, reject
 
@@ -74,7 +77,10 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     ended."""
     has_steps = tx.version >= MODEL_VERSION
     row = tx.db.one(_SERVICE if has_steps else _SERVICE_3, (name,))
+    for run, why in list_finished(tx, name):
+        end_replica(tx, at, name, run, why)
     replicas = _read_replicas(tx, at, name)
+    forget_replaced(tx, name)
     if row is None:
         return False
     version, live, wanted, updating, failing, step, follows = row
@@ -82,11 +88,15 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
     assert service is not None
     if tx.version >= SCALING_VERSION:
         wanted = keep_bounds(tx, at, name, service.scaling)
-        replicas = set_aside(tx, at, name, wanted, replicas, service.scaling is not None)
     target = Target(
         wanted, version, live, service.surge, service.exclusive, bool(failing),
         count_next(service, step, wanted),
     )  # fmt: skip
+    replicas = recall(tx, at, name, target, replicas)
+    if tx.version >= SCALING_VERSION:
+        replicas = set_aside(tx, at, name, wanted, replicas, service.scaling is not None)
+    if not wanted and service.scaling is None:
+        forget_errors(tx, name)
     if step and (crashing := find_crashing(target, replicas, tx.long_starts)):
         why = tx.db.value("SELECT reason FROM task_run WHERE run = ? AND idx = 0", (crashing.run,))
         reject(tx, at, name, why)
@@ -106,9 +116,12 @@ def _reconcile(tx: RunTransaction, at: int, name: str) -> bool:
         tx.db.execute("UPDATE service SET step = 0 WHERE name = ?", (name,))
     if is_updated:
         record_change(tx, at, name, "updated")
+        forget_replaced(tx, name)
+        if any(each.outdated or each.version != version for each in replicas) or live != version:
+            end_errors(tx, at, name, "its replicas were replaced")
     plan = make_plan(target, replicas)
     for run, why in plan.ends:
-        end_replica(tx, at, name, run, why)
+        retire_or_end(tx, at, name, run, why)
     for start in plan.starts:
         _start_replica(tx, at, name, start)
     return is_updated and bool(follows)
@@ -154,8 +167,16 @@ def requester(name: str) -> str:
     return f"service {name}: "
 
 
+def retire_or_end(tx: RunTransaction, at: int, name: str, run: str, why: str) -> None:
+    """Lets a replica finish its open requests, or ends it if it can have none."""
+    if begin_retiring(tx, at, name, run, why):
+        tx.changed_services[name] = None
+    else:
+        end_replica(tx, at, name, run, why)
+
+
 def end_replica(tx: RunTransaction, at: int, name: str, run: str, why: str) -> None:
-    """Ends a replica."""
+    """Ends a replica at once."""
     end_endpoint_run(tx, CancelRun(at, run, requester(name) + why))
 
 
@@ -179,6 +200,12 @@ def end_endpoint_run(tx: RunTransaction, command: CancelRun) -> RunState | Refus
         (command.at, row.workflow, row.id),
     ):
         tx.changed_services[row.workflow] = None
+        if tx.version >= RETIRING_VERSION:
+            tx.db.execute(
+                "UPDATE replica SET ends_for = NULL WHERE service = ? AND run = ?"
+                " AND ends_for IS NOT NULL",
+                (row.workflow, row.id),
+            )
     return row.state
 
 

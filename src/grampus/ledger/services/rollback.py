@@ -1,4 +1,4 @@
-"""Handlers for rollbacks of services and aliases, and for the end of a hold, since apply version 8.
+"""Handlers for rollbacks of services and aliases, and for the end of a hold or a probation.
 
 `withdrawn/` decides where a rollback leads, and which definitions would undo it.
 """
@@ -19,9 +19,10 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, pack_definition
 from grampus.ledger.services import steps
 from grampus.ledger.services.apply import check_replicas, not_found, start_update
-from grampus.ledger.services.commands import ControlUpdate, RollBackService
+from grampus.ledger.services.commands import ControlUpdate, EndProbation, RollBackService
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.models import fill_in_version, with_version
+from grampus.ledger.services.probation import end_probation
 from grampus.ledger.services.withdrawn.holds import fingerprint
 from grampus.ledger.services.withdrawn.marks import mark_skipped, release_files
 from grampus.ledger.services.withdrawn.targets import (
@@ -82,6 +83,30 @@ def _roll_back(tx: RunTransaction, at: int, rollback: Rollback, by: str) -> int:
         ),
     )  # fmt: skip
     return answer[0]
+
+
+def judge_probation(tx: RunTransaction, command: EndProbation) -> str | Refusal:
+    """Ends the probation of a version. If it has failed, the service returns to its predecessor.
+    An alias stays where it is, as after a rejection."""
+    name, at = command.name, command.at
+    row = tx.db.one(
+        "SELECT live, version = live OR rejected IS NOT NULL, stopped FROM service WHERE name = ?",
+        (name,),
+    )
+    may_end = command.has_passed or row == (command.version, 1, 0)
+    previous = end_probation(tx, name, command.version) if may_end else None
+    if row is None or previous is None:
+        return Refusal("conflict", f"{name} has changed meanwhile")
+    if command.has_passed:
+        if row[0] == command.version:
+            record_change(tx, at, name, "probation-passed", reason=command.reason)
+        return "done"
+    record_change(tx, at, name, "probation-failed", reason=command.reason)
+    before, after = (tx.graph(name, each).workflow for each in (command.version, previous))
+    for between in range(previous + 1, command.version):
+        mark_skipped(tx, name, between)  # Each was rejected, or had the same replicas.
+    _roll_back(tx, at, Rollback(command.version, before, previous, after), "Grampus")
+    return "done"
 
 
 def _move_alias(tx: RunTransaction, command: SetModelAlias) -> int | Refusal:

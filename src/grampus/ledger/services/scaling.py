@@ -1,13 +1,13 @@
 """Keeps a service that follows its load within its bounds, and sets surplus replicas aside.
 
 Such a replica is *leaving*: gateways send it no new requests, and the plan doesn't see it. It ends
-when the leader finds it unused, or returns if the service needs it first.
+as a retiring replica does (`retiring.py`), or returns if the service needs it first.
 """
 
 from __future__ import annotations
 
 from grampus.domain.workflow import Scaling
-from grampus.ledger.apply_versions import SCALING_VERSION
+from grampus.ledger.apply_versions import RETIRING_VERSION, SCALING_VERSION
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.services.history import record_change
 from grampus.ledger.services.plan import Replica
@@ -58,7 +58,8 @@ def set_aside(
     tx: RunTransaction, at: int, name: str, wanted: int, replicas: list[Replica], has_scaling: bool
 ) -> list[Replica]:
     """Updates which replicas are leaving, and returns the others."""
-    rows = tx.db.query("SELECT run FROM replica WHERE service = ? AND leaving IS NOT NULL", (name,))
+    surplus = "leaving IS NOT NULL" + " AND ends_for IS NULL" * (tx.version >= RETIRING_VERSION)
+    rows = tx.db.query(f"SELECT run FROM replica WHERE service = ? AND {surplus}", (name,))
     before = {run for (run,) in rows}
     leaving: set[str] = set()
     if has_scaling and not tx.db.value("SELECT stopped FROM service WHERE name = ?", (name,)):

@@ -14,6 +14,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.services.commands import ControlUpdate
 from grampus.ledger.services.history import record_change
+from grampus.ledger.services.probation import begin_probation, end_probation
 from grampus.ledger.services.withdrawn.marks import mark_rejected
 
 
@@ -32,6 +33,10 @@ def begin_steps(tx: RunTransaction, at: int, name: str, *, in_steps: bool) -> No
         " step = ?, step_since = ? WHERE name = ?",
         (int(has_steps), at, name),
     )
+    if has_steps:
+        begin_probation(tx, name, version, live)
+    elif live != version:
+        end_probation(tx, name, version)
 
 
 def share_of(service: Service, step: int) -> int | None:
@@ -64,6 +69,9 @@ def control_update(tx: RunTransaction, command: ControlUpdate) -> int | Refusal:
     if command.version and (command.version, command.step, command.since) != (version, step, since):
         return Refusal("conflict", f"the update of {name} has gone on meanwhile")
     if not is_updating or live in (0, version):
+        if command.action == "finish" and end_probation(tx, name, live):
+            record_change(tx, at, name, "probation-passed", command.by, reason=command.reason)
+            return 0
         return Refusal("conflict", f"{name} is not being updated")
     if command.action == "reject":
         reject(tx, at, name, command.reason, command.by)

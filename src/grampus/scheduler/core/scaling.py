@@ -17,9 +17,6 @@ from grampus.protocol.traffic import ServiceLoad
 
 #: A gateway whose last report is older than this is silent, in ms.
 FRESH_MS = 4_000
-#: A report shows that a leaving replica is unused only if it arrives this much later, in ms. An
-#: earlier one may be from before the gateway knew the replica.
-SETTLE_MS = 2_000
 _SILENT = "not scaling down without a report from the gateway of "
 
 
@@ -46,11 +43,8 @@ class Scaler:
         for service in services:
             history = self._services[service.name]
             replicas, reason = history.count(now, service, servers)
-            unused = history.find_unused(now, service, servers)
-            if replicas > service.replicas:
-                unused = ()  # They return instead.
-            if unused or (replicas, reason) != (service.replicas, service.reason):
-                commands.append(FollowLoad(at, service.name, replicas, reason, unused))
+            if (replicas, reason) != (service.replicas, service.reason):
+                commands.append(FollowLoad(at, service.name, replicas, reason))
         return commands
 
 
@@ -64,8 +58,6 @@ class _History:
         self._replicas = 0
         #: When each number of replicas was last needed.
         self._needed: dict[int, int] = {}
-        #: When each leaving replica was first seen.
-        self._leaving: dict[tuple[str, int], int] = {}
 
     def _since(self, since: int) -> dict[str, ServiceLoad]:
         return {server: load for server, (at, load) in self.reports.items() if at >= since}
@@ -97,15 +89,3 @@ class _History:
         if not silent and service.reason.startswith(_SILENT):
             return present, measured
         return present, service.reason
-
-    def find_unused(
-        self, now: int, service: ScaledService, servers: Sequence[str]
-    ) -> tuple[tuple[str, int], ...]:
-        """Returns the leaving replicas that every gateway has stopped using."""
-        self._leaving = {each: self._leaving.get(each, now) for each in service.leaving}
-        unused = []
-        for (run, since), seen in self._leaving.items():
-            reports = self._since(seen + SETTLE_MS)
-            if all(server in reports and run not in reports[server].runs for server in servers):
-                unused.append((run, since))
-        return tuple(unused)

@@ -4,19 +4,23 @@ does no I/O.
 The next version is compared with the live one over the same period. A difference counts only if it
 is statistically significant. So after few requests, a version is rejected only for a large
 difference.
+
+A version that goes live on too few requests stays on probation. It is then compared with the
+earlier requests to its predecessor.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from grampus.domain.cluster.latency import bucket_limit, quantile
+from grampus.domain.cluster.significance import is_above
 from grampus.domain.service import MAX_STEP_TIMES
-from grampus.ledger.services.commands import ControlUpdate
-from grampus.ledger.services.queries.views import UpdateInStep
+from grampus.domain.workflow import StepwiseUpdate
+from grampus.ledger.services.commands import ControlUpdate, EndProbation
+from grampus.ledger.services.queries.views import Probation, UpdateInStep
 from grampus.protocol import VersionTraffic
 from grampus.scheduler.core.traffic import TrafficCounts
 
@@ -72,9 +76,33 @@ def decide(
         return command("reject", describe_errors(live, following))
     if update.rules.errors is not None and _has_only_failed(live, following):
         return None  # With the next failure it is rejected.
-    if _is_slower(update, live, following):
+    if _is_slower(update.rules, live, following):
         return command("reject", _describe_latency(live, following))
     return None if update.paused else command("continue", describe_errors(live, following))
+
+
+def judge_probation(
+    probation: Probation, now: int, before: VersionTraffic, its: VersionTraffic
+) -> EndProbation | None:
+    """Returns the command that ends a probation, or None. `before` and `its` have all requests to
+    the predecessor and to the version. Refused requests prove nothing either way."""
+    rules = probation.rules
+    answered = its.requests - its.refused
+    has_enough = answered >= rules.least
+    reason = describe_errors(before, its, "before")
+    has_failed = False
+    if rules.errors is not None and its.failed >= MIN_FAILED:
+        # A predecessor without requests counts as failing 5 % of them.
+        allowed = rules.errors + (before.failed + 1) / (before.requests - before.refused + 20)
+        chance = FINAL_CHANCE if has_enough else EARLY_CHANCE
+        has_failed = is_above(its.failed, answered, allowed, chance)
+    # The latency of a service that sleeps depends on how often it had to wake up.
+    if not has_failed and has_enough and not probation.sleeps and _is_slower(rules, before, its):
+        has_failed, reason = True, _describe_latency(before, its, "before")
+    is_due = probation.may_roll_back if has_failed else has_enough
+    if not is_due:
+        return None
+    return EndProbation(now, probation.service, probation.version, not has_failed, reason)
 
 
 def _has_only_refused(live: VersionTraffic, following: VersionTraffic) -> bool:
@@ -113,47 +141,26 @@ def _has_only_failed(live: VersionTraffic, following: VersionTraffic) -> bool:
     return 0 < following.requests == following.failed and is_live_good
 
 
-def _is_slower(update: UpdateInStep, live: VersionTraffic, following: VersionTraffic) -> bool:
+def _is_slower(rules: StepwiseUpdate, live: VersionTraffic, following: VersionTraffic) -> bool:
     """Returns True if more than 1 % of the answers of the next version took longer than the gate
     allows."""
     usual = quantile(live.latency, 0.99)
-    if update.rules.p99 is None or usual is None or sum(live.latency.values()) < MIN_ANSWERS:
+    if rules.p99 is None or usual is None or sum(live.latency.values()) < MIN_ANSWERS:
         return False
     slow = sum(
         count
         for bucket, count in following.latency.items()
-        if bucket_limit(bucket) > usual * update.rules.p99
+        if bucket_limit(bucket) > usual * rules.p99
     )
     return is_above(slow, sum(following.latency.values()), 0.01, FINAL_CHANCE)
 
 
-def is_above(hits: int, count: int, share: float, chance: float) -> bool:
-    """Returns True if `hits` of `count` are significantly more than `share`: if each one had the
-    probability `share`, so many hits would have a probability below `chance` (binomial test)."""
-    if hits <= count * share or share >= 1:
-        return False
-    if share <= 0:
-        return hits > 0
-    # The first term of the binomial distribution from `hits` on. The next ones become smaller.
-    term = math.exp(
-        math.lgamma(count + 1) - math.lgamma(hits + 1) - math.lgamma(count - hits + 1)
-        + hits * math.log(share) + (count - hits) * math.log1p(-share)
-    )  # fmt: skip
-    total = 0.0
-    for number in range(hits, count + 1):
-        total += term
-        if total >= chance or term < total * 1e-6:
-            break
-        term *= (count - number) / (number + 1) * share / (1 - share)
-    return total < chance
-
-
-def describe_errors(live: VersionTraffic, following: VersionTraffic) -> str:
+def describe_errors(live: VersionTraffic, following: VersionTraffic, word: str = "live") -> str:
     """Returns, for example, `0.1 % of 830 requests failed, live 0.0 %`."""
     if not following.requests:
         return "no requests"
     requests = "1 request" if following.requests == 1 else f"{following.requests} requests"
-    return f"{error_rate(following)} of {requests} failed, live {error_rate(live)}"
+    return f"{error_rate(following)} of {requests} failed, {word} {error_rate(live)}"
 
 
 def error_rate(traffic: VersionTraffic) -> str:
@@ -161,8 +168,8 @@ def error_rate(traffic: VersionTraffic) -> str:
     return f"{100 * traffic.failed / max(1, traffic.requests):.1f} %"
 
 
-def _describe_latency(live: VersionTraffic, following: VersionTraffic) -> str:
+def _describe_latency(live: VersionTraffic, following: VersionTraffic, word: str = "live") -> str:
     ours, its = quantile(following.latency, 0.99), quantile(live.latency, 0.99)
     assert ours is not None
     assert its is not None
-    return f"p99 is {ours:.3g} ms, live {its:.3g} ms"
+    return f"p99 is {ours:.3g} ms, {word} {its:.3g} ms"

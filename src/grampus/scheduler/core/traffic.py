@@ -13,7 +13,9 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from grampus.protocol import ServiceTraffic, Traffic, VersionTraffic
+from grampus.scheduler.core.retiring import Retirements
 from grampus.scheduler.core.scaling import Scaler
+from grampus.scheduler.core.service_errors import ErrorWatch
 from grampus.scheduler.core.traffic_history import TrafficSeries
 
 #: Length of the slices in which recent requests are counted, and how long these are kept.
@@ -21,6 +23,8 @@ SLICE_MS, RECENT_MS = 10_000, 300_000
 #: Time in ms after which the last report of a gateway is deleted. A gateway reports more often than
 #: that, even without requests.
 SILENT_MS = 60_000
+#: Limit of the versions whose totals are kept.
+MAX_TOTALS = 5_000
 _COUNTS = tuple(
     name
     for name in VersionTraffic.__struct_fields__
@@ -40,13 +44,19 @@ class TrafficCounts:
         #: The requests since `begin_step`, after the step that it was called with, by service.
         self._steps: dict[str, tuple[object, Counts]] = {}
         self._series = TrafficSeries()
+        #: The requests to each version during this leadership. The last one was used last.
+        self._totals: Counts = {}
         self.scaler = Scaler()
+        self.retirements = Retirements()
+        self.errors = ErrorWatch()
 
     def clear(self) -> None:
         """Deletes all counts at the beginning of a leadership."""
         self._reports.clear()
         self._slices.clear()
         self._steps.clear()
+        self._totals.clear()
+        self.errors.clear()
         self._series = TrafficSeries()
 
     def add(self, now: int, report: Traffic) -> None:
@@ -55,6 +65,7 @@ class TrafficCounts:
         self._forget(now)
         self._series.begin(now)
         self.scaler.add(now, report.server, report.loads)
+        self.retirements.add(now, report.server, report.idle)
         _, before = self._reports.get(report.gateway, (now, None))
         after = {(each.service, each.version): each for each in report.versions}
         self._reports[report.gateway] = now, after
@@ -68,8 +79,20 @@ class TrafficCounts:
                 self._slices.append((now, {}))
             _count(self._slices[-1][1], new)
             self._series.add(now, new)
+            self.errors.add(now, new)
+            self._add_to_total(new)
             if each.service in self._steps:
                 _count(self._steps[each.service][1], new)
+
+    def _add_to_total(self, new: VersionTraffic) -> None:
+        key = new.service, new.version
+        self._totals[key] = _combine(self._totals.pop(key, VersionTraffic(*key)), new, 1)
+        if len(self._totals) > MAX_TOTALS:
+            del self._totals[next(iter(self._totals))]
+
+    def total(self, service: str, version: int) -> VersionTraffic:
+        """Returns all requests to a version that this leader has counted."""
+        return self._totals.get((service, version), VersionTraffic(service, version))
 
     def _forget(self, now: int) -> None:
         for gateway, (at, _) in list(self._reports.items()):

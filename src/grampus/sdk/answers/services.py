@@ -126,6 +126,8 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     `scaling`: if it follows its load, its bounds and why it has this many replicas; otherwise "".
     `rolled_back`: the rollback that made `version`, or None. `rollback`: what the next one would
         do; None in a list of services.
+    `errors`: "" unless its callers get errors, such as "12 of 60 requests failed".
+    `probation`: while `live` is on probation, the version that it would be rolled back to; else 0.
     """
 
     name: str
@@ -153,6 +155,8 @@ class ServiceInfo(Struct, frozen=True, kw_only=True):
     rolled_back: RolledBack | None = None
     rollback: RollbackPlan | None = None
     url_pending: bool = False
+    errors: str = ""
+    probation: int = 0
     scaling: str = ""
 
     @property

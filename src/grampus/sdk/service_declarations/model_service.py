@@ -57,6 +57,8 @@ def model_service(
     labels: Mapping[str, Any] | None = None,
     update: Mapping[str, Any] | None = None,
     repeat: bool | None = None,
+    concurrency: int | None = None,
+    drain: Duration | None = None,
     health: Mapping[str, Any] | None = None,
     requires: Sequence[str] | str | None = None,
     group: str | None = None,
@@ -76,6 +78,8 @@ def model_service(
     `batch`: the largest number of requests in a batch. No request waits for a batch to fill.
         Default: 64.
     `repeat`: pass False if the model has side effects, so that requests are never resent.
+    `concurrency`: the most requests that a replica gets at once. Default: as many as the model can
+        work on.
     `requires`: Python packages to install in addition to the model's own.
 
     For the other parameters, see `service`.

@@ -99,6 +99,8 @@ def service(
     exclusive: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
+    concurrency: int | None = None,
+    drain: Duration | None = None,
     group: str | None = None,
     priority: int | None = None,
     env: Mapping[str, Any] | None = None,
@@ -127,6 +129,8 @@ def service(
     exclusive: bool | None = None,
     strip_path: bool | None = None,
     repeat: bool | None = None,
+    concurrency: int | None = None,
+    drain: Duration | None = None,
     group: str | None = None,
     priority: int | None = None,
     env: Mapping[str, Any] | None = None,
@@ -166,6 +170,10 @@ def service(
     `exclusive`: never runs two replicas at once. An update stops the old one first.
     `strip_path`: removes GRAMPUS_PATH from requests, for programs without a base path option.
     `repeat`: lets the gateway resend any request whose response was lost, not just a GET.
+    `concurrency`: the most requests that a replica gets at once. The others wait at the gateway.
+        Default: no limit.
+    `drain`: how long a replica may take to finish its open requests before it is stopped. Default:
+        "5m", or "1m" if the service is exclusive.
     `group`, `priority`, `env`, `cwd`, `python`, `secrets`, `grace`, `labels`, `image`, `mounts`,
         `description`: see `task`.
     `requires`: Python packages such as ["duckdb==1.4"], or a requirements file.

@@ -47,6 +47,8 @@ SERVICE: dict[str, Convert] = {
     "exclusive": boolean,
     "strip_path": boolean,
     "repeat": boolean,
+    "concurrency": integer,
+    "drain": duration,
     "requires": _KEEP,
     **{name: OPTIONS[name] for name in (*_TASK, "description") if name in OPTIONS},
 }
@@ -117,7 +119,13 @@ def make_service(
     )
     if "ready_within" in update:
         endpoint = msgspec.structs.replace(endpoint, ready_within=update["ready_within"])
-    service = Service(surge=update.get("surge", 1), exclusive=exclusive, update=steps)
+    service = Service(
+        surge=update.get("surge", 1),
+        exclusive=exclusive,
+        update=steps,
+        concurrency=done.get("concurrency"),
+        drain=done.get("drain"),
+    )
     task = Task(
         ENDPOINT_TASK,
         action,

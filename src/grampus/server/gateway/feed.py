@@ -33,9 +33,9 @@ from grampus.gateway.messages import (
     ToGateway,
 )
 from grampus.gateway.supervision.supervisor import ProcessSupervisor
-from grampus.ledger.services.queries.views import EndpointView, Wanted
+from grampus.ledger.services.queries.views import EndpointView, RetiringReplica, Wanted
 from grampus.protocol import Traffic, VersionTraffic
-from grampus.protocol.traffic import ServiceLoad
+from grampus.protocol.traffic import IdleReplica, ServiceLoad
 from grampus.server.gateway.certificates import GatewayCertificates
 
 log = logging.getLogger("grampus.server")
@@ -66,6 +66,7 @@ class GatewayFeed:
         workbench_port: int,
         read_site: Callable[[], Awaitable[Site]],
         site_changed: asyncio.Event,
+        read_retiring: Callable[[], Awaitable[Sequence[RetiringReplica]]],
     ) -> None:
         """`folder` is the data folder. The owner sets `changed` when endpoints may have changed.
         `use_code` uses up the code of a login; it returns "", or why the code gives none.
@@ -82,6 +83,7 @@ class GatewayFeed:
         self._keys = keys
         self._read_endpoints = read_endpoints
         self._read_wanted = read_wanted
+        self._read_retiring = read_retiring
         self._changed = changed
         self._certificates = certificates
         self._on_traffic = on_traffic
@@ -136,7 +138,8 @@ class GatewayFeed:
     def _on_counts(self, counted: Counted) -> None:
         versions = [VersionTraffic(*each) for each in counted.versions]
         loads = [ServiceLoad(*each) for each in counted.loads]
-        self._on_traffic(Traffic(self._gateway, versions, loads))
+        idle = [IdleReplica(*each) for each in counted.idle]
+        self._on_traffic(Traffic(self._gateway, versions, loads, idle=idle))
 
     async def _follow(self) -> None:
         while True:
@@ -178,7 +181,8 @@ class GatewayFeed:
         self._changed.clear()
         try:
             views = tuple(await self._read_endpoints())
-            endpoints = Endpoints(views, await self._read_wanted())
+            retiring = {each.run: each.since for each in await self._read_retiring()}
+            endpoints = Endpoints(views, await self._read_wanted(), retiring)
         except GrampusError as error:
             log.warning("the gateway keeps its present table of endpoints: %s", error)
             return False

@@ -14,11 +14,13 @@ from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.versions import FIRST
+from grampus.scheduler.core.retiring import Retirements
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.deadline_driver import DeadlineDriver
 from grampus.scheduler.driver import SchedulerDriver
 from grampus.scheduler.leadership import LeaderService, Leadership
 from grampus.scheduler.retention import Retention
+from grampus.scheduler.retiring_driver import RetiringDriver
 from grampus.scheduler.service_update_driver import ServiceUpdateDriver
 from grampus.scheduler.spread_driver import SpreadDriver
 from grampus.scheduler.starts.schedule_driver import ScheduleDriver
@@ -93,6 +95,7 @@ def make_leadership(
         if log.program_version >= SERVICE_VERSION:
             services.append(ServiceUpdateDriver(proposer, reads, clock, TrafficCounts()))
             services.append(SpreadDriver(proposer, reads, clock))
+            services.append(RetiringDriver(proposer, reads, clock, Retirements(), lambda: ()))
         if log.program_version >= DEADLINE_VERSION:
             services.append(DeadlineDriver(proposer, reads, clock))
         if log.program_version >= WORK_VERSION:

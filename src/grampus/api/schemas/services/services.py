@@ -48,8 +48,8 @@ class ScaleRequest(Request):
 class UpdateRequest(Request):
     action: Literal["pause", "resume", "finish", "reject", "retry"] = Field(
         description="`pause` keeps the present step, `resume` continues, `finish` gives the new"
-        " version all requests, `reject` returns to the live one. `retry` applies what was"
-        " rejected or rolled back."
+        " version all requests or ends its probation, `reject` returns to the live one. `retry`"
+        " applies what was rejected or rolled back."
     )
     reason: str = Field(default="", max_length=500, description="For the story of the service.")
 
@@ -97,14 +97,15 @@ class UpdateAnswer(Answer):
 class VersionTrafficAnswer(Answer):
     """Requests to the replicas of one version."""
 
-    version: int
+    version: int = Field(description="0 for the requests that have reached no replica.")
     requests: int = Field(description="Requests that got a response or were lost.")
     refused: int = Field(description="Of these, the 4xx responses.")
     failed: int = Field(description="Of these, the 5xx responses and lost requests.")
     repeated: int = Field(description="Requests that were sent again elsewhere.")
     waiting: int = Field(description="Requests that are still waiting for a response.")
     p50_ms: float | None = Field(
-        description="Median (p50) latency, accurate to 20%. Null if there were no responses."
+        description="Median (p50) time from a request's arrival to its last byte, accurate to 20%."
+        " Null if there were no responses."
     )
     p99_ms: float | None = Field(description="The p99 latency, measured in the same way.")
     p95_ms: float | None = Field(description="The p95 latency, measured in the same way.")
@@ -214,6 +215,13 @@ class ServiceAnswer(Answer):
     scaling: str = Field(
         description="If the service follows its load: its bounds, and why it has this many"
         " replicas. Otherwise empty."
+    )
+    errors: str = Field(
+        description="Empty unless its callers get errors.", examples=["12 of 60 requests failed"]
+    )
+    probation: int = Field(
+        description="While `live` is on probation, the version that it would be rolled back to."
+        " Otherwise 0."
     )
     alias_rejected: str = Field(
         description="Not empty while `alias` names a version that this service has rejected or"

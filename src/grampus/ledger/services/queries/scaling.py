@@ -14,9 +14,9 @@ SELECT name, CASE WHEN rejected IS NULL THEN version ELSE live END, replicas, sc
     updating, failing, token_number
 FROM service WHERE scaled_for IS NOT NULL AND NOT stopped
 """
-_REPLICAS = """
-SELECT p.run, p.leaving, t.failures FROM replica p JOIN task_run t ON t.run = p.run AND t.idx = 0
-WHERE p.service = ? AND p.stopping IS NULL ORDER BY p.run
+_CRASHES = """
+SELECT coalesce(min(t.failures), 0) FROM replica p JOIN task_run t ON t.run = p.run AND t.idx = 0
+WHERE p.service = ? AND p.stopping IS NULL
 """
 
 
@@ -33,12 +33,10 @@ def list_scaled(queries: RunQueries, only: str = "") -> list[ScaledService]:
         rules, endpoint = graph.workflow.service.scaling, graph.tasks[0].endpoint
         if rules is None or endpoint is None:
             continue
-        replicas = db.query(_REPLICAS, (name,))
-        crashes = min((failures for _, _, failures in replicas), default=0)
+        crashes = db.value(_CRASHES, (name,))
         found.append(
             ScaledService(
                 name, rules, wanted, reason, stays_awake=bool(updating or failing),
-                leaving=tuple((run, since) for run, since, _ in replicas if since is not None),
                 token_number=token_number, ready_within=endpoint.ready_within or DEFAULT_WAIT_MS,
                 cannot_start=bool(failing) and crashes >= MAX_CRASHES,
             )

@@ -7,7 +7,7 @@ They return nothing while the ledger is below the apply version of services.
 from __future__ import annotations
 
 from itertools import groupby
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -18,6 +18,7 @@ from grampus.domain.workbench import is_interpreter, setup_in
 from grampus.domain.workflow import Action, Serve
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import (
+    ERRORS_VERSION,
     MODEL_VERSION,
     ROLLBACK_VERSION,
     SCALING_VERSION,
@@ -28,10 +29,12 @@ from grampus.ledger.models.followed import (
 )
 from grampus.ledger.models.rejections import Definitions, list_rejections
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.requests import list_probations, list_retiring
 from grampus.ledger.services.queries.scaling import describe_scaling, list_scaled
 from grampus.ledger.services.queries.views import (
     EndpointView,
     ModelUserView,
+    Probation,
     ReplicaView,
     RolledBackView,
     ServiceView,
@@ -44,7 +47,7 @@ from grampus.ledger.services.steps import share_of
 
 _SERVICE = """
 SELECT name, version, live, replicas, stopped, updating, failing, applied_at, token_number,
-    {step}
+    {step}, {errors}
 FROM service
 """
 #: Columns for `step` in these statements, and their replacement for ledgers without steps.
@@ -91,7 +94,29 @@ FROM service v WHERE v.step AND v.updating AND NOT v.stopped ORDER BY v.name
 
 
 def _service_sql(queries: RunQueries) -> str:
-    return _SERVICE.format(step=_STEP if queries.has_version(MODEL_VERSION) else _NO_STEP)
+    return _SERVICE.format(
+        step=_STEP if queries.has_version(MODEL_VERSION) else _NO_STEP,
+        errors="errors" if queries.has_version(ERRORS_VERSION) else "NULL",
+    )
+
+
+class _Shared(NamedTuple):
+    """What is read once for all services."""
+
+    #: See `_rejections`.
+    rejections: dict[str, str]
+    #: Since when each retiring replica gets no new requests, by run.
+    retiring: dict[str, int]
+    #: The live versions that are on probation, by service.
+    probations: dict[str, Probation]
+
+
+def _read_shared(queries: RunQueries) -> _Shared:
+    return _Shared(
+        _rejections(queries),
+        {each.run: each.since for each in list_retiring(queries)},
+        {each.service: each for each in list_probations(queries) if each.is_live},
+    )
 
 
 def list_services(queries: RunQueries) -> list[ServiceView]:
@@ -103,8 +128,8 @@ def list_services(queries: RunQueries) -> list[ServiceView]:
         rows = db.query(f"{_REPLICA} ORDER BY p.service, r.seq DESC")
         members = {name: list(group) for name, group in groupby(rows, lambda row: row[0])}
         rows = db.query(f"{_service_sql(queries)} ORDER BY name")
-        rejections = _rejections(queries)
-        return [_service(queries, row, members.get(row[0], []), rejections) for row in rows]
+        shared = _read_shared(queries)
+        return [_service(queries, row, members.get(row[0], []), shared) for row in rows]
 
 
 def read_service(queries: RunQueries, name: str) -> ServiceView | None:
@@ -117,7 +142,7 @@ def read_service(queries: RunQueries, name: str) -> ServiceView | None:
         if row is None:
             return None
         replicas = db.query(f"{_REPLICA} WHERE p.service = ? ORDER BY r.seq DESC", (name,))
-        return _service(queries, row, replicas, _rejections(queries))
+        return _service(queries, row, replicas, _read_shared(queries))
 
 
 def _rejections(queries: RunQueries) -> dict[str, str]:
@@ -152,6 +177,8 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
         assert endpoint is not None
         service = graph.workflow.service
         is_replica = service is not None
+        # A replica stays when only the settings of its service change.
+        settings = (queries.graph(workflow, version) or graph).workflow.service
         share = 0 if step < 0 else None if service is None else share_of(service, step)
         found.append(
             EndpointView(
@@ -161,6 +188,8 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
                 token_number=number, strip_path=endpoint.strip_path, repeat=endpoint.repeat,
                 unreachable=bool(silent), share=share, model=_model_of(graph.tasks[0].action),
                 owner=setup_in(params).person if is_interpreter(workflow) else "",
+                concurrency=0 if settings is None else settings.concurrency or 0,
+                is_model_server=isinstance(graph.tasks[0].action, Serve),
             )
         )  # fmt: skip
     return found
@@ -224,15 +253,15 @@ def _service(
     queries: RunQueries,
     row: tuple[Any, ...],
     replicas: list[tuple[Any, ...]],
-    rejections: dict[str, str],
+    shared: _Shared,
 ) -> ServiceView:
     (
         name, version, live, wanted, stopped, updating, failing, applied_at, token_number, step,
-        since, paused, rejected,
+        since, paused, rejected, errors,
     ) = row  # fmt: skip
+    rejections, probation = shared.rejections, shared.probations.get(name)
     scaled = next(iter(list_scaled(queries, name)), None)
-    if scaled is not None:
-        replicas = [_show_leaving(replica, dict(scaled.leaving)) for replica in replicas]
+    replicas = [_show_leaving(replica, shared.retiring) for replica in replicas]
     members = tuple(_replica(queries, replica) for replica in replicas)
     model, live_model = model_name(queries, name, version), model_name(queries, name, live)
     newest, rolled_back = revision_text(version, model), _rolled_back(queries, name, version)
@@ -258,8 +287,12 @@ def _service(
         note = f"{what}: {count} of {wanted} ready" + (why and f": {why}")
     elif not note and name in rejections:
         note = rejections[name]
+    elif not note and probation is not None:
+        note = f"on probation until it has had {probation.rules.least} requests"
     elif not note and len(ready) == len(members) > 1:
         note = _crowding(queries, name, version, {m.worker for m in ready})
+    if errors:
+        note = f"callers get errors: {errors}" + (note and f"; {note}")
     return ServiceView(
         name=name, version=version, live=live, replicas=wanted, stopped=bool(stopped),
         ready=sum(map(_answers, replicas)), restarts=sum(map(_restarts, replicas)),
@@ -269,7 +302,8 @@ def _service(
         update=update, rejected=rejected or "", model=model, live_model=live_model,
         alias=f"{action.model}@{action.alias}" if action and action.alias else "",
         alias_rejected=rejections.get(name, ""), rolled_back=rolled_back,
-        scaling="" if scaled is None else describe_scaling(scaled),
+        scaling="" if scaled is None else describe_scaling(scaled), errors=errors or "",
+        probation=0 if probation is None else probation.previous,
     )  # fmt: skip
 
 

@@ -123,6 +123,15 @@ def _describe_change(queries: RunQueries, change: ServiceChanged) -> str:
         case "rejected":
             text = f"{revision} rejected"
             return with_reason(f"{text} by {change.by}" if change.by else text, reason)
+        case "errors":
+            return f"callers get errors: {reason}"
+        case "errors-ended":
+            return with_reason("callers no longer get errors", reason)
+        case "probation-passed":
+            text = f"{revision} is no longer on probation"
+            return with_reason(f"{text}, by {change.by}" if change.by else text, reason)
+        case "probation-failed":
+            return f"{revision} failed its probation: {reason}"
         case "updated":
             verb = "answers" if change.replicas == 1 else "answer"
             return f"complete: {count} of {revision} {verb}"

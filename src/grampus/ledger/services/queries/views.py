@@ -64,6 +64,40 @@ class UpdateInStep(Struct, frozen=True):
     is_model: bool = False
 
 
+class Probation(Struct, frozen=True):
+    """A version with steps that hasn't had enough requests yet."""
+
+    service: str
+    version: int
+    previous: int
+    rules: StepwiseUpdate
+    #: False while it is still in its steps.
+    is_live: bool = True
+    #: False also while another version is about to replace it.
+    may_roll_back: bool = True
+    #: True if the service scales to zero, so that some requests wait for a start.
+    sleeps: bool = False
+
+
+class WatchedService(Struct, frozen=True):
+    """A service that should answer requests."""
+
+    name: str
+    live: int
+    has_errors: bool = False
+
+
+class RetiringReplica(Struct, frozen=True):
+    """A replica that gets no new requests, and ends after its open ones."""
+
+    service: str
+    run: str
+    since: int
+    deadline: int
+    #: True if its service follows its load and has scaled down.
+    is_surplus: bool = False
+
+
 class RolledBackView(Struct, frozen=True):
     """The rollback that made the newest version of a service."""
 
@@ -123,6 +157,10 @@ class ServiceView(Struct, frozen=True):
     rolled_back: RolledBackView | None = None
     #: If it follows its load: its bounds, and why it has this many replicas. Otherwise "".
     scaling: str = ""
+    #: If its callers get errors: how many requests had failed when that was noticed. Otherwise "".
+    errors: str = ""
+    #: If `live` is on probation: the version to which the service would return. Otherwise 0.
+    probation: int = 0
 
 
 class ScaledService(Struct, frozen=True):
@@ -134,8 +172,6 @@ class ScaledService(Struct, frozen=True):
     reason: str = ""
     #: True while it is updated or crashes. It keeps a replica then.
     stays_awake: bool = False
-    #: Replicas that get no new requests, as (run, since when).
-    leaving: tuple[tuple[str, int], ...] = ()
     token_number: int = 0
     #: How long a request waits for a replica, in ms.
     ready_within: int = 0
@@ -194,6 +230,10 @@ class EndpointView(Struct, frozen=True):
     owner: str = ""
     #: For an opened port: the pattern on which its owner must be an author; "" for an admin.
     scope: str = ""
+    #: How many requests it may get at once, as the user has set it; 0 if they haven't.
+    concurrency: int = 0
+    #: True if Grampus's own model server answers, which announces its concurrency.
+    is_model_server: bool = False
 
 
 class ModelUserView(Struct, frozen=True):

@@ -111,7 +111,12 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
     elif replicas is not None:
         top["replicas"] = replicas
     top |= _action(task)
-    update = _changed(service, Service(), ("exclusive", "update", "scaling"))
+    if service.concurrency is not None:
+        top["concurrency"] = service.concurrency
+    if service.drain is not None:
+        top["drain"] = format_duration(service.drain)
+    elsewhere = ("exclusive", "update", "scaling", "concurrency", "drain")
+    update = _changed(service, Service(), elsewhere)
     if service.update is not None:
         update |= write_steps(service.update, _changed(service.update, StepwiseUpdate()))
     if endpoint.ready_within != Endpoint().ready_within and endpoint.ready_within is not None:

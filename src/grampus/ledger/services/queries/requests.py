@@ -1,0 +1,74 @@
+"""Queries for the leader's decisions that depend on the requests to services."""
+
+from __future__ import annotations
+
+from grampus.domain.service import drain_time
+from grampus.ledger.apply_versions import (
+    ERRORS_VERSION,
+    PROBATION_VERSION,
+    RETIRING_VERSION,
+    SCALING_VERSION,
+)
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.services.queries.views import Probation, RetiringReplica, WatchedService
+
+#: The newest version says how long replicas may take, so that a shorter `drain` applies at once.
+_RETIRING = """
+SELECT p.service, p.run, p.leaving, coalesce(s.version, p.version), {ends_for} FROM replica p
+LEFT JOIN service s ON s.name = p.service
+WHERE p.leaving IS NOT NULL AND (p.stopping IS NULL OR {ends_for} IS NOT NULL) ORDER BY p.run
+"""
+_WATCHED = """
+SELECT name, live, errors IS NOT NULL FROM service
+WHERE live AND NOT stopped AND (replicas OR scaled_for IS NOT NULL) AND NOT instr(name, '.')
+ORDER BY name
+"""
+_PROBATIONS = """
+SELECT p.service, p.version, p.previous, p.version = s.live,
+    s.version = s.live OR s.rejected IS NOT NULL
+FROM service_probation p JOIN service s ON s.name = p.service WHERE NOT s.stopped
+ORDER BY p.service, p.version
+"""
+
+
+def list_retiring(queries: RunQueries) -> list[RetiringReplica]:
+    """Returns the replicas that get no new requests, and end after their open ones."""
+    if not queries.has_version(SCALING_VERSION):
+        return []
+    ends_for = "p.ends_for" if queries.has_version(RETIRING_VERSION) else "NULL"
+    found = []
+    for name, run, since, version, why in queries.database.query(
+        _RETIRING.format(ends_for=ends_for)
+    ):
+        graph = queries.graph(name, version)
+        service = None if graph is None else graph.workflow.service
+        drain = 0 if service is None else drain_time(service.drain, is_exclusive=service.exclusive)
+        found.append(RetiringReplica(name, run, since, since + drain, is_surplus=why is None))
+    return found
+
+
+def list_watched(queries: RunQueries) -> list[WatchedService]:
+    """Returns the users' services that should answer requests."""
+    if not queries.has_version(ERRORS_VERSION):
+        return []
+    rows = queries.database.query(_WATCHED)
+    return [WatchedService(name, live, bool(has_errors)) for name, live, has_errors in rows]
+
+
+def list_probations(queries: RunQueries) -> list[Probation]:
+    """Returns the versions with steps that haven't had enough requests yet."""
+    if not queries.has_version(PROBATION_VERSION):
+        return []
+    found = []
+    for name, version, previous, is_live, is_settled in queries.database.query(_PROBATIONS):
+        graph = queries.graph(name, version)
+        service = None if graph is None else graph.workflow.service
+        if service is not None and service.update is not None:
+            found.append(
+                Probation(
+                    name, version, previous, service.update, is_live=bool(is_live),
+                    may_roll_back=bool(is_live and is_settled),
+                    sleeps=service.scaling is not None and not service.scaling.min,
+                )
+            )  # fmt: skip
+    return found

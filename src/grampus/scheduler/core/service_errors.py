@@ -1,0 +1,96 @@
+"""Decides whether the callers of a service get errors. This module does no I/O.
+
+It looks at the requests of the last minute, or further back for a quiet service. A request that the
+gateway has sent again counts once, with the answer that its caller got.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from grampus.domain.cluster.significance import is_above
+from grampus.ledger.services.commands import ReportErrors
+from grampus.ledger.services.queries.views import WatchedService
+from grampus.protocol import VersionTraffic
+
+#: Requests are counted in slices. Those of the last `RECENT_MS` are judged, and older ones until
+#: there are `LEAST_REQUESTS`, but none that are older than `OLDEST_MS`.
+SLICE_MS, RECENT_MS, OLDEST_MS = 10_000, 60_000, 3_600_000
+LEAST_REQUESTS = 10
+#: Callers get errors if at least `LEAST_FAILED` requests have failed, and significantly more than
+#: this share. That ends at half of the share, so that a service doesn't alternate.
+LEAST_FAILED, SHARE, CHANCE = 5, 0.05, 0.001
+
+
+@dataclass
+class _Slice:
+    began: int
+    requests: int = 0
+    failed: int = 0
+
+
+@dataclass
+class _Watch:
+    """The requests to a service since `began`, while it has been in this state."""
+
+    service: WatchedService
+    began: int
+    slices: deque[_Slice] = field(default_factory=deque)
+
+    def count(self, now: int) -> tuple[int, int]:
+        """Returns the recent requests and their failures, and forgets the older ones."""
+        requests = failed = kept = 0
+        for each in reversed(self.slices):
+            age = now - each.began
+            if age > OLDEST_MS or (age > RECENT_MS and requests >= LEAST_REQUESTS):
+                break
+            requests, failed, kept = requests + each.requests, failed + each.failed, kept + 1
+        while len(self.slices) > kept:
+            self.slices.popleft()
+        return requests, max(failed, 0)
+
+
+class ErrorWatch:
+    """`now` is in ms of a clock that doesn't go back."""
+
+    def __init__(self) -> None:
+        self._watches: dict[str, _Watch] = {}
+
+    def clear(self) -> None:
+        self._watches.clear()
+
+    def add(self, now: int, new: VersionTraffic) -> None:
+        watch = self._watches.get(new.service)
+        if watch is None:
+            return
+        if not watch.slices or now - watch.slices[-1].began >= SLICE_MS:
+            watch.slices.append(_Slice(now))
+        watch.slices[-1].requests += new.requests - new.repeated
+        watch.slices[-1].failed += max(new.failed - new.repeated, 0)
+
+    def decide(self, now: int, at: int, services: Sequence[WatchedService]) -> list[ReportErrors]:
+        """Returns the changes that are due. `at` is the wall time for the commands."""
+        self._watches = {each.name: self._watch_of(now, each) for each in services}
+        commands = []
+        for name, watch in self._watches.items():
+            requests, failed = watch.count(now)
+            if watch.service.has_errors:
+                is_known = requests >= LEAST_FAILED or now - watch.began > OLDEST_MS
+                if is_known and failed <= requests * SHARE / 2:
+                    commands.append(ReportErrors(at, name, watch.service.live, ""))
+            elif failed >= LEAST_FAILED and is_above(failed, requests, SHARE, CHANCE):
+                text = f"{failed} of {requests} requests failed"
+                commands.append(ReportErrors(at, name, watch.service.live, text))
+        return commands
+
+    def _watch_of(self, now: int, service: WatchedService) -> _Watch:
+        """Earlier requests say nothing about a new revision, or after errors have ended."""
+        watch = self._watches.get(service.name)
+        if watch is None or watch.service.live != service.live:
+            return _Watch(service, now)
+        if watch.service.has_errors and not service.has_errors:
+            return _Watch(service, now)
+        watch.service = service
+        return watch

@@ -1,0 +1,78 @@
+"""Ends the replicas of services that have finished their open requests."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+
+from grampus.ledger.apply_versions import RETIRING_VERSION
+from grampus.ledger.proposer import Proposer
+from grampus.ledger.runs.events import EndpointChanged, ServiceChanged
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.ledger.services.commands import FollowLoad, RetireReplica
+from grampus.ledger.services.queries.requests import list_retiring
+from grampus.ledger.services.queries.scaling import list_scaled
+from grampus.ledger.services.queries.views import RetiringReplica
+from grampus.scheduler.core.retiring import Retirements
+from grampus.scheduler.proposing import propose_or_refuse
+from grampus.scheduler.trusted_clock import TrustedClock
+from grampus.scheduler.wake_signal import WakeSignal
+
+#: Time between two decisions, in seconds. An update waits for each of its replicas.
+INTERVAL_S = 0.1
+
+
+class RetiringDriver:
+    """Implements `LeaderService`. Its methods are called on the event loop."""
+
+    def __init__(
+        self,
+        proposer: Proposer,
+        reads: RunReaders,
+        clock: TrustedClock,
+        retirements: Retirements,
+        servers: Callable[[], Sequence[str]],
+    ) -> None:
+        self._proposer = proposer
+        self._reads = reads
+        self._clock = clock
+        self._retirements = retirements
+        self._servers = servers
+        self._changed = WakeSignal()
+
+    def on_commit(self, index: int, events: Sequence[object]) -> None:
+        if any(isinstance(event, (ServiceChanged, EndpointChanged)) for event in events):
+            self._changed.set()
+
+    def stop(self) -> None:
+        """Ends no more replicas."""
+        self._changed.stop()
+
+    async def run(self, epoch: int) -> None:
+        """Runs until it is cancelled or stopped."""
+        self._retirements.clear()
+        while not self._changed.stopped:
+            self._changed.clear()
+            retiring = await self._reads.query_with_retries(list_retiring)
+            now, at = self._clock.ticks(), self._clock.now()
+            if ending := self._retirements.decide(now, at, retiring, self._servers()):
+                commands = await self._reads.query_with_retries(_make_commands, at, ending)
+                # After a refusal, the next read shows what has changed.
+                await propose_or_refuse(self._proposer, commands, INTERVAL_S)
+            if retiring:
+                await asyncio.sleep(INTERVAL_S)
+            else:
+                await self._changed.wait()
+
+
+def _make_commands(
+    queries: RunQueries, at: int, ending: Sequence[RetiringReplica]
+) -> Sequence[RetireReplica | FollowLoad]:
+    if queries.has_version(RETIRING_VERSION):
+        return [RetireReplica(at, each.service, each.run, each.since) for each in ending]
+    return [
+        FollowLoad(at, each.service, scaled.replicas, scaled.reason, ((each.run, each.since),))
+        for each in ending
+        for scaled in list_scaled(queries, each.service)
+    ]
