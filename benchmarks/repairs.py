@@ -1,9 +1,10 @@
 """Measures how long the plan of a repair takes, and how other requests fare meanwhile.
 
-    python -m benchmarks.repairs [--runs 365] [--tasks 50]
+    python -m benchmarks.repairs [--runs 365] [--tasks 50] [--dependents]
 
 It plans `--runs` daily runs and ten times as many. To save time, the runs are cancelled while their
-first task waits for a worker group that doesn't exist.
+first task waits for a worker group that doesn't exist. With `--dependents`, a second workflow of
+the same size follows each run, and is planned too.
 """
 
 from __future__ import annotations
@@ -20,9 +21,9 @@ from benchmarks.node import Running, running
 FIRST = date(2000, 1, 1)
 
 
-def add_runs(node: Running, days: range) -> None:
+def add_runs(node: Running, workflow: str, days: range) -> None:
     for day in days:
-        node.client.cancel(node.client.submit("daily", tick=FIRST + timedelta(day)).id)
+        node.client.cancel(node.client.submit(workflow, tick=FIRST + timedelta(day)).id)
 
 
 def measure(node: Running, runs: int) -> None:
@@ -38,8 +39,9 @@ def measure(node: Running, runs: int) -> None:
     if [(each.action, each.count) for each in plan.result().groups] != [("repair", runs)]:
         raise SystemExit(f"unexpected plan: {plan.result()}")
     print(
-        f"{runs} runs planned in {took:.2f} s; other requests took"
-        f" {statistics.median(waits):.0f} ms (median), at most {max(waits):.0f} ms",
+        f"{runs} runs and {len(plan.result().dependents)} dependents planned in {took:.2f} s;"
+        f" other requests took {statistics.median(waits):.0f} ms (median),"
+        f" at most {max(waits):.0f} ms",
         flush=True,
     )
 
@@ -48,17 +50,23 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=365)
     parser.add_argument("--tasks", type=int, default=50)
+    parser.add_argument("--dependents", action="store_true")
     args = parser.parse_args()
     tasks = {
         f"t{n}": {"shell": f"echo {n}", "group": "absent", "after": [f"t{n - 1}"] if n else []}
         for n in range(args.tasks)
     }
+    schedules: dict[str, object] = {"daily": "0 0 * * *"}
+    if args.dependents:
+        schedules["following"] = {"after": ["daily"]}
     with running() as node:
-        path = node.data.with_name("daily.yaml")
-        path.write_text(json.dumps({"workflow": "daily", "schedule": "0 0 * * *", "tasks": tasks}))
-        node.client.apply(path)
+        for name, schedule in schedules.items():
+            path = node.data.with_name(f"{name}.yaml")
+            path.write_text(json.dumps({"workflow": name, "schedule": schedule, "tasks": tasks}))
+            node.client.apply(path)
         for days in (range(args.runs), range(args.runs, 10 * args.runs)):
-            add_runs(node, days)
+            for name in schedules:
+                add_runs(node, name, days)
             measure(node, days.stop)
 
 

@@ -236,3 +236,35 @@ def test_a_rerun_is_like_clearing_with_downstream(client, tmp_path):
     until(lambda: len(list(client.runs(workflow="repaired"))) == 4, 60)
     newest = next(iter(client.runs(workflow="repaired")))
     assert logged(newest) == ["up", "4 try 7/8", "down", "success"]
+
+
+DAILY = """
+from airflow.sdk import DAG, task
+
+with DAG("daily", schedule="@daily"):
+    @task
+    def extract(ds): return f"{VERSION} {ds}"
+    @task
+    def load(rows, ti, run_id, ds):
+        assert VERSION == "new" or ds == "2026-09-20"
+        return [rows, run_id, ti.try_number]
+
+    load(extract())
+"""
+
+
+def test_a_range_keeps_each_dates_run_id_and_xcoms(client, tmp_path):
+    (tmp_path / "dags").mkdir()
+    (tmp_path / "airflow.yaml").write_text(f"airflow: 3\npython: {PYTHON}\n")
+    for version, tasks, state in (("old", (), "FAILED"), ("new", "load", "SUCCEEDED")):
+        (tmp_path / "dags/dag.py").write_text(f"VERSION = {version!r}{DAILY}")
+        client.deploy(tmp_path)
+        backfill = client.backfills.start(
+            "daily", "2026-09-20", "2026-09-21", tasks=tasks, max_parallel=2
+        )
+        assert client.backfills.wait(backfill.id, 180).state == state
+    runs = client.runs(backfill=backfill.id)
+    assert sorted(client.result(run, "load")["return_value"] for run in runs) == [
+        [f"old {day}", f"scheduled__{day}T00:00:00+00:00", 2]
+        for day in ("2026-09-20", "2026-09-21")
+    ]

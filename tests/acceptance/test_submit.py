@@ -133,6 +133,28 @@ class TestResuming:
         filled = [{"FILE": file, "TASK": "fit"}.get(word, word) for word in advice]
         assert ground.cli(*filled).returncode == 0
 
+    def test_another_folder_gets_a_note(self, ground, submit):
+        submit("old", "sh", "train.sh", "{checkpoints}", code=1)
+        assert "another folder" not in submit("new", "--resume", "last").stderr
+        assert "another folder" in ground.cli("submit", "--no-folder", "--resume", "last").stderr
+
+    def test_only_authors_of_a_job_resume_it(self, ground, client, submit, monkeypatch):
+        users = ("ann", "author", "ml_*"), ("olga", "operator", "*"), ("hugo", "author", "hr_*")
+        tokens = {}
+        for name, role, pattern in users:
+            client.users.add(name, role, pattern, login=False)
+            tokens[name] = client.tokens.create(name, user=name).token
+
+        def submit_as(user, *arguments, code):
+            monkeypatch.setitem(ground.env, "GRAMPUS_TOKEN", tokens[user])
+            return submit(*arguments, code=code)
+
+        submit_as("ann", "old", "sh", "train.sh", "{checkpoints}", code=1)
+        resume = "new", "--resume", client.run("last").id
+        assert "role author" in submit_as("olga", *resume, code=125).stderr
+        assert "there is no run" in submit_as("hugo", *resume, code=125).stderr
+        assert submit_as("ann", *resume, code=0).stdout == "old new \n"
+
 
 def advised(text):
     """Returns the arguments of the command that ends a message."""

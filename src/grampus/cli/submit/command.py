@@ -200,6 +200,10 @@ def submit(
     sent = sent_files.select(root, include or [], exclude or [])
     task, remarks = job_project.with_packages(task, sent, command[0])
     with connect() as client:
+        if name and earlier and name.startswith("job_"):
+            if name != definition.job_name(client, root):
+                sending = f"this sends {root}" if root else "this sends no folder"
+                note(f"note: {name} is named after another folder, but {escape(sending)}")
         name = name or definition.job_name(client, root)
         loaded = definition.load_job(name, task, sent, description)
         for remark in (*sent.remarks(command), *remarks, *(each.message for each in loaded.notes)):
