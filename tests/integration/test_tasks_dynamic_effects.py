@@ -15,7 +15,8 @@ EFFECTS.watch("flow", os.getcwd())
 found, names = {}, {"__name__": "flow", "__file__": os.path.abspath("flow.py")}
 for line in json.load(sys.stdin):
     EFFECTS._first = ""
-    sys.setprofile(EFFECTS._on_profile if EFFECTS._compiled else None)
+    EFFECTS._compiled._ran, EFFECTS._compiled._unread = {}, {}
+    EFFECTS._compiled.start()
     exec(compile(line, names["__file__"], "exec"), names)
     found[line] = EFFECTS.first()
 print(json.dumps(found))
@@ -41,6 +42,17 @@ STANDARD = {
     "random.Random()": "randomness",
     "uuid.uuid4()": "randomness",
     "os.getpid()": "differs",
+    "os.cpu_count()": "differs",
+    "import platform; platform.uname()": "differs",
+    "platform.node()": "differs",
+    "os.times()": "clock",
+    "os.environ.setdefault('THREADS', '1'); os.environ['STAGE'] = 'test'": "",
+    "import shutil; shutil.get_terminal_size()": "",
+    "os.getenv('UNSET')": "read the environment variable UNSET at flow.py:1",
+    "'UNSET' in os.environ": "variable UNSET",
+    "os.environb[b'STAGE']": "variable STAGE",
+    "os.path.expandvars('$STAGE')": "variable STAGE",
+    "sorted(os.environ)": "environment variables",
     "Path('../other').exists()": "file",
     "os.listdir('..')": "file",
     "Path('out').write_text('')": "file",
@@ -56,9 +68,17 @@ FRAMES = {
     "np.random.default_rng()": "randomness",
     "pd.Timestamp.now()": "clock",
     "np.datetime64('now')": "clock",
+    "np.array('today', 'datetime64[D]')": "clock",
     "frame.to_csv('out')": "file",
+    "import pyarrow.fs; pyarrow.table({'a': [1]}).to_pandas()": "",
+    "pyarrow.fs.LocalFileSystem().get_file_info('/')": "LocalFileSystem() of pyarrow",
     "import apsw": "",
     "apsw.randomness(1)": "compiled library apsw",
+    "def query(db: apsw.Connection): raise apsw.Error(apsw.Connection(''))": "",
+    # Python reports no calls of compiled classes, nor of Cython's and nanobind's functions.
+    "db = apsw.Connection(':memory:')": "compiled library apsw at flow.py:1",
+    "db.execute('SELECT random()')": "compiled library apsw",
+    "def connect():\n import apsw as a\n global db; db = a.Connection('')\nconnect()": "apsw",
     "np.random.rand()": "numpy.random",
 }
 
@@ -66,7 +86,8 @@ FRAMES = {
 @pytest.mark.parametrize(
     "cases", [STANDARD, pytest.param(FRAMES, marks=pytest.mark.serving)], ids=["standard", "frames"]
 )
-def test_effects(cases, tmp_path):
+def test_effects(cases, tmp_path, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
     (tmp_path / "settings").touch()
     printed = subprocess.check_output(
         [sys.executable, "-c", PROGRAM], input=json.dumps(list(cases)), cwd=tmp_path, text=True

@@ -1,9 +1,9 @@
 """Notices when a workflow function, or the import of its module, does something that a replay could
 change or repeat. Such a function is never suspended.
 
-Audit events show files, sockets and processes. Clocks and randomness have none, so their functions
-are wrapped before the user's code is imported. Compiled libraries bypass both, so calling one
-counts unless it is known. What Grampus, logging and the imports of libraries do doesn't count.
+Audit events show files, sockets and processes. Clocks, randomness and environment variables have
+none, so their functions are wrapped before the user's code is imported. Compiled libraries bypass
+both (`compiled_calls.py`). What Grampus, logging and the imports of libraries do doesn't count.
 """
 
 from __future__ import annotations
@@ -11,17 +11,19 @@ from __future__ import annotations
 import datetime
 import gc
 import os
+import platform
 import random
 import re
 import sys
 import time
 import uuid
-from collections.abc import Callable
-from functools import cache, partial, update_wrapper
+from collections.abc import Callable, Iterator
+from functools import partial, update_wrapper
 from types import CodeType, FrameType
 from typing import Any
 
 from grampus.system.clocks import CLOCK_WORDS, CLOCKS, reads_clock
+from grampus.tasks.dynamic.compiled_calls import TRANSPARENT, CompiledCalls
 
 _CLOCK, _RANDOM, _FILE = "read a clock", "used randomness", "used a file"
 _NETWORK, _PROCESS = "used the network", "started a process or a thread"
@@ -44,10 +46,13 @@ _EVENTS = {
 }
 _WRAPPED = (
     (time, "monotonic monotonic_ns perf_counter perf_counter_ns process_time", _CLOCK),
+    (time, "process_time_ns thread_time thread_time_ns", _CLOCK),
+    (os, "times", _CLOCK),
     (time, "sleep", "called time.sleep()"),
     (os, "urandom getrandom", _RANDOM),
-    (os, "getpid uname", _IDENTITY),
-    (os, "statvfs", _FILE),
+    (os, "getpid getppid getlogin uname cpu_count sched_getaffinity getloadavg", _IDENTITY),
+    (platform, "uname", _IDENTITY),
+    (os, "statvfs mkfifo mknod", _FILE),
     (uuid, "uuid1", _RANDOM),
     (random, "random getrandbits _urandom", _RANDOM),
     (vars(random)["_inst"], "random getrandbits", _RANDOM),
@@ -57,19 +62,11 @@ _LOADERS = frozenset(("importlib", "_frozen_importlib", "linecache", "inspect", 
 _INSTALLED = re.compile(r"/(site-packages|dist-packages|zoneinfo|etc/localtime)/")
 #: These read the clock and the process's id for their output. Their files and sockets do count.
 _LOGGERS = frozenset(("logging", "loguru", "structlog", "rich", "tqdm"))
-#: Compiled libraries that use files, clocks and randomness through Python or numpy.
-_TRANSPARENT = frozenset((
-    "numpy", "pandas", "scipy", "sklearn", "pydantic_core", "msgspec", "orjson", "yaml",
-    "markupsafe",
-))  # fmt: skip
-#: Of these, only some functions count. polars returns the rows of several in a random order.
-_UNREPEATABLE = {
-    "pyarrow": re.compile(r"read|write|open|dataset|_resolve_filesystem|random|aggregate"),
-    "polars": re.compile(
-        r"(read|scan|write|sink)_|(de)?serialize|sample|shuffle|unique|group_by|join|value_counts"
-        r"|mode|top_k|bottom_k|sql|execute"
-    ),
-}
+#: Variables only change the output or the speed of these. `shutil` reads the terminal's size.
+_TUNED = _LOGGERS | TRANSPARENT | {"shutil"}
+_LOOKUPS = frozenset(("environ", "environb", "getenv", "getenvb"))
+#: A lookup in `os.environ` passes through these modules.
+_MAPPING = frozenset(("os", "collections.abc", "_collections_abc", __name__))
 
 
 class _Watched:
@@ -102,7 +99,7 @@ class _Effects:
         self._package = ""
         #: The folders that a replay gets with the same content: its code, and received files.
         self._folders: tuple[str, ...] = ()
-        self._compiled: set[str] = set()
+        self._compiled = CompiledCalls(self._is_users, self.notice)
 
     def watch(self, module: str, *folders: str | None) -> None:
         """Watches the rest of this process. `module` has the workflow function."""
@@ -115,6 +112,7 @@ class _Effects:
                 _wrap(time, path.removeprefix("time."), partial(self._on_clock, path))
         _wrap(os, "stat lstat access readlink", self._on_status)
         self._wrap_methods()
+        self._wrap_environment()
         sys.addaudithook(self._on_audit)
 
     def watch_fields(self, kind: type, *names: str) -> None:
@@ -129,6 +127,10 @@ class _Effects:
 
     def first(self) -> str:
         """Returns the first effect, such as "it read a clock at a.py:3", or ""."""
+        if self._first:
+            self._compiled.stop()
+        else:
+            self.record(self._compiled.find_named())
         if not self._first and _has_numpy_drawn():
             self.record("it used numpy.random")
         if getattr(sys.modules.get("grampus.tasks.tracking.metric_writer"), "_writers", None):
@@ -147,12 +149,48 @@ class _Effects:
                 self.record(f"the model of a param {what}")
             elif _is_exempt(module, what):
                 return
-            elif file.startswith(self._folders) or module.partition(".")[0] == self._package:
+            elif self._is_users(frame):
                 self.record(f"it {what} at {os.path.basename(file)}:{frame.f_lineno}")
             elif module.startswith("asyncio.") and frame.f_code.co_name != "time":
                 if what in (_CLOCK, _IDENTITY):
                     return
             frame = frame.f_back
+
+    def _is_users(self, frame: FrameType) -> bool:
+        if frame.f_code.co_filename.startswith(self._folders):
+            return True
+        return str(frame.f_globals.get("__name__")).partition(".")[0] == self._package
+
+    def _wrap_environment(self) -> None:
+        kind: Any = type(os.environ)
+        get, iterate = kind.__getitem__, kind.__iter__
+
+        def watched_get(variables: object, name: str | bytes) -> object:
+            value = None
+            try:
+                return (value := get(variables, name))
+            finally:
+                if isinstance(name, str | bytes):
+                    self._on_variable(f"variable {os.fsdecode(name)}", is_set=value is not None)
+
+        def watched_iterate(variables: object) -> Iterator[object]:
+            self._on_variable("variables", is_set=True)
+            yield from iterate(variables)
+
+        kind.__getitem__, kind.__iter__ = watched_get, watched_iterate
+
+    def _on_variable(self, what: str, is_set: bool) -> None:
+        """Libraries look for many optional settings, so only those that they find count."""
+        frame = sys._getframe(1)
+        while frame.f_globals.get("__name__") in _MAPPING and frame.f_back is not None:
+            if frame.f_code.co_name == "setdefault":
+                return
+            frame = frame.f_back
+        package = str(frame.f_globals.get("__name__")).partition(".")[0]
+        # Compiled code has no frames, so its lookups seem to come from its caller.
+        is_direct = self._is_users(frame) and not _LOOKUPS.isdisjoint(frame.f_code.co_names)
+        if is_direct or (is_set and package not in _TUNED):
+            self.notice(f"read the environment {what}")
 
     def _wrap_methods(self) -> None:
         seed = random.Random.seed
@@ -191,32 +229,11 @@ class _Effects:
             if writes or not self._is_constant(_as_folder(args[0])):
                 self.notice(_FILE)
         elif event == "import" and args[1]:  # Only extension modules come with their file.
-            self._on_extension(args[0].partition(".")[0])
+            if not self._first:
+                self._compiled.on_extension(args[0].partition(".")[0])
         elif event == "exec" and isinstance(code := args[0], CodeType):
             if code.co_filename.startswith(self._folders) and _names_numpy_clock(code):
-                self.record(f"{os.path.basename(code.co_filename)} reads a clock with datetime64")
-
-    def _on_extension(self, package: str) -> None:
-        """A profile function slows Python down, so it is only set once it is needed."""
-        if package not in sys.stdlib_module_names and package not in _TRANSPARENT:
-            self._compiled.add(_library_of(package))
-            if not self._first:
-                sys.setprofile(self._on_profile)
-
-    def _on_profile(self, frame: FrameType, event: str, called: Any) -> None:
-        if event == "call":
-            module, name = frame.f_globals.get("__name__"), frame.f_code.co_name
-        elif event == "c_call":
-            module, name = called.__module__ or type(called.__self__).__module__, called.__name__
-        else:
-            return
-        if self._first:
-            sys.setprofile(None)
-        elif (library := _library_of(str(module))) in self._compiled:
-            if library not in _UNREPEATABLE:
-                self.notice(f"called the compiled library {library}")
-            elif _UNREPEATABLE[library].match(name):
-                self.notice(f"called {name}() of {library}")
+                self.record(f"{os.path.basename(code.co_filename)} reads a clock with NumPy")
 
 
 def _wrap(owner: object, names: str, on_call: Callable[..., None]) -> None:
@@ -229,15 +246,11 @@ def _is_exempt(module: str, what: str) -> bool:
     package = module.partition(".")[0]
     if package != "grampus":
         return package in _LOADERS or (package in _LOGGERS and what in (_CLOCK, _IDENTITY))
-    if module in (__name__, "grampus.sdk.dynamic.current"):  # `now()` during the import is real.
+    if module in (__name__, CompiledCalls.__module__):
+        return False
+    if module == "grampus.sdk.dynamic.current":  # `now()` during the import is real.
         return False
     return what != _NETWORK or ".dynamic." in module  # The requests of a `Client` count.
-
-
-@cache
-def _library_of(module: str) -> str:
-    """Extensions are often in a package of their own, such as `_duckdb` or `psycopg_binary`."""
-    return re.sub(r"^_|(_binary|_runtime|_c\b|\.).*", "", module)
 
 
 def _as_folder(path: object) -> str:
@@ -249,8 +262,10 @@ def _as_folder(path: object) -> str:
 
 
 def _names_numpy_clock(code: CodeType) -> bool:
-    if "datetime64" in code.co_names and any(word in code.co_consts for word in CLOCK_WORDS):
-        return True
+    words = [each for each in (*code.co_names, *code.co_consts) if isinstance(each, str)]
+    if any(each.startswith(("datetime64", "busday_")) for each in words):
+        if not CLOCK_WORDS.isdisjoint(each for each in code.co_consts if isinstance(each, str)):
+            return True
     return any(_names_numpy_clock(each) for each in code.co_consts if isinstance(each, CodeType))
 
 
