@@ -49,6 +49,24 @@ def step(name, *more):
     return name
 
 
+@workflow
+def callee():
+    step("inner")
+
+
+@workflow(dynamic=True)
+def may_call(calls: bool = False):
+    return callee() if calls else step("outer")
+
+
+def test_a_run_does_not_count_the_task_that_stores_arguments():
+    world = DynamicWorld(may_call, callee)
+    assert world.queries().run("top").tasks == 3
+    world.drive()
+    run = world.queries().run("top")
+    assert (run.tasks, run.counts) == (3, {"SUCCEEDED": 2, "SKIPPED": 1})
+
+
 @workflow(dynamic=True)
 async def ranks():
     """What it calls depends on which call ends first."""

@@ -15,11 +15,12 @@ def downgraded(workflow: Workflow) -> Workflow:
     """Removes what tracing adds by itself. A call then starts the newest version, and a dynamic
     function records its calls in the same way on old and new workers."""
     tasks = without_calls(workflow).tasks
-    tasks = tuple(_as_legacy(task) for task in tasks if not _stores_arguments(task))
+    tasks = tuple(_as_legacy(task) for task in tasks if not stores_arguments(task))
     return replace(workflow, tasks=tasks, tested_params=(), warnings=())
 
 
-def _stores_arguments(task: Task) -> bool:
+def stores_arguments(task: Task) -> bool:
+    """Returns True for the task that a dynamic workflow gets if it can call other workflows."""
     return task.dynamic == "called" and task.action == Python(RESULT_CALL)
 
 

@@ -3,16 +3,19 @@ tasks."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
 import msgspec
 
 from grampus.domain.flow.calls import DRIVER
+from grampus.domain.flow.downgrade import stores_arguments
 from grampus.domain.run import FINAL_RUN, RunState
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import (
     DEADLINE_VERSION,
+    DYNAMIC_VERSION,
     FLOW_VERSION,
     RERUN_VERSION,
     TRIAL_VERSION,
@@ -21,7 +24,12 @@ from grampus.ledger.apply_versions import (
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.gate import read_gate, schedule_of_alone
-from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache, RoundKey, read_outcome
+from grampus.ledger.runs.queries.overview.outcomes import (
+    Outcome,
+    OutcomeCache,
+    RoundKey,
+    read_outcome,
+)
 from grampus.ledger.runs.queries.replacements import IS_REPLACED, find_replacement
 from grampus.ledger.runs.queries.sub_runs import read_owner
 from grampus.ledger.runs.views import RunView, WarningView
@@ -98,13 +106,14 @@ class RunViews:
         outcome = self._outcomes.get(key) if state in FINAL_RUN else None
         if outcome is None:
             outcome = read_outcome(self._db, self._graphs, row[0], workflow, row[3])
+            outcome = self._without_hidden(outcome, row[0], workflow, row[3])
             if state in FINAL_RUN:
                 self._outcomes.add(key, outcome)
         times = [] if state in FINAL_RUN else [due, None if late or row[15] else moment]
         return RunView(
             id=row[0], seq=row[1], workflow=workflow, version=row[3], state=state,
             reason=reason, params=msgspec.json.decode(row[6]), priority=row[7], tick=row[8],
-            created=row[9], started=row[10], ended=row[11], tasks=row[12],
+            created=row[9], started=row[10], ended=row[11], tasks=row[12] - outcome.hidden,
             counts=dict(outcome.counts), failure=outcome.failure, trial=bool(row[15]),
             deadline=min((time for time in times if time is not None), default=None),
             late=late or "",
@@ -116,6 +125,18 @@ class RunViews:
             warnings=self._warnings(row[0]) if is_warned else (),
             replaced_by=find_replacement(self._db, row[0]) if is_replaced else None,
         )  # fmt: skip
+
+    def _without_hidden(self, outcome: Outcome, run: str, workflow: str, version: int) -> Outcome:
+        """Leaves out the task that stores arguments, which most dynamic runs never call."""
+        sql = "SELECT 1 FROM call_history WHERE run = ?"
+        if not (self._has_version(DYNAMIC_VERSION) and self._db.value(sql, (run,))):
+            return outcome
+        graph = self._graphs.get(self._db, workflow, version)
+        if graph is None or not stores_arguments(graph.tasks[-1]):
+            return outcome
+        sql = "SELECT state FROM task_run WHERE run = ? AND idx = ?"
+        state = self._db.value(sql, (run, len(graph.tasks) - 1))
+        return outcome._replace(counts=dict(Counter(outcome.counts) - Counter([state])), hidden=1)
 
     def _warnings(self, run: str) -> tuple[WarningView, ...]:
         sql = "SELECT label, attempt, text, count FROM run_warning WHERE run = ? ORDER BY number"

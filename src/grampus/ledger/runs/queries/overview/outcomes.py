@@ -44,6 +44,8 @@ class Outcome(NamedTuple):
 
     counts: dict[str, int]
     failure: FailureView | None
+    #: How many tasks `counts` leaves out.
+    hidden: int = 0
 
 
 class RoundKey(NamedTuple):
