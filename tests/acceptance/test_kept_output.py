@@ -316,10 +316,10 @@ def returning(ground):
         return client.start(ground.write("returning.py", RETURNING), wait=True)
 
 
-def test_a_shell_task_names_what_it_adds_to_a_received_path(returning):
+def test_a_shell_task_names_what_it_adds_beside_a_received_path(returning):
     (warning,) = returning.warnings
     assert warning.task == "index"
-    assert "deleted with beside, out/reads.index." in warning.text
+    assert "deleted with beside. " in warning.text  # Nobody uses the original folder afterward.
 
 
 def test_returned_paths_are_downloaded(ground, returning, tmp_path):

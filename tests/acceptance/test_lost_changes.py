@@ -16,7 +16,7 @@ paths = write_all()
 worst = bad(paths)
 return show([good(paths, worst), index.map(paths, paths), worst[0] in paths])
 """
-pytestmark = pytest.mark.parametrize("dynamic", [False, True])
+both_kinds = pytest.mark.parametrize("dynamic", [False, True])
 
 
 @pytest.fixture(scope="module")
@@ -47,18 +47,34 @@ def run(ground, client, tmp_path, dynamic):
     return run
 
 
+@both_kinds
 def test_each_loss_is_a_warning(run):
     found = [each.text for each in run(LOSSES).warnings]
     expected = [ROWS, "sub-run has warnings", "the file w.db", "path is absolute", SHARED]
     assert [sum(part in text for text in found) for part in expected] == [1] * len(found), found
 
 
+@pytest.mark.parametrize("dynamic", [False])
+def test_a_command_warns_only_if_the_original_is_used(run):
+    body = (
+        "used, unused = write_into('a'), write_into.options(name='other')('b')\n"
+        "shell('touch {{ tasks.write_into.output }}/new', name='lost')\n"
+        "shell('touch {{ tasks.other.output }}/new', name='private')\n"
+        "show(used)"
+    )
+    (warning,) = run(body).warnings
+    assert warning.task == "lost"
+    assert "changed its copy of out/new, but `show` uses the original" in warning.text
+
+
+@both_kinds
 def test_equal_paths_stay_equal(run, client, dynamic):
     ended = run(PATHS)
     assert client.result(ended, "show.0" if dynamic else "show") == "[['b', 'c'], [0, 1, 2], True]"
     assert not ended.warnings
 
 
+@both_kinds
 def test_a_cached_task_warns_once_its_argument_is_used_later(run):
     assert not run("rows = load(); fill_once(rows); show(1)").warnings
     for body in ("rows = load(); fill_once(rows); show(rows)", None):

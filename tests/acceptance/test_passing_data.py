@@ -166,9 +166,11 @@ def test_lists_of_references_can_be_nested(client):
 def test_nothing_beside_an_input_vanishes_in_silence(client):
     run = client.start("careless", wait=True)
     assert run.state == "SUCCEEDED", run.reason
-    warnings = {each.task: each.text for each in run.warnings}
-    assert "deleted with out.zip, out/plot.png. " in warnings["plot"]
-    assert "out/n.txt as a string" in warnings["pick"]
+    changed, beside, as_string = sorted(run.warnings, key=lambda w: (w.task == "pick", w.text))
+    assert (changed.task, beside.task, as_string.task) == ("plot", "plot", "pick")
+    assert "changed its copy of `folder`" in changed.text
+    assert "deleted with out.zip. " in beside.text
+    assert "out/n.txt as a string" in as_string.text
 
 
 def test_a_copy_with_its_old_timestamp_is_not_taken_for_a_project_file(client):

@@ -220,7 +220,7 @@ def generated_combination(seed: int) -> Program:
                 lines.append(call("change"))
             case "derive":
                 lines.append(f"seen.append({call('describe', call('derive'))})")
-            case "discard" if kind != "folder":  # A worker reports every new file that it deletes.
+            case "discard":
                 lines.append(call("change", call("derive")))
             case "wrap":
                 lines.append(f"wrapped = {call('wrap')}['inner'][0]")

@@ -3,10 +3,10 @@
 import textwrap
 
 HEAD = """
-import asyncio, os, random, sqlite3
+import asyncio, os, random, sqlite3, textwrap
 from dataclasses import dataclass, field
 from pathlib import Path
-from grampus import task, workflow
+from grampus import shell, task, workflow
 
 CFG, LEVEL, SEEN, MEMO = {"env": "prod", "other": 1}, 1, [], {}
 RNG, UNSEEDED = random.Random(0), random.Random()
@@ -41,6 +41,12 @@ def fill_once(rows): rows.pop()
 def mark(row): row["m"] = 0
 @task
 def add(n, rows): rows.append(n)
+@task
+def add_late(n, rows): n == 104 and rows.append(n)
+@task
+def wrapper(): return textwrap.TextWrapper()
+@task
+def narrow(wrapper): wrapper.width = 3
 @task
 def set_a(found): found["a"] = []
 @task
@@ -89,6 +95,8 @@ def inside(): return (HERE / "x.db").exists()
 def setting(): return CFG["env"]
 @task
 def env(): return setting()
+@task
+def env_of(n): return setting()
 @task
 def level(): return LEVEL
 @task
@@ -147,6 +155,8 @@ BOTH = {
     "rows = load(); fill(rows); show.map(rows)": ROWS,
     "add.map([1, 2], load())": "another element",
     "add.map([1, 2], rows=[])": "another element",
+    "add_late.map(range(106), load())": "another element",
+    "w = wrapper(); narrow(w); show(w)": "copy of `wrapper`",
     "rows = [{}]; fill(rows); show(rows)": ROWS,
     "p = parts(); set_a(p); show(p['a'])": "copy of `found`",
     "a, b = pair(); fill(a); show(a)": ROWS,
@@ -192,6 +202,15 @@ BOTH = {
     "memo(1); memo(2)": "",
     "draw(1); draw_freely.map([1, 2]); draw_reseeded.map([1, 2])": "",
 }
+_APPEND = "shell('echo more >> {{ %s }}', name='append'%s)"
+GRAPHS = {
+    f"p = write('a'); {_APPEND % ('tasks.write.output', '')}; show(p)": "copy of out/a, but `show`",
+    f"p = write_all(); {_APPEND % ('item', ', map=p')}; show(p)": "changed its copy of out/",
+    "p = write_into('a'); shell('touch {{ tasks.write_into.output }}/b'); show(p)": "out/b",
+    f"p = write('a'); show(p); {_APPEND % ('tasks.write.output', '')}": "",
+    f"p = write_all(); {_APPEND % ('tasks.write_all.output[0]', '')}; show(p[1])": "",
+    "p = write('a'); shell('cat {{ tasks.write.output }}'); show(p)": "",
+}
 DYNAMIC = {
     "rows = load()\nfor n in range(2): add(n, rows)": ROWS,
     "rows = load(); [add(n, rows) for n in range(2)]": ROWS,
@@ -202,6 +221,7 @@ DYNAMIC = {
     "rows = load()\ndef report(): print(rows)\nfill(rows); report()": ROWS,
     "rows = load(); await asyncio.gather(fill_later(rows)); return rows": ROWS,
     "note(); return SEEN": SHARED,
+    "env_of.map(range(25))\nCFG['env'] = 'test'\nenv_of(0)": SHARED,
     "rows = load()\nwhile len(rows) < 5: rows = filled(rows)\nreturn rows": "",
     "for row in load(): mark(row)": "",
     "rows = load(); [mark(row) for row in rows]": "",

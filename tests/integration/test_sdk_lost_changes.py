@@ -7,7 +7,15 @@ from types import ModuleType
 import numpy as np
 import pytest
 
-from tests.differential.lost_changes import BOTH, DYNAMIC, SAME, SHARED, declare, write_project
+from tests.differential.lost_changes import (
+    BOTH,
+    DYNAMIC,
+    GRAPHS,
+    SAME,
+    SHARED,
+    declare,
+    write_project,
+)
 from tests.differential.running import imported
 
 pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
@@ -35,10 +43,11 @@ def check(found, expected):
 
 
 @pytest.mark.parametrize(
-    ("body", "dynamic"), [*((body, False) for body in BOTH), *((b, True) for b in BOTH | DYNAMIC)]
+    ("body", "dynamic"),
+    [*((b, False) for b in BOTH | GRAPHS), *((b, True) for b in BOTH | DYNAMIC)],
 )
 def test_a_program_gets_its_warning(warnings_of, body, dynamic):
-    check(warnings_of(declare("flow", body, dynamic)), (BOTH | DYNAMIC)[body])
+    check(warnings_of(declare("flow", body, dynamic)), (BOTH | DYNAMIC | GRAPHS)[body])
 
 
 @pytest.mark.parametrize("dynamic", [False, True])

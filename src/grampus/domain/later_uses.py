@@ -21,7 +21,7 @@ from grampus.domain.values.later_use import (
     encode_uses,
     overlap,
 )
-from grampus.domain.workflow import Python, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import Python, Shell, StartWorkflow, Task, Workflow
 
 _COMPUTES = "grampus.tasks.expressions:result"
 #: How many different uses of one result or param are remembered.
@@ -56,6 +56,8 @@ def find_later_uses(workflow: Workflow, by_caller: Iterable[LaterUse] = ()) -> d
     for task, reads in reversed([(task, reader.reads_of(task)) for task in workflow.tasks]):
         if not _is_added(task):
             uses = [use for read in reads for use in _uses_of(read, task, later[read.source[:2]])]
+            if isinstance(task.action, Shell):
+                uses = [use for r in reads for use in _uses_of_files(r, task, later[r.source[:2]])]
             if encoded := encode_uses([*_shared_by_elements(task), *uses]):
                 found[task.name] = encoded
         elif task.name != workflow.returns:
@@ -76,6 +78,15 @@ def _uses_of(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[LaterU
             part = use.source[len(read.source) :]
             # A graph doesn't record whether `n = len(rows)` came before the change or after it.
             yield LaterUse(read.target, part, user, use.is_certain and part in ((), (EACH,)))
+
+
+def _uses_of_files(read: _Read, task: Task, later: dict[_Use, str]) -> Iterator[LaterUse]:
+    """A command has no arguments, so the paths lead into the values of its templates."""
+    if read.source[-1] == LENGTH:
+        return
+    is_item = EACH in read.source
+    target = (ITEM, *read.source[read.source.index(EACH) + 1 :]) if is_item else read.source
+    yield from _uses_of(_Read(read.source, target), task, later)
 
 
 def _shared_by_elements(task: Task) -> Iterator[LaterUse]:

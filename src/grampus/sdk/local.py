@@ -35,7 +35,7 @@ from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
 from grampus.domain.templates.template import render
 from grampus.domain.tracking.metric_lines import Point
-from grampus.domain.values.later_use import MAX_CHECKED_CALLS, decode_uses
+from grampus.domain.values.later_use import decode_uses, uses_for_call
 from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
@@ -296,7 +296,7 @@ class _Worker:
 
     def _uses(self, task: Task, name: str) -> bytes:
         element = 0 if task.map is None else int(name.rpartition(".")[2])
-        return self.later_uses.get(task.name, b"") if element < MAX_CHECKED_CALLS else b""
+        return uses_for_call(self.later_uses.get(task.name, b""), element)
 
     def _spec(self, task: Task, name: str, number: int) -> Spec:
         return Spec(

@@ -23,6 +23,7 @@ from grampus.tasks.rendered_env import showing
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, held
 from grampus.tasks.spec import Spec, load_inputs
+from grampus.tasks.values.carried_files import UNPACKED
 
 
 class Host:
@@ -89,6 +90,10 @@ class Host:
         from grampus.tasks.kinds import shell
 
         task = self.spec.task
+        if self.spec.later_uses and UNPACKED:
+            from grampus.tasks.changes.commands import save, watch_files
+
+            save(watch_files(self.spec.later_uses, scope), self.spec.scratch)
         # Without a bundle, an attempt starts in its own folder, unless `cwd` names another.
         own_folder = self.spec.bundle or ("." if task.cwd is None else None)
         if task.secrets or task.connections:

@@ -89,9 +89,13 @@ def _describe_lost(names: str) -> str:
 
 
 def _new_files(top: str, known: set[str]) -> Iterator[str]:
+    """Skips received folders. A new file there is a change to the task's own copy, which matters
+    only if other code uses the original (`changes/`)."""
     top = os.path.realpath(top)
-    for parent, _, names in os.walk(top):
-        if not parent.endswith("/__pycache__"):
+    for parent, folders, names in os.walk(top):
+        if f"{parent[len(top) + 1 :]}/" in known:
+            folders.clear()
+        elif not parent.endswith("/__pycache__"):
             paths = (f"{parent}/{name}" for name in names)
             yield from (path for path in paths if path[len(top) + 1 :] not in known)
 

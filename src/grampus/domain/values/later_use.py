@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 
 import msgspec
 from msgspec import Struct
@@ -11,8 +12,8 @@ from msgspec import Struct
 Steps = tuple[str | int, ...]
 #: The steps to every element of a collection, and to its length.
 EACH, LENGTH = "[*]", "[len]"
-#: How many elements of a `map`, or calls from one line, are checked.
-MAX_CHECKED_CALLS = 100
+#: After this many elements of a `map`, or calls from one line, the checks are brief.
+THOROUGH_CALLS = 100
 MAX_ENCODED_BYTES = 2_000
 OTHER_ELEMENT, CALLER = "another element of the map", "the caller of the workflow"
 
@@ -26,6 +27,8 @@ class LaterUse(Struct, frozen=True, array_like=True):
     user: str
     #: False if the use may be correct, provided that the task returns the changed object.
     is_certain: bool = True
+    #: True if the check reads less of a large value, because there are many calls.
+    is_brief: bool = False
 
 
 def encode_uses(uses: Iterable[LaterUse]) -> bytes:
@@ -46,6 +49,16 @@ def decode_uses(data: bytes) -> list[LaterUse]:
         return _DECODER.decode(data) if data else []
     except ValueError:
         return []  # Servers store what a driver sends without reading it.
+
+
+def uses_for_call(data: bytes, number: int) -> bytes:
+    """Returns the encoded uses for the element of a `map`, or the call from a line, at `number`."""
+    return _brief(data) if data and number >= THOROUGH_CALLS else data
+
+
+@lru_cache(maxsize=256)
+def _brief(data: bytes) -> bytes:
+    return encode_uses(msgspec.structs.replace(use, is_brief=True) for use in decode_uses(data))
 
 
 def overlap(first: Steps, second: Steps) -> bool:

@@ -61,7 +61,7 @@ from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
-from grampus.scheduler.workers.later_uses import LaterUses
+from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
 
 #: Maximum total size of the inputs in one assignment, in bytes. Further inputs are sent as blobs.
@@ -226,7 +226,7 @@ class AssignmentBuilder:
             api = self._contexts.make_access(order.run, order.token, self._has_users)
         read_results, read_files = self._readers(run)
         later_uses = b""
-        if isinstance(task.action, Python) and (task.action.args or task.dynamic):
+        if may_lose_changes(task, inputs.values()):
             later_uses = self._later_uses.find(order.run, run.version, run.graph, order.index)
         assign = Assign(
             order.session,

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from grampus.domain.flow.elements import element_number
 from grampus.domain.later_uses import find_later_uses
-from grampus.domain.values.later_use import MAX_CHECKED_CALLS, decode_uses
+from grampus.domain.run import Value
+from grampus.domain.values.later_use import decode_uses, uses_for_call
+from grampus.domain.workflow import Python, Shell, Task
 from grampus.ledger.apply_versions import LATER_USES_VERSION
 from grampus.ledger.calls.queries import read_later_uses
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 
 _MAX_CACHED = 1_000
+
+
+def may_lose_changes(task: Task, inputs: Iterable[Value]) -> bool:
+    if isinstance(task.action, Shell):  # Only pickles carry files.
+        return any(each.encoding == "pickle" for each in inputs)
+    return isinstance(task.action, Python) and bool(task.action.args or task.dynamic)
 
 
 class LaterUses:
@@ -24,15 +34,13 @@ class LaterUses:
         task = graph.task(index)
         if task.dynamic == "called":
             return read_later_uses(self._queries, run, index)
-        if (element_number(index) or 0) >= MAX_CHECKED_CALLS:
-            return b""
         by_caller = self._by_caller(run) if graph.workflow.params else b""
         key = graph.workflow.name, version, by_caller
         if key not in self._of_tasks:
             if len(self._of_tasks) >= _MAX_CACHED:
                 self._of_tasks.clear()
             self._of_tasks[key] = find_later_uses(graph.workflow, decode_uses(by_caller))
-        return self._of_tasks[key].get(task.name, b"")
+        return uses_for_call(self._of_tasks[key].get(task.name, b""), element_number(index) or 0)
 
     def _by_caller(self, run: str) -> bytes:
         if run not in self._of_params:

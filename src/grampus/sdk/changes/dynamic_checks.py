@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -11,11 +12,12 @@ from typing import Any
 
 from grampus.domain.values.later_use import (
     CALLER,
-    MAX_CHECKED_CALLS,
     OTHER_ELEMENT,
+    THOROUGH_CALLS,
     LaterUse,
     decode_uses,
     encode_uses,
+    uses_for_call,
 )
 from grampus.sdk.changes.live_arguments import Held, held_by_frames, uses_of
 from grampus.sdk.changes.shared_state import SharedState
@@ -24,23 +26,28 @@ from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort
 from grampus.tasks.changes.paths import check_folders, checking_joins
 
+#: The CPU time for analyzing the later calls of a line: at first, and what each call adds.
+_SECONDS, _SECONDS_PER_CALL = 1.0, 0.0002
+
 
 class DynamicChecks:
     def __init__(
         self, function: object, root: Path, by_caller: bytes, warn: Callable[[str], object]
     ) -> None:
         """`root` has the workflow's files. `by_caller` are the later uses of its params."""
+        self._function = function
         self._state = SharedState(function, root, warn)
         self._by_caller, self._warn_once = decode_uses(by_caller), OncePerTopic(warn)
         self._held: list[Held] = []
         self._calls = Counter[object]()
+        self._seconds_left = _SECONDS
 
     @contextmanager
     def watching(self, params: Mapping[str, Any]) -> Iterator[None]:
         """Checks the block that calls the function."""
         uses = [LaterUse(use.path, use.part, CALLER) for use in self._by_caller if use.is_certain]
         self._held = [Held(params, u.path + u.part, CALLER, u.is_certain) for u in self._by_caller]
-        watched = watch(uses, params)
+        watched = watch(uses, params, self._function)
         try:
             with checking_joins(self._warn_once, with_os_path=False):
                 yield
@@ -50,11 +57,11 @@ class DynamicChecks:
             if text := each.describe_change(None):
                 self._warn_once(text, each.use.path[:1])
 
-    def on_call(self, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
-        self._state.on_call(function, options)
+    def on_call(self, function: Callable[..., Any], options: Mapping[str, Any], line: str) -> None:
+        self._state.on_call(function, options, line)
 
     def on_mapped(self, results: Sequence[object]) -> None:
-        check_folders(results[:MAX_CHECKED_CALLS], self._warn_once)
+        check_folders(results[:THOROUGH_CALLS], self._warn_once)
 
     def later_uses(
         self,
@@ -67,10 +74,15 @@ class DynamicChecks:
         args, kwargs = given
         if SCALARS.issuperset(map(type, (*args, *kwargs.values()))):
             return b""
+        number = self._calls[function, line]
         self._calls[function, line] += 1
-        if self._calls[function, line] > MAX_CHECKED_CALLS:
+        self._seconds_left += _SECONDS_PER_CALL
+        if number >= THOROUGH_CALLS and self._seconds_left < 0:
             return b""
+        began, uses = time.thread_time(), b""
         held = chain([Held(next_given, (), OTHER_ELEMENT)], held_by_frames(), self._held)
         with best_effort:
-            return encode_uses(uses_of(by_name(function, args, kwargs), held))
-        return b""
+            uses = encode_uses(uses_of(by_name(function, args, kwargs), held))
+        if number >= THOROUGH_CALLS:
+            self._seconds_left -= time.thread_time() - began
+        return uses_for_call(uses, number)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import ast
 import os
+from collections import Counter
 from collections.abc import Callable, Container, Mapping
 from functools import lru_cache
 from pathlib import Path
@@ -25,13 +26,13 @@ from grampus.tasks.changes.checks import OncePerTopic
 from grampus.tasks.changes.objects import SCALARS, best_effort, is_record, walk
 
 _NOT_SHARED = "but tasks don't share variables"
-#: How many calls of each task are checked.
+#: How many calls of each task are checked. In a dynamic run, each line has this limit.
 _MAX_CALLS = 20
 
 
 class _Task:
     def __init__(self, function: Callable[..., Any]) -> None:
-        self.name, self.calls = f"`{function.__name__}`", 0
+        self.name, self.calls = f"`{function.__name__}`", Counter[str]()
         self.footprint = Footprint(function)
         self.draws = seeded_draws(self.footprint)
         self.inputs = _inputs_of(self.footprint)
@@ -60,12 +61,14 @@ class SharedState:
         self._warn_once(text, topic)
 
     @best_effort
-    def on_call(self, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
+    def on_call(
+        self, function: Callable[..., Any], options: Mapping[str, Any], line: str = ""
+    ) -> None:
         if (task := self._tasks.get(function)) is None:
             task = self._tasks[function] = _Task(function)
             self._check_once(task)
-        task.calls += 1
-        if task.calls > _MAX_CALLS:
+        task.calls[line] += 1
+        if task.calls[line] > _MAX_CALLS:
             return
         env = options.get("env")
         self._check_inputs(task, env if isinstance(env, Mapping) else ())

@@ -187,7 +187,7 @@ class Caller:
         """Checks a call for lost changes, and returns its `later_uses`."""
         if self._checks is None:
             return b""
-        self._checks.on_call(target.function, target.options)
+        self._checks.on_call(target.function, target.options, line)
         return self._checks.later_uses(target.function, given, line, next_given)
 
     def _add(self, target: Target, given: Given, line: str, uses: bytes = b"") -> Pending:

@@ -109,7 +109,8 @@ class CallerHost(Host):
     def run_shell(self, action: Shell, scope: Mapping[str, Any]) -> Any:
         command = render_command(action.command, scope)
         base = base_of(self._folder, [self.cwd] if self.cwd else command.split())
-        return run_command(self.spec.task, command, base / self.cwd)
+        with self._checks.command(scope):
+            return run_command(self.spec.task, command, base / self.cwd)
 
     def run_score(self, action: Score, scope: Mapping[str, Any]) -> Any:
         """Applies the model of the node that `Client()` finds."""

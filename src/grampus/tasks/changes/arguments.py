@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from itertools import islice
 from pathlib import Path, PurePath
+from types import CodeType
 from typing import Any
 
 from grampus.domain.values.later_use import EACH, OTHER_ELEMENT, LaterUse, Steps
@@ -15,6 +16,8 @@ from grampus.tasks.changes.objects import SCALARS, best_effort, follow, part_at,
 from grampus.tasks.values.carried_files import original_name
 
 _MAX_ELEMENTS = 5_000
+#: A brief check has this fraction of the limits.
+_BRIEF_SHARES = 100
 SEED_ADVICE = "Pass each call a seed of its own, and create the generator in the task"
 
 
@@ -22,14 +25,21 @@ class WatchedArgument:
     """What a later use sees of an argument, before the call."""
 
     def __init__(
-        self, use: LaterUse, objects: list[Any], shares: int, uncopied: Container[PurePath]
+        self,
+        use: LaterUse,
+        objects: list[Any],
+        shares: int,
+        uncopied: Container[PurePath],
+        names: Container[str],
     ) -> None:
-        self.use, self._objects, self._shares = use, objects, shares
+        self.use, self._objects, self._names = use, objects, names
+        self._shares = shares * _BRIEF_SHARES if use.is_brief else shares
         self._before = self._fingerprint()
-        self._files = ReceivedFiles(self._before.paths, uncopied)
+        self._files = ReceivedFiles.of(self._before.paths, uncopied)
 
     def _fingerprint(self) -> Fingerprint:
-        return Fingerprint([follow(each, self.use.part) for each in self._objects], self._shares)
+        parts = [follow(each, self.use.part) for each in self._objects]
+        return Fingerprint(parts, self._shares, self._names)
 
     def describe_change(self, result: object) -> str:
         """Returns the warning, or "" if nothing is lost."""
@@ -71,15 +81,24 @@ def describe_lost_change(name: str, user: str, is_returned: bool, file: str = ""
 
 
 def watch(
-    uses: Sequence[LaterUse], arguments: Mapping[str, Any], uncopied: Container[PurePath] = ()
+    uses: Sequence[LaterUse],
+    arguments: Mapping[str, Any],
+    function: object,
+    uncopied: Container[PurePath] = (),
 ) -> list[WatchedArgument]:
+    """`function` is about to get the arguments."""
     with best_effort:
         found = [(use, list(islice(_at(arguments, use.path), _MAX_ELEMENTS))) for use in uses]
         found = [(use, objects) for use, objects in found if objects]
-        return [
-            WatchedArgument(use, objects, (len(found) + 3) // 4, uncopied) for use, objects in found
-        ]
+        code = getattr(unwrapped(function), "__code__", None) if found else None
+        shares, names = (len(found) + 3) // 4, _names_in(code) if code else set()
+        return [WatchedArgument(use, objects, shares, uncopied, names) for use, objects in found]
     return []
+
+
+def _names_in(code: CodeType) -> set[str]:
+    inner = (_names_in(each) for each in code.co_consts if isinstance(each, CodeType))
+    return set(code.co_names).union(*inner)
 
 
 def _at(value: Any, path: Steps) -> Iterator[Any]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import PurePath
 from typing import Any
 
@@ -40,6 +40,16 @@ class Checks:
         self._is_cached, self._uncopied = is_cached, uncopied
         self._later_uses, self._warn_once = later_uses, OncePerTopic(warn)
 
+    @contextmanager
+    def command(self, scope: Mapping[str, Any]) -> Iterator[None]:
+        """Checks a shell command that the block runs as a child process."""
+        from grampus.tasks.changes.commands import describe_changes, watch_files
+
+        watched = watch_files(self._later_uses, scope, self._uncopied)
+        yield
+        for text in describe_changes(watched):
+            self._warn_once(text, "command")
+
     def joins(self, function: object = None) -> AbstractContextManager[None]:
         """Checks how a block, which may call `function`, joins paths."""
         if not has_unpacked():
@@ -66,9 +76,10 @@ class Checks:
             from grampus.tasks.changes.upload_names import check_upload_names
 
             check_upload_names(function, arguments, self._warn_once)
-        watched = watch(decode_uses(self._later_uses), arguments, self._uncopied)
+        watched = watch(decode_uses(self._later_uses), arguments, function, self._uncopied)
         # A cached result may serve a later version of the workflow, which has other uses.
-        everything = watch([LaterUse((key,), (), "") for key in arguments if is_cached], arguments)
+        all_uses = [LaterUse((key,), (), "") for key in arguments if is_cached]
+        everything = watch(all_uses, arguments, function)
         result = None
         try:
             with self.joins(function):

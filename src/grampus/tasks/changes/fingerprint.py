@@ -1,7 +1,8 @@
 """Computes a checksum of what a value means, to compare it before and after a call.
 
-A pickle wouldn't do, because merely using a frame or a model fills caches in it. Objects of unknown
-libraries are skipped for the same reason. Large values are sampled, at the same places each time.
+A pickle wouldn't do, because merely using a frame or a model fills caches in it. For the same
+reason, objects of unknown libraries count only by the attributes that the task names. Large values
+are sampled, at the same places each time, and `unsampled.py` reads the rest more roughly.
 """
 
 from __future__ import annotations
@@ -10,11 +11,9 @@ import io
 import math
 import zlib
 from collections import defaultdict, deque
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextlib import suppress
-from enum import Enum
 from itertools import islice
-from numbers import Number
 from pathlib import PurePath
 from typing import Any
 
@@ -23,9 +22,12 @@ from grampus.tasks.changes.objects import (
     attributes_of,
     best_effort,
     is_generator,
+    is_printed,
     is_record,
     lineage,
+    without_empty,
 )
+from grampus.tasks.changes.unsampled import Unsampled
 
 #: The limits of one checksum. A scalar in a flat collection counts as 100 bytes.
 _MAX_OBJECTS, _MAX_BYTES, _SCALAR_BYTES = 20_000, 32 * 1024 * 1024, 100
@@ -35,13 +37,15 @@ _MIN_SAMPLE = 64
 
 
 class Fingerprint:
-    def __init__(self, value: object, shares: int = 1) -> None:
-        """`shares` is the number of checksums that share the limits."""
+    def __init__(self, value: object, shares: int = 1, names: Container[str] = ()) -> None:
+        """`shares` is the number of checksums that share the limits. `names` are those in the
+        task's code."""
         self.checksum = 0
         #: The states of generators of random numbers are kept apart from everything else.
         self.generators: list[int] = []
         self.paths: list[PurePath] = []
         self._bytes_left = _MAX_BYTES // shares
+        self._names, self._unsampled, self._has_skipped = names, Unsampled(shares), False
         todo, limit = [value], _MAX_OBJECTS // shares
         seen: dict[int, object] = {}
         for each in todo:
@@ -51,6 +55,9 @@ class Fingerprint:
                 seen[id(each)] = each
                 with best_effort:
                     todo.extend(islice(self._add(each), max(limit - len(todo), 0)))
+        if self._has_skipped or len(todo) >= limit:
+            self._unsampled.add_containers(value)
+        self._add_scalars([self._unsampled.checksum])
 
     def _write(self, data: Any) -> None:
         self.checksum = zlib.crc32(data, self.checksum)
@@ -74,7 +81,7 @@ class Fingerprint:
         if kind in (list, tuple, deque):
             return self._add_items(value)
         if kind is defaultdict and len(value) < _MAX_SCALARS:  # Reading a key adds it.
-            return [{key: each for key, each in value.items() if not _is_empty(each)}]
+            return [without_empty(value)]
         if issubclass(kind, dict):
             return [*self._add_items(value), *self._add_items(value.values())]
         if issubclass(kind, list | tuple):
@@ -84,7 +91,7 @@ class Fingerprint:
             return len(value), sum(map(hash, islice(value, _MAX_SCALARS)))
         if issubclass(kind, PurePath):
             self.paths.append(value)
-        if issubclass(kind, PurePath | Enum | Number | str) or kind.__name__ in _PRINTED:
+        if is_printed(kind):
             return [str(value)]
         if kind in (bytearray, io.BytesIO) or kind.__module__ == "array":
             with value.getbuffer() if kind is io.BytesIO else memoryview(value) as view:
@@ -101,11 +108,13 @@ class Fingerprint:
         count = len(items)
         stride = 1 if count <= _MIN_SAMPLE else self._stride(count, _SCALAR_BYTES)
         sample = list(islice(items, 0, None, stride))
+        self._has_skipped |= stride > 1
         if SCALARS.issuperset(map(type, sample)):
             self._add_scalars([count, *sample])
             return []
         self._add_scalars([count, *(each if type(each) in SCALARS else ... for each in sample)])
         others = [each for each in sample if type(each) not in SCALARS]
+        self._has_skipped |= len(others) >= _MAX_ITEMS
         return [*others[:: 1 + len(others) // _MAX_ITEMS], others[-1]]
 
     def _add_object(self, value: Any, kinds: frozenset[tuple[str, str]]) -> Iterable[object]:
@@ -116,6 +125,9 @@ class Fingerprint:
             columns = range(0, width, 1 + width // _MAX_COLUMNS)
             stride = self._stride(rows, 8 * len(columns))
             parts = [value.iloc[::stride, column].array for column in columns]
+            if stride > 1 or len(columns) < width:
+                for _, column in islice(value.items(), _MAX_ITEMS):
+                    self._unsampled.add_column(column.array)
             return [value.shape, value.attrs, value.columns, value.index, *parts]
         if ("pandas", "Series") in kinds:
             return value.name, value.index, value.array
@@ -126,25 +138,39 @@ class Fingerprint:
                 return [str(value.dtype), *self._add_array(value.asi8)]
             is_flat = value.dtype.kind in "biuf"
             sample = value[:: self._stride(len(value), 8 if is_flat else _SCALAR_BYTES)]
+            if len(sample) < len(value):
+                self._unsampled.add_column(value)
             return [str(value.dtype), *self._add_array(sample.to_numpy())]
         if ("polars", "DataFrame") in kinds:
             return [value.columns, *value.get_columns()[:_MAX_COLUMNS]]
         if ("polars", "Series") in kinds:
             sample = value.gather_every(self._stride(len(value), _SCALAR_BYTES))
+            if len(sample) < len(value):
+                self._unsampled.add_series(value)
             return [len(value), *self._add_items(sample.to_list())]
         if ("torch", "Tensor") in kinds:
             sample = value.detach().reshape(-1)[:: self._stride(value.numel(), _SCALAR_BYTES)]
             return [tuple(value.shape), *self._add_items(sample.tolist())]
         if ("torch", "Module") in kinds:  # Its mode and its buffers change when it is only used.
             return list(value.parameters())
+        if ("scipy", "_spbase") in kinds and value.format in ("lil", "dok"):
+            return [dict(value.items())] if value.format == "dok" else [value.rows, value.data]
         if ("scipy", "_spbase") in kinds:  # Reading it may sort its entries.
             return value.shape, value.data.min(), value.data.max(), f"{value.data.sum():.3e}"
         if ("networkx", "Graph") in kinds:
             return value.graph, value._node, value._adj
+        if ("xml", "Element") in kinds:
+            return value.tag, value.attrib, value.text, value.tail, list(value)
+        if ("PIL", "Image") in kinds:
+            is_small = 4 * value.width * value.height <= self._bytes_left
+            return value.size, value.mode, bytearray(value.tobytes() if is_small else b"")
+        if ("xarray", "Dataset") in kinds:  # Reading a variable may load it.
+            return list(value.variables), value.attrs
         kind: Any = type(value)
         if is_record(kind):
             return [attributes_of(value)]
-        return _estimator_state(value) if hasattr(kind, "fit") else [kind.__name__]
+        state = _estimator_state(value) if hasattr(kind, "fit") else [kind.__name__]
+        return [*state, _named_attributes(value, self._names)]
 
     def _add_array(self, array: Any) -> list[object]:
         stride = self._stride(
@@ -152,6 +178,8 @@ class Fingerprint:
         )
         while array.size and math.gcd(stride, array.size) > 1:  # It would skip whole columns.
             stride += 1
+        if stride > 1 or (array.dtype.hasobject and array.size >= _MAX_ITEMS):
+            self._unsampled.add_array(array)
         sample = array.ravel() if stride == 1 else array.flat[::stride]
         self._add_scalars([str(array.dtype), *array.shape])
         if array.dtype.hasobject or array.dtype.names:  # Records have padding.
@@ -160,14 +188,15 @@ class Fingerprint:
         return []
 
 
-#: Immutable classes of modules that aren't imported here.
-_PRINTED = ("UUID", "Timestamp", "Timedelta", "bool", "datetime64")
-
-
-def _is_empty(value: object) -> bool:
-    if type(value) is defaultdict:
-        return all(map(_is_empty, value.values()))
-    return type(value) in (int, float, str, list, set, dict) and not value
+def _named_attributes(value: object, names: Container[str]) -> dict[str, Any]:
+    """An attribute that the class also defines may be computed on first use."""
+    kind: Any = type(value)
+    found = vars(value).items() if kind.__dictoffset__ else ()
+    return {
+        name: each
+        for name, each in found
+        if name in names and not hasattr(getattr(kind, name, None), "__get__")
+    }
 
 
 def _state_of(generator: Any) -> object:

@@ -6,12 +6,13 @@ import datetime
 import os
 import random
 import sys
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator
 from contextlib import ContextDecorator, suppress
 from enum import Enum
 from functools import cached_property, lru_cache
 from itertools import islice
+from numbers import Number
 from pathlib import PurePath
 from types import MemberDescriptorType
 from typing import Any
@@ -26,6 +27,9 @@ MISSING = object()
 _MAX_WALKED = 2_000
 _NOT_THE_USERS = (os.path.dirname(os.__file__) + os.sep, __file__.rpartition("tasks")[0], "<")
 _RECORDS = ("SimpleNamespace", "Namespace", "UserDict", "UserList", "ChainMap")
+_DECLARED_FIELDS = ("__dataclass_fields__", "__pydantic_fields__", "__attrs_attrs__")
+#: Immutable classes of modules that aren't imported here.
+_PRINTED = ("UUID", "Timestamp", "Timedelta", "bool", "datetime64")
 _GENERATORS = {("numpy", "Generator"), ("numpy", "RandomState"), ("torch", "Generator")}
 
 
@@ -55,11 +59,28 @@ def is_generator(value: object) -> bool:
 
 
 @lru_cache(maxsize=1024)
+def is_printed(kind: Any) -> bool:
+    """Returns True if the text of an instance says all about it."""
+    return issubclass(kind, PurePath | Enum | Number | str) or kind.__name__ in _PRINTED
+
+
+def without_empty(value: defaultdict[Any, Any]) -> dict[Any, Any]:
+    """Leaves out the keys that may only have been read."""
+    return {key: each for key, each in value.items() if not _is_empty(each)}
+
+
+def _is_empty(value: object) -> bool:
+    if type(value) is defaultdict:
+        return all(map(_is_empty, value.values()))
+    return type(value) in (int, float, str, list, set, dict) and not value
+
+
+@lru_cache(maxsize=1024)
 def is_record(kind: Any) -> bool:
     """Returns True if the attributes of an instance are data, not the internals of a library."""
     if issubclass(kind, Enum | type) or ("unittest", "NonCallableMock") in lineage(kind):
         return False
-    if hasattr(kind, "__dataclass_fields__") or kind.__name__ in _RECORDS:
+    if any(hasattr(kind, name) for name in _DECLARED_FIELDS) or kind.__name__ in _RECORDS:
         return True
     module = sys.modules.get(kind.__module__)
     return module is None or is_users_file(getattr(module, "__file__", None))

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 #: The top folders in an archive: for the attempt's own folder, and for the files of its inputs.
 OWN, RECEIVED = "own", "received"
 _PIECE_BYTES = 1024 * 1024
-#: The names of the files that this task has received, by the folder of their archive.
+#: The names of what this task has received, by the folder of their archive. Folders end with /.
 UNPACKED: dict[str, set[str]] = {}
 #: What comes before the name that a received file had in the task that wrote it.
 _INPUT_FOLDER = re.compile(rf".*/input\.\d+/{OWN}(?:/|$)")
@@ -247,7 +247,9 @@ class Archive:
             member, size, mode, _ = self._members[number]
             path, start = self.folder / member, self._starts[number]
             (path if stat.S_ISDIR(mode) else path.parent).mkdir(parents=True, exist_ok=True)
-            if not path.exists():
+            if stat.S_ISDIR(mode):
+                unpacked.add(f"{member}/")
+            elif not path.exists():
                 if size > _PIECE_BYTES:
                     wait_for_room(str(self.folder), size, "its input")
                 path.write_bytes(self._data[start : start + size])

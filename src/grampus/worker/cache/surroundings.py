@@ -122,7 +122,8 @@ def make_record(
     record.unseen = "the network" if observed.uses_network else "the clock" if clock else ""
     used = {f"context().{name}" for name in observed.hints.get("context", ())}
     used.update(*(content.variables for content in code.values()))
-    if "changed" in observed.hints:
+    # A command sends no hints, but its warning may be about a change.
+    if "changed" in observed.hints or (has_warnings and not around.module):
         used.add(_LATER_USES)
     if has_warnings:
         used.add(_READERS)  # Some warnings are failures once another task needs the result.

@@ -25,6 +25,7 @@ from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.values.trailer import read_trailer
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
+from grampus.tasks.changes.commands import check_saved
 from grampus.tasks.kinds.shell import SCRIPT_FILE
 from grampus.tasks.returned_paths import check_recorded_folders
 from grampus.tasks.tracking.file_archive import LeftOut, Packed, describe, name_files
@@ -136,6 +137,7 @@ class FileKeeper:
         if has_succeeded:
             scratch = self._tracking.scratch_folder(staged.stem)
             warnings += check_recorded_folders(scratch, self._mask)
+            warnings += map(self._mask, check_saved(scratch))
         leftovers = [each[len(folder.path) + 1 :] for each in written if each not in kept]
         if self._carried:
             leftovers = [each for each in leftovers if not self._is_carried(PurePath(each))]
