@@ -10,6 +10,7 @@ from grampus.errors import InvalidInput, UsageError
 from grampus.sdk.deploying.reading import open_project
 
 FILES = {"data/raw.csv", "drafts/a.txt", "my notes.md", "Smith, J.pdf", "v12/flow.py"}
+FILES |= {"#draft#", "pay[1].xlsx"}
 RAW, DRAFT = "data/raw.csv", "drafts/a.txt"
 
 
@@ -33,8 +34,10 @@ MISTYPED = {
     (RAW,): [
         "data\\raw.csv", "data\\*.csv", ".\\data\\", "data//raw.csv", "ROOT/data", "'*.csv'",
         " data", "Data", "DATA/RAW.CSV", "*.cvs", "dtaa/raw.csv", ".csv", "data/raw.csv/",
-        ".*\\.csv", "\\.csv$", "^data/",
+        ".*\\.csv", "\\.csv$", "^data/", "data/.", "NAME/data", "NAME/data/*.csv",
     ],
+    ("#draft#",): ["#*#"],
+    ("pay[1].xlsx",): ["pay[1].xlsx"],
     (): ["logs, tmp", "logs\\today"],
 }  # fmt: skip
 
@@ -44,8 +47,8 @@ MISTYPED = {
 )
 def test_the_correction_excludes_what_was_meant(root, pattern, meant):
     with pytest.raises(UsageError, match="looks mistyped") as raised:
-        excluded(root, [pattern.replace("ROOT", str(root))])
-    _, *corrected, _ = re.findall(r'"(.*?)"', str(raised.value))
+        excluded(root, [pattern.replace("ROOT", str(root)).replace("NAME", root.name)])
+    _, *corrected = re.findall(r'"(.*?)"', str(raised.value).partition(". To keep")[0])
     assert excluded(root, corrected) == set(meant)
 
 

@@ -29,11 +29,18 @@ def mistyped_patterns(root: Path, exclude: Sequence[str]) -> Iterator[str]:
         return
     sent, kept_back = _list_paths(root, exclude)
     for pattern in exclude:
-        if _CONFIRMED.search(pattern) or _matches(pattern, kept_back):
+        if _matches(pattern, kept_back):
+            continue
+        # Git reads brackets as a set of characters, and a leading # as a comment.
+        literal = re.sub(r"^#|\[", r"\\\g<0>", pattern)
+        if literal != pattern and _matches(literal, sent):
+            yield f'"{pattern}" matches nothing and looks mistyped: write "{literal}"'
+            continue
+        if _CONFIRMED.search(pattern):
             continue
         meant = _in_git_syntax(pattern, root)
         if meant == [pattern]:
-            readings = _other_readings(pattern, sent)
+            readings = _other_readings(pattern, root, sent)
             meant = next((each for each in readings if any(_matches(p, sent) for p in each)), [])
         if meant:
             yield _message(pattern, meant)
@@ -101,7 +108,11 @@ def _in_git_syntax(pattern: str, root: Path) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def _other_readings(pattern: str, sent: list[str]) -> Iterator[list[str]]:
+def _other_readings(pattern: str, root: Path, sent: list[str]) -> Iterator[list[str]]:
+    if pattern.startswith(f"{root.name}/") and f"{root.name}/" not in sent:
+        yield [pattern.removeprefix(root.name)]
+    if pattern.endswith("/."):
+        yield [pattern.removesuffix(".")]
     if len(words := pattern.split()) > 1:
         yield [word for word in words if word != "-"]
     if pattern.endswith("/") and "." in pattern.lstrip("./"):
