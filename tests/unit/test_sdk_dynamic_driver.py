@@ -320,6 +320,12 @@ def test_returned_futures_become_their_results():
     assert found == {"a": [(None, 2)]}
 
 
+def test_a_result_keeps_the_objects_that_it_has_twice():
+    rows = [[1]]
+    first, second = execute(lambda: (rows, rows), {}, NAMES, Script(), pytest.fail)
+    assert first is second
+
+
 @pytest.mark.parametrize(
     ("is_trial", "values", "count"), [(True, [1, 2], 1), (True, [1, 1], 0), (False, [1, 2], 0)]
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import inspect
 import logging
+import operator
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import nullcontext, redirect_stderr, redirect_stdout, suppress
@@ -101,13 +102,18 @@ def _raise_unread(driver: Driver) -> None:
 
 
 def _without_futures(value: Any, depth: int = 3) -> Any:
-    """Replaces returned futures with their results, also in the outer containers."""
+    """Replaces returned futures with their results, also in the outer containers. Containers
+    without any stay the same objects, because the result may refer to them twice."""
     if isinstance(value, Future):
         return value.result()
     if depth and type(value) in (list, tuple):
-        return type(value)(_without_futures(each, depth - 1) for each in value)
+        items = [_without_futures(each, depth - 1) for each in value]
+        if not all(map(operator.is_, items, value)):
+            return type(value)(items)
     if depth and type(value) is dict:
-        return {key: _without_futures(each, depth - 1) for key, each in value.items()}
+        items = [_without_futures(each, depth - 1) for each in value.values()]
+        if not all(map(operator.is_, items, value.values())):
+            return dict(zip(value, items, strict=True))
     return value
 
 
