@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.options import Connect, Format, Output, RunArgument, find_run
-from grampus.cli.output import has_colours, note, print_json_line
+from grampus.cli.output import count_text, has_colours, note, print_json_line
 from grampus.cli.run.progress import FAILED
 from grampus.errors import InvalidInput, NotFound, ServerUnreachable, UsageError
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from grampus.sdk.answers import LogPiece
+    from grampus.sdk.answers import LogPiece, TaskRun
     from grampus.sdk.client import Client
 
 
@@ -124,6 +124,8 @@ def logs(
             raise _with_task_name(client, view.id, task, error) from error
         if not told:
             what = "nothing was written" if grep is None else f"no line contains {grep}"
+            if grep is None and task is None and any(map(_has_elements, client.tasks(view.id))):
+                what = "no output outside of mapped or called tasks"
             note(what if view.final or follow else f"{what} yet")
             _name_sub_runs(client, view.id, task)
         if output is Format.text or not told:
@@ -188,6 +190,10 @@ def _name_sub_runs(client: Client, run: str, task: str | None) -> None:
         note(f"  {len(found) - MAX_SUB_RUNS} more:  grampus run list --parent {run}")
 
 
+def _has_elements(task: TaskRun) -> bool:
+    return task.elements is not None and task.elements.total > 0
+
+
 def _name_elements(client: Client, run: str, task: str | None, *, is_search: bool) -> None:
     """Prints how to read the output of other members of a gang, and of the elements of a `map`.
     It is not printed here, because there may be 100,000 elements."""
@@ -196,12 +202,12 @@ def _name_elements(client: Client, run: str, task: str | None, *, is_search: boo
             other = next((m for m in each.members[1:] if m.blamed), each.members[1])
             note(f"{task} has {len(each.members)} members, and this was the log of {task}.0:")
             note(f"  grampus run logs {run} {other.task}")
-        if each.elements is None or not each.elements.total or task not in (None, each.name):
+        if each.elements is None or not _has_elements(each) or task not in (None, each.name):
             continue
         failed = next(client.elements(run, each.name, state=FAILED), None)
         name = f"{each.name}.0" if failed is None else failed.name
         which = "whose logs were not searched" if is_search else "with a log for each"
-        note(f"{each.name} ran for {each.elements.total} elements, {which}:")
+        note(f"{each.name} ran for {count_text(each.elements.total, 'element')}, {which}:")
         note(f"  grampus run logs {run} {name}")
 
 
