@@ -59,6 +59,17 @@ def may_call(calls: bool = False):
     return callee() if calls else step("outer")
 
 
+def test_a_called_task_ends_with_its_last_call():
+    world = DynamicWorld(may_call, callee)
+    world.add(calls("step"))
+    (call,) = (each for each in world.attempts.values() if each.index)
+    world.report(call.session, call.n, AttemptState.SUCCEEDED)
+    ended = world.value("SELECT ended FROM element")
+    world.now += 60_000
+    world.report(world.driver().session, world.driver().n, AttemptState.SUCCEEDED)
+    assert world.value("SELECT ended FROM task_run WHERE state = 'SUCCEEDED' AND idx") == ended
+
+
 def test_a_run_does_not_count_the_task_that_stores_arguments():
     world = DynamicWorld(may_call, callee)
     assert world.queries().run("top").tasks == 3

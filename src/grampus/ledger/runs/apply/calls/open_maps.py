@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from grampus.domain.definition.polling import looking_limit
 from grampus.domain.flow.calls import CLEANUP_MS, DRIVER
-from grampus.domain.flow.elements import MAX_PLACES, element_number, task_index
+from grampus.domain.flow.elements import MAX_PLACES, element_index, element_number, task_index
 from grampus.domain.run import FINAL_TASK, RunState, TaskState
 from grampus.ledger.apply_versions import PARKING_VERSION
 from grampus.ledger.runs.apply.calls.suspension import forget_parking, wake
@@ -290,8 +290,19 @@ class OpenMaps:
                     state = TaskState.FAILED if failed else TaskState.CANCELLED
                 else:
                     reason += "; the workflow handled the rest"
-            self._finish((task, TaskState(before), state), reason, None)
+            ended_at = self._last_end(task) if state == TaskState.SUCCEEDED else None
+            self._finish((task, TaskState(before), state), reason, ended_at)
         return self._row
+
+    def _last_end(self, task: int) -> int | None:
+        """Returns when the last call of a task has ended. Earlier versions record the run's end."""
+        if self._tx.version < PARKING_VERSION:
+            return None
+        ended: int | None = self._db.value(
+            "SELECT max(ended) FROM element WHERE run = ? AND idx >= ? AND idx < ?",
+            (self._run, element_index(task, 0), element_index(task + 1, 0)),
+        )
+        return ended
 
     def _finish(self, end: End, reason: str, ended_at: int | None) -> None:
         self._row = finish_tasks(
