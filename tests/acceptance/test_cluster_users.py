@@ -102,3 +102,47 @@ def test_each_server_follows_at_once_and_a_snapshot_has_the_users(tmp_path):
         assert [status(url, each, "PUT") for each in (kept, token, new)] == [200, 401, 401]
         with other.client() as client:
             assert len([*client.audit.list(operation="renewNodeToken")]) == 1
+
+
+CALLER = """
+from grampus import Client, task, workflow
+
+@task
+def call():
+    with Client() as client:
+        return client.models.predict("ml_double", {"x": [2.0]})["y"].tolist()
+
+@workflow
+def ml_job():
+    return call()
+"""
+
+
+def test_a_guest_and_the_teams_job_call_the_teams_model_with_their_own_tokens(
+    tmp_path, monkeypatch
+):
+    ground = Ground(tmp_path)
+    monkeypatch.chdir(tmp_path)
+    ground.write("double.py", "def predict(x):\n    return {'y': x * 2}\n")
+    with ground.up() as node, ground.client() as admin:
+        tokens = {}
+        for name, role in (("anna", "author"), ("gus", "guest")):
+            admin.users.add(name, role, "ml_*")
+            tokens[name] = admin.tokens.create("own", user=name)
+        limited = admin.tokens.create("limited", user="anna", only="listRuns")
+        assert ground.cli("model", "add", "ml_double", "double:predict").returncode == 0
+        with Client(node.url, token=tokens["anna"].token) as anna:
+            anna.apply(ground.write("s.yaml", "service: ml_double\nmodel: ml_double\n"))
+            anna.apply(ground.write("job.py", CALLER))
+            url = anna.service("ml_double").wait(60).url
+            assert anna.wait(anna.start("ml_job")).state == "SUCCEEDED"
+        with Client(node.url, token=tokens["gus"].token) as gus:
+            assert gus.models.predict("ml_double", {"x": [1.0]})["y"].tolist() == [2]
+
+        def call(token):
+            headers = {"Authorization": f"Bearer {token}"}
+            return httpx.get(f"{url}ready", headers=headers, trust_env=False).status_code
+
+        assert (call(tokens["gus"].token), call(limited.token)) == (200, 401)
+        admin.tokens.revoke("own", user="gus")
+        until(lambda: call(tokens["gus"].token) == 401)

@@ -15,6 +15,7 @@ from grampus.clock import SystemClock
 from grampus.gateway.access_log import AccessLog
 from grampus.gateway.certificates import RelayTls
 from grampus.gateway.core.credentials import Keys
+from grampus.gateway.core.token_holders import Holder
 from grampus.gateway.core.visitors.site import Site
 from grampus.gateway.proxy import Proxy
 from grampus.gateway.router import GatewayRouter
@@ -112,6 +113,8 @@ class Ground:
         self.port = port
         self.logins = LoginChecker(TOKEN, 0)
         self.services: list[Service] = []
+        #: What the server says of personal and task tokens; None while it is away.
+        self.holders: dict[str, Holder] | None = {}
         #: Closed at the end.
         self.writers: list[asyncio.StreamWriter] = []
 
@@ -173,8 +176,17 @@ async def gateway(
     async def use_code(code: str) -> str:
         return ground.logins.use_gateway_code(code, SystemClock().now())
 
+    def ask_token(token: str) -> bool:
+        if ground.holders is None:
+            return False
+        holder = ground.holders.get(token, Holder("the token is unknown"))
+        asyncio.get_running_loop().call_soon(ground.router.tokens.on_answer, token, holder)
+        return True
+
     async with asyncio.TaskGroup() as tasks:
-        router = GatewayRouter(KEYS, SystemClock(), os.urandom, use_code, "", trusted_proxies)
+        router = GatewayRouter(
+            KEYS, SystemClock(), os.urandom, use_code, "", trusted_proxies, ask_token
+        )
         proxy = Proxy(
             router, tasks, max_clients=max_clients, patience=patience, relay_tls=relay_tls,
             access_log=access_log,

@@ -56,7 +56,7 @@ EXPECTED = {
     "GET /api/v1/services", "POST /api/v1/services", "GET /api/v1/services/{name}",
     "DELETE /api/v1/services/{name}", "GET /api/v1/services/{name}/story",
     "GET /api/v1/services/{name}/traffic", "POST /api/v1/services/{name}/update",
-    "POST /api/v1/services/{name}/link",
+    "POST /api/v1/services/{name}/link", "GET /api/v1/services/{name}/address",
     *(f"POST /api/v1/services/{{name}}/{verb}"
       for verb in ("scale", "restart", "rollback", "stop", "token")),
     "GET /api/v1/schedules/{name}/ticks", "POST /api/v1/schedules/{name}/pause",

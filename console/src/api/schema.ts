@@ -2301,6 +2301,10 @@ export interface components {
             /** @default null */
             update: components["schemas"]["StepwiseUpdate"] | null;
         };
+        ServiceAddressAnswer: {
+            repeat: boolean;
+            url: string;
+        };
         ServiceAnswer: {
             alias: string;
             alias_rejected: string;

@@ -213,6 +213,7 @@ def create_app(
     authenticator = Authenticator(backend, directory, node_token, logins, cookie, token_file)
     app.state.shared = AppState(backend, notifier, Metrics(), logins, cookie, node_token, directory)
     app.state.journal = journal
+    app.state.authenticator = authenticator
     for module in MODULES:
         app.router.routes.extend(module.router.routes)
     # Routes are matched one by one, and each cell of a notebook waits for the first of these.

@@ -4,16 +4,18 @@ runs.
 Once there are users, a task is an operator within the scope of its version, and the table of rights
 decides. Until then, a credential opens only a few paths:
 
-Every attempt that runs code of users can use experiments, add and read models, and move aliases.
-None can delete a model, and an attempt that answers requests or computes scores with a model can
-only read. Interpreters and tasks that run a note can also use notes, and notebook servers notes and
-interpreters.
+Every attempt that runs code of users can use experiments, add and read models, move aliases, and
+call services. None can delete a model, and an attempt that answers requests or computes scores with
+a model can only read. Interpreters and tasks that run a note can also use notes, and notebook
+servers notes and interpreters.
 
 Other processes of the same system user may read the environment of an attempt. So its credential
 gives access to nothing else, and ends with the attempt.
 """
 
 from __future__ import annotations
+
+import re
 
 from msgspec.structs import replace
 from starlette.datastructures import Headers
@@ -42,6 +44,9 @@ from grampus.ledger.runs.views import LiveAttemptView
 MODEL_PATHS = ("/api/v1/models", "/api/v1/model-files")
 NOTE_PATHS = ("/api/v1/notes", "/api/v1/note-sync")
 WORKBENCH_PATHS = (*NOTE_PATHS, "/api/v1/interpreters")
+#: The route that says where a service is. Gateways accept the credentials that may use it.
+ADDRESS_PATH = "/api/v1/services/{name}/address"
+_ADDRESS = re.compile(ADDRESS_PATH.format(name="[^/]+"))
 
 
 class AttemptCredentials:
@@ -91,6 +96,8 @@ class AttemptCredentials:
 def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
     if _is_below(path, ("/api/v1/calls",)):
         return True  # Those routes only accept the driver of a dynamic run.
+    if _ADDRESS.fullmatch(path):
+        return True
     if path == "/api/v1/airflow":
         return True  # That route only accepts Airflow tasks.
     if _is_below(path, (MLFLOW_PATH,)):

@@ -29,6 +29,7 @@ from grampus.gateway.certificates import RelayTls, ServerCertificates
 from grampus.gateway.messages import (
     MAX_FRAME_BYTES,
     Audience,
+    CheckToken,
     CodeUsed,
     Endpoints,
     FromGateway,
@@ -38,6 +39,7 @@ from grampus.gateway.messages import (
     Start,
     Stop,
     ToGateway,
+    TokenChecked,
     UseCode,
     encode,
 )
@@ -158,6 +160,8 @@ class GatewayProcess(asyncio.Protocol):
                     self._has_table.set()
                 case Renewed(certificates) if self._certificates is not None:
                     self._certificates.replace(certificates)
+                case TokenChecked(token, holder) if isinstance(self._router, GatewayRouter):
+                    self._router.tokens.on_answer(token, holder)
                 case CodeUsed(id, refusal) if id in self._codes:
                     self._codes.pop(id).set_result(refusal)
 
@@ -184,7 +188,7 @@ class GatewayProcess(asyncio.Protocol):
         else:
             self._router = GatewayRouter(
                 start.keys, SystemClock(), os.urandom, self._use_code,
-                start.version.partition(" ")[0], start.trusted_proxies,
+                start.version.partition(" ")[0], start.trusted_proxies, self._ask_token,
             )  # fmt: skip
             self._running.append(self._tasks.create_task(self._reporter.run(self._router)))
         if start.certificates:
@@ -236,6 +240,10 @@ class GatewayProcess(asyncio.Protocol):
             return "the server has not responded: try again"
         finally:
             self._codes.pop(id, None)
+
+    def _ask_token(self, token: str) -> bool:
+        self._send(CheckToken(token))
+        return not self.is_alone.is_set()
 
     def _send(self, message: FromGateway) -> None:
         if not self._transport.is_closing():

@@ -13,6 +13,7 @@ from msgspec import Struct
 from grampus.gateway.core.credentials import Keys
 from grampus.gateway.core.load import Load
 from grampus.gateway.core.tally import Counts
+from grampus.gateway.core.token_holders import Holder
 from grampus.gateway.core.visitors.site import Site
 from grampus.ledger.services.queries.views import EndpointView, Wanted
 
@@ -92,6 +93,20 @@ class CodeUsed(Struct, frozen=True, tag="code-used"):
     refusal: str
 
 
+class CheckToken(Struct, frozen=True, tag="check-token"):
+    """Asks the server who holds the token of a user or a task."""
+
+    token: str
+
+
+class TokenChecked(Struct, frozen=True, tag="token-checked"):
+    """The answer to a `CheckToken`."""
+
+    token: str
+    #: None if the server can't tell now.
+    holder: Holder | None
+
+
 class Listening(Struct, frozen=True, tag="listening"):
     """Tells the parent that the process accepts connections."""
 
@@ -117,7 +132,7 @@ class Counted(Struct, frozen=True, tag="counted"):
     idle: tuple[tuple[str, int, int], ...] = ()
 
 
-ToGateway = Start | Renewed | Audience | Endpoints | Ports | CodeUsed | Stop
-FromGateway = Listening | UseCode | Counted
+ToGateway = Start | Renewed | Audience | Endpoints | Ports | CodeUsed | TokenChecked | Stop
+FromGateway = Listening | UseCode | CheckToken | Counted
 
 encode = msgspec.msgpack.Encoder().encode

@@ -32,6 +32,7 @@ from grampus.gateway.core.credentials import (
     CredentialChecker,
     Denial,
     Keys,
+    OwnToken,
     check_origin,
 )
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
@@ -51,6 +52,7 @@ from grampus.gateway.core.request_target import (
     missing_slash,
 )
 from grampus.gateway.core.visitors.site import Site
+from grampus.gateway.token_checks import TokenChecks
 from grampus.ledger.services.queries.views import EndpointView, Wanted
 
 #: A service that has lost its last replica within this time, in ms, is expected to answer again
@@ -86,9 +88,12 @@ class GatewayRouter:
         use_code: Callable[[str], Awaitable[str]],
         version: str = "",
         trusted_proxies: Iterable[str] = (),
+        ask_token: Callable[[str], bool] = lambda token: False,
     ) -> None:
         """`use_code` asks the server to use up the code of a login. It returns "", or why the code
-        gives no login. `version` is that of Grampus, and `trusted_proxies` that setting."""
+        gives no login. `version` is that of Grampus, and `trusted_proxies` that setting. For
+        `ask_token`, see `TokenChecks`."""
+        self.tokens = TokenChecks(clock, ask_token)
         self._proxies = TrustedProxies(trusted_proxies)
         self._keys = keys
         self._clock = clock
@@ -158,6 +163,8 @@ class GatewayRouter:
         if place is None and is_probe(path := target.partition(b"?")[0].decode("latin-1")):
             return answer_inference(request.method.decode(), path, (), self._version)
         caller = self._admit(service, request, sender, hosts, now)
+        if isinstance(caller, OwnToken):
+            return self.tokens.wait(caller.text)
         if isinstance(caller, Answer):
             return caller
         if is_inference(target) and (answer := self._answer_inference(request, place, caller)):
@@ -202,6 +209,8 @@ class GatewayRouter:
         )  # fmt: skip
         if caller.login:
             plan.is_allowed = partial(self._is_still, caller, service, headers, sender)
+        elif caller.token:
+            plan.is_allowed = partial(self._holds_token, caller, service)
         if service == WORKBENCH and caller.grants is not None:
             # Ticket and admission depend on more than the headers.
             return plan
@@ -212,8 +221,9 @@ class GatewayRouter:
 
     def _admit(
         self, service: str, request: Request, sender: Sender, hosts: tuple[str, ...], now: int
-    ) -> Caller | Answer:
-        """Returns who sends the request if they may open the service, or else the answer."""
+    ) -> Caller | OwnToken | Answer:
+        """Returns who sends the request if they may open the service, or else the answer. Returns
+        the token if the server has to check it first."""
         site, headers, target = self._site, request.headers, request.target
         if site.is_workbench and service != WORKBENCH:
             if target == b"/":
@@ -222,6 +232,8 @@ class GatewayRouter:
         if target == b"/" and (own := site.service_at(sender, self._wanted)):
             return send_to(f"{service_path(own)}/", f"This is the host of {own}")
         caller = self._identify(service, request, sender, now)
+        if isinstance(caller, OwnToken):
+            return self._admit_holder(service, caller)
         if isinstance(caller, Caller) and not caller.login:
             return caller
         is_window = request.may_repeat and headers.wants_html
@@ -241,6 +253,25 @@ class GatewayRouter:
             return self._refuse_port(caller, service) or caller
         return admission.refuse_service(caller, service) or caller
 
+    def _admit_holder(self, service: str, token: OwnToken) -> Caller | OwnToken | Answer:
+        holder = self.tokens.find(token.text)
+        if holder is None:
+            return token
+        if holder.refusal:
+            return login_needed(holder.refusal, service)
+        caller = Caller.of(holder, token.text)
+        return admission.refuse_service(caller, service) or caller
+
+    def _holds_token(self, caller: Caller, service: str) -> bool:
+        """Returns True if a token still is what the service was told when its request began."""
+        holder = self.tokens.last_known(caller.token)
+        if holder is None or holder.refusal:
+            return False
+        found = Caller.of(holder, caller.token)
+        return found.may_open(service) and (
+            admission.visitor_lines(found, service) == admission.visitor_lines(caller, service)
+        )
+
     def _refuse_port(self, caller: Caller, service: str) -> Answer | None:
         group = self.endpoints.service(service)
         return admission.refuse_port(caller, None if group is None else group.replicas[0].view)
@@ -259,7 +290,7 @@ class GatewayRouter:
 
     def _identify(
         self, service: str, request: Request, sender: Sender, now: int
-    ) -> Caller | Denial:
+    ) -> Caller | OwnToken | Denial:
         """Returns the user who sends the request, or why it is refused. `service` is "" if the
         request is for the gateway itself."""
         authorization = request.headers.authorization
@@ -267,7 +298,9 @@ class GatewayRouter:
         if is_inference(request.target) and not (is_browser or self._has(service)):
             # The token of any service gives access to the paths about the server, and to the answer
             # that a model does not exist.
-            service = authorization.partition(" ")[2].strip().partition(".")[0]
+            token = authorization.partition(" ")[2].strip()
+            if not self._credentials.is_own_token(token):
+                service = token.partition(".")[0]
         meter = self.meters.get(service)
         its = meter.service if meter else self.endpoints.service(service)
         return self._credentials.identify(

@@ -17,8 +17,10 @@ from grampus.api.opened_ports import OpenedPorts
 from grampus.auth.node_token import NodeToken
 from grampus.clock import Clock
 from grampus.config import Config
+from grampus.domain.access.caller import Caller
 from grampus.domain.access.table import AccessTable
 from grampus.domain.service import OPENED_PORT
+from grampus.errors import Unauthorized
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.runs.events import AttemptFinished, EndpointChanged, ServiceChanged
 from grampus.ledger.services.queries.views import (
@@ -70,6 +72,8 @@ class ServerGateway:
         self.read_access: Callable[[], Awaitable[AccessTable]] = _no_users
         self.console_url: Callable[[], str] = lambda: ""
         self.list_retiring: Callable[[], Awaitable[list[RetiringReplica]]] = _none_retiring
+        #: Returns who holds the token of a user or a task. Set it before `run`.
+        self.find_caller: Callable[[str], Awaitable[Caller]] = _nobody
         self._changed = asyncio.Event()
         self._access_changed = asyncio.Event()
         self.opened_ports = OpenedPorts(lambda: self._token.endpoint_key, self._changed.set)
@@ -179,7 +183,7 @@ class ServerGateway:
             self._list_wanted, self._changed, use_code,
             self._make_certificates() if self.tls else None, self._take_traffic,
             self._config.access_log, self._config.trusted_proxies, self._config.workbench_port,
-            self._read_site, self._access_changed, self.list_retiring,
+            self._read_site, self._access_changed, self.list_retiring, self.find_caller,
         )  # fmt: skip
         await self._feed.run()
 
@@ -219,6 +223,10 @@ class ServerGateway:
 
 async def _none_retiring() -> list[RetiringReplica]:
     return []
+
+
+async def _nobody(token: str) -> Caller:
+    raise Unauthorized("this server knows no tokens")
 
 
 async def _no_users() -> AccessTable:

@@ -431,6 +431,7 @@ class LeaderServices:
         logins = self._api.logins
         self._gateway.on_traffic = self.traffic.on_report
         self._gateway.read_access = self._api.access_for_gateways
+        self._gateway.find_caller = self._api.find_caller
         self._gateway.console_url = self._console_url
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(in_background("reporting traffic", self.traffic.run))

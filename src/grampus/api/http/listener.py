@@ -20,10 +20,12 @@ import uvicorn
 from fastapi import FastAPI
 from msgspec.structs import replace
 
+from grampus.api.attempt_credentials import ADDRESS_PATH
 from grampus.api.dependencies import AppState
 from grampus.api.http.connection_limits import HttpConnection, HttpServer, LimitedSocket
-from grampus.api.identity.authentication import MAX_UNHEARD_MS
+from grampus.api.identity.authentication import MAX_UNHEARD_MS, Authenticator
 from grampus.auth.login import LoginChecker
+from grampus.domain.access.caller import Caller
 from grampus.domain.access.table import AccessTable
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import Refused, UsageError
@@ -65,6 +67,7 @@ class ApiServer:
         self.host = host
         self.port = port
         self._shared: AppState = app.state.shared
+        self._authenticator: Authenticator = app.state.authenticator
         self._socket: socket.socket | None = None
         self._over = asyncio.Event()
         self._over.set()
@@ -105,6 +108,13 @@ class ApiServer:
         table = await self._shared.access.table()
         is_cut_off = self._shared.backend.unheard() > MAX_UNHEARD_MS
         return replace(table, tokens={}) if is_cut_off else table
+
+    async def find_caller(self, token: str) -> Caller:
+        """Returns who has sent a token to the gateway. Raises Unauthorized, NoQuorum and
+        Overloaded."""
+        headers = [(b"authorization", f"Bearer {token}".encode("latin-1"))]
+        scope = {"method": "GET", "path": ADDRESS_PATH.format(name="NAME"), "headers": headers}
+        return await self._authenticator.authenticate(scope)
 
     async def start(self) -> None:
         """Binds the address. Raises UsageError if it is invalid, Refused if it cannot be used."""

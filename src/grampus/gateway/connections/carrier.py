@@ -17,8 +17,8 @@ from grampus.gateway.core.request import Request
 
 EndpointReplica = Replica[EndpointConnection]
 #: How a request is handled: it is sent to a replica (`Plan`), or the gateway itself answers,
-#: immediately (`Answer`) or later (coroutine).
-Decision = Plan[EndpointConnection] | Answer | Coroutine[Any, Any, Answer]
+#: immediately (`Answer`) or later (coroutine). If that returns None, the router decides again.
+Decision = Plan[EndpointConnection] | Answer | Coroutine[Any, Any, Answer | None]
 
 
 class Carrier(Protocol):

@@ -183,9 +183,13 @@ class Exchange:
                 self._failures.refused = ()
             self.begin()
 
-    async def _answer_later(self, decision: Coroutine[Any, Any, Answer]) -> None:
+    async def _answer_later(self, decision: Coroutine[Any, Any, Answer | None]) -> None:
         answer = await decision
-        if not self._is_over:
+        if self._is_over:
+            return
+        if answer is None:
+            self.begin()
+        else:
             self.answer(answer)
 
     # The client connection calls these.

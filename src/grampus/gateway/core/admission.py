@@ -29,6 +29,9 @@ def refuse_service(caller: Caller, service: str) -> Answer | None:
     if service == WORKBENCH:
         text = f"It needs the role viewer. An admin can grant it: {grant} viewer --for PATTERN`."
         return Answer(403, "You may not open the Workbench", (text,))
+    if caller.token and " " in caller.user:
+        text = "A task can call the services within the pattern of its workflow's author."
+        return Answer(404, f"There is no service {service} that {caller.user} may open", (text,))
     lines = (
         f"You are logged in as {caller.user}.",
         f"If it exists, an admin can let you in: {grant} guest --for {service}`.",

@@ -156,7 +156,7 @@ def login_needed(reason: str, service: str) -> Answer:
         (
             *((f"{reason[:1].upper()}{reason[1:]}.",) if reason else ()),
             f"In a browser: run `grampus {command}`, which opens this page logged in.",
-            "In a program: send `Authorization: Bearer TOKEN`, with the token that"
+            "In a program: send `Authorization: Bearer TOKEN`, with your own token or the one that"
             f" `grampus service token {service or 'NAME'}` prints.",
         ),
         (("WWW-Authenticate", "Bearer"),),

@@ -3,7 +3,8 @@
 A browser has the cookie of the web console, which opens everything, or a cookie from `/login` for
 each service whose link it has opened. Both are checked with derived keys, so no server has to be
 asked, and logins work without a majority. A program has the token of one service. The table of
-endpoints contains the number of its valid token.
+endpoints contains the number of its valid token. A program can also send the token of a user or a
+task, which only the server can check (`token_holders.py`).
 
 Once there are users, the console's cookie has to belong to a login of the `Team`. The cookie of a
 service names the login with which its link was made, and ends with it.
@@ -22,7 +23,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from grampus.auth.endpoints import is_service_token
+from grampus.auth.endpoints import is_service_token, read_attempt_credential
 from grampus.auth.login import (
     LOGIN_LIFE_MS,
     make_service_cookie,
@@ -33,9 +34,10 @@ from grampus.auth.login import (
 from grampus.auth.tickets import OF_NODE, OF_SERVICE, link_scope
 from grampus.auth.tokens import is_same_hash, read_secret
 from grampus.domain.access.caller import NODE_USER
-from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role, narrow, role_on
+from grampus.domain.access.roles import ADMIN, EVERYTHING, Grant, Role, narrow, overlap, role_on
 from grampus.domain.service import OPENED_PORT, WORKBENCH
 from grampus.gateway.core.forwarded import bare_host
+from grampus.gateway.core.token_holders import REFRESH_MS, Holder
 from grampus.gateway.core.visitors.site import Site
 
 #: Prefix of the names of all cookies of Grampus, also of other clusters on this host.
@@ -82,6 +84,16 @@ class Caller(NamedTuple):
     source: str = ""
     #: Wall time in ms at which that login ends; None if it does not.
     expires: int | None = None
+    #: The token of a user or a task, if they have sent one, and the patterns that it cannot reach.
+    token: str = ""
+    barred: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, holder: Holder, token: str) -> Caller:
+        return cls(
+            holder.user, grants=holder.grants, groups=holder.groups, token=token,
+            barred=holder.barred,
+        )  # fmt: skip
 
     def role(self, service: str) -> Role | None:
         """Returns the role on a service. For the Workbench, it is the highest on any name."""
@@ -94,6 +106,8 @@ class Caller(NamedTuple):
             )  # Nobody finds it in a list. See `admission.refuse_port`.
         if self.service not in (None, service):
             return False
+        if self.token and (_is_private(service) or any(overlap(p, service) for p in self.barred)):
+            return False
         if self.grants is None:
             return True
         role = self.role(service)
@@ -101,6 +115,8 @@ class Caller(NamedTuple):
 
     def kept_for(self, now: int) -> int:
         """Returns for how many ms from the wall time `now` the credentials need no new check."""
+        if self.token:
+            return REFRESH_MS
         return KEPT_MS if self.expires is None else min(KEPT_MS, self.expires - now)
 
 
@@ -110,9 +126,20 @@ class Denial(NamedTuple):
     reason: str
 
 
+class OwnToken(NamedTuple):
+    """The token of a user or a task, which the server has to check."""
+
+    text: str
+
+
+def _is_private(service: str) -> bool:
+    """Returns True for the Workbench and opened ports, which run code as their visitor."""
+    return "." in service or service.startswith(OPENED_PORT)
+
+
 NO_LOGIN = Denial("")
 BAD_TOKEN = Denial("the token is not this service's current token")
-USER_TOKEN = Denial("a user's token is for the API, and opens no service")
+USER_TOKEN = Denial("the token of a user or a task opens neither notebooks nor the ports of tasks")
 OTHER_SERVICE = Denial(
     "a link opens only its own service, and this browser has no login for this page"
 )
@@ -146,23 +173,27 @@ class CredentialChecker:
         cookies: str,
         now: int,
         is_secure: bool = False,
-    ) -> Caller | Denial:
+    ) -> Caller | OwnToken | Denial:
         """Returns the user, or why the request is refused. `number` is that of the service's valid
         token; None if no endpoint of the service answers. `now` is the wall time in ms."""
-        if authorization:
-            scheme, _, token = authorization.partition(" ")
-            # Jupyter's clients use the scheme `token`.
-            if scheme.lower() in ("bearer", "token"):
-                if self._is_known_token(service, number, token.strip(), now):
-                    return self._without_login(service, "", OF_SERVICE)
-                if not cookies:
-                    return USER_TOKEN if read_secret(token.strip()) else BAD_TOKEN
+        scheme, _, token = authorization.partition(" ")
+        token = token.strip()
+        # Jupyter's clients use the scheme `token`.
+        has_token = scheme.lower() in ("bearer", "token")
+        if has_token and self._is_known_token(service, number, token, now):
+            return self._without_login(service, "", OF_SERVICE)
         if cookies and (caller := self._find_login(service, cookies, now, is_secure)):
             return caller
+        if has_token and self.is_own_token(token):
+            return USER_TOKEN if _is_private(service) else OwnToken(token)
         if authorization:
             return BAD_TOKEN
         has_other = any(name != self._service_cookie + service for name in self._links(cookies))
         return OTHER_SERVICE if has_other else NO_LOGIN
+
+    def is_own_token(self, text: str) -> bool:
+        """Returns True if the text has the form of a user's token, or is a task's credential."""
+        return bool(read_secret(text) or read_attempt_credential(self._keys.endpoints, text))
 
     def log_in(
         self,

@@ -8,35 +8,27 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from contextlib import closing
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
 
 from grampus.errors import (
-    GrampusError,
-    NotFound,
     OutcomeUnknown,
     ProtocolError,
     ServerUnreachable,
     Unauthorized,
     UsageError,
 )
-from grampus.http_client.address import Address
 from grampus.http_client.connections import Response
 from grampus.http_client.transport import Transport
-from grampus.sdk.http.documents import Documents
 from grampus.sdk.http.naming import segment
-from grampus.sdk.services import Service
+from grampus.sdk.models.gateways import find_gateways
 from grampus.tasks.extras import needs_extra
 
 if TYPE_CHECKING:
     from grampus.tasks.models.tensors import Array
 
-#: Timeout in seconds of the request to each server for the address of its gateway.
-LOOKUP_TIMEOUT_S = 2.0
 #: Seconds after the deadline of a request in which its gateway can still report that it has passed.
 LATE_ANSWER_S = 1.0
 JSON_LENGTH = "Inference-Header-Content-Length"
@@ -128,35 +120,12 @@ class Predictor:
     def _connect(self) -> Transport:
         """Returns the connection to the gateways of all servers that answer. Raises GrampusError if
         none does, or if there is no such service."""
-        service = Service(Documents(self._api), self._service)
-        try:
-            definition = service.info().definition or {}
-        except NotFound as error:
-            advice = f"a model is served by a service: apply one with `model: {self._service}`"
-            raise NotFound(f"{error}; {advice}") from error
-        self._may_repeat = any(
-            task.get("endpoint", {}).get("repeat", False) for task in definition.get("tasks", ())
-        )
-        token = service.token()
-        found: list[Address] = []
-        problem = ""
-        for address, one in self._api.each_address(LOOKUP_TIMEOUT_S):
-            with closing(one):
-                try:
-                    info = Service(Documents(one), self._service).info()
-                except GrampusError as error:
-                    problem = problem or str(error)
-                    continue
-            if info.url and not info.url_problem:
-                parts = urlsplit(info.url)
-                found.append(Address(f"{parts.scheme}://{parts.netloc}", token, address.ca))
-            problem = problem or info.url_problem
-        if not found:
-            raise ServerUnreachable(f"no server serves the model {self._service}: {problem}")
+        found = find_gateways(self._api, self._service)
+        self._may_repeat = found.repeat
         each = self._timeout + LATE_ANSWER_S
         gateways = Transport(
-            found, each * len(found), max_overload_wait_ms=round(self._timeout * 1000),
-            address_timeout=each,
+            found.addresses, each * len(found.addresses), address_timeout=each,
+            max_overload_wait_ms=round(self._timeout * 1000),
         )  # fmt: skip
         try:
             self._read_datatypes(gateways)

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from grampus.domain.access.caller import Caller
 from grampus.errors import GrampusError
 from grampus.gateway.core.credentials import Keys
 from grampus.gateway.core.visitors.site import Site
@@ -37,6 +38,7 @@ from grampus.ledger.services.queries.views import EndpointView, RetiringReplica,
 from grampus.protocol import Traffic, VersionTraffic
 from grampus.protocol.traffic import IdleReplica, ServiceLoad
 from grampus.server.gateway.certificates import GatewayCertificates
+from grampus.server.gateway.token_answers import TokenAnswers
 
 log = logging.getLogger("grampus.server")
 
@@ -67,6 +69,7 @@ class GatewayFeed:
         read_site: Callable[[], Awaitable[Site]],
         site_changed: asyncio.Event,
         read_retiring: Callable[[], Awaitable[Sequence[RetiringReplica]]],
+        find_caller: Callable[[str], Awaitable[Caller]],
     ) -> None:
         """`folder` is the data folder. The owner sets `changed` when endpoints may have changed.
         `use_code` uses up the code of a login; it returns "", or why the code gives none.
@@ -84,6 +87,7 @@ class GatewayFeed:
         self._read_endpoints = read_endpoints
         self._read_wanted = read_wanted
         self._read_retiring = read_retiring
+        self._tokens = TokenAnswers(find_caller, lambda: self.site.team is not None, self._tell)
         self._changed = changed
         self._certificates = certificates
         self._on_traffic = on_traffic
@@ -94,7 +98,7 @@ class GatewayFeed:
         self.process = ProcessSupervisor(
             "gateway", folder, host, [port], self._greet,
             advice="free it, or choose another with the setting `gateway`", on_code=use_code,
-            on_counts=self._on_counts,
+            on_counts=self._on_counts, on_token=self._tokens.add,
         )  # fmt: skip
         self.workbench = ProcessSupervisor(
             "workbench-gateway", folder, host, [workbench_port], partial(self._greet, True),
@@ -111,6 +115,7 @@ class GatewayFeed:
             tasks.create_task(self.process.run())
             tasks.create_task(self._run_workbench())
             tasks.create_task(self._follow())
+            tasks.create_task(self._tokens.run())
             tasks.create_task(self._follow_site())
             if self._certificates is not None:
                 tasks.create_task(self._renew(self._certificates))
@@ -122,6 +127,10 @@ class GatewayFeed:
     def _send(self, message: ToGateway) -> None:
         self.process.send(message)
         self.workbench.send(message)
+
+    def _tell(self, message: ToGateway) -> None:
+        """Sends a message that the Workbench's gateway has no use for."""
+        self.process.send(message)
 
     def _greet(self, is_workbench: bool = False) -> list[ToGateway]:
         authority = b""

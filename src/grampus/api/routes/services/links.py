@@ -12,8 +12,12 @@ from grampus.api.gateway_url import service_url_for
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import TheRights
-from grampus.api.routes.services.services import Name
-from grampus.api.schemas.services.services import ServiceLinkAnswer, ServiceLinkRequest
+from grampus.api.routes.services.services import Name, is_own
+from grampus.api.schemas.services.services import (
+    ServiceAddressAnswer,
+    ServiceLinkAnswer,
+    ServiceLinkRequest,
+)
 from grampus.auth.login import ID_BYTES
 from grampus.auth.tickets import link_scope
 from grampus.domain.access.caller import NODE_USER, CallerKind
@@ -21,12 +25,35 @@ from grampus.domain.access.roles import Role
 from grampus.domain.access.service_hosts import service_host
 from grampus.domain.service import WORKBENCH, service_path
 from grampus.errors import NotFound, Refused
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.queries.services import read_service
 
 router = new_router("/api/v1", tags=["services"])
 
 #: Other credentials make no codes, because a login could outlast them or do more than they can.
 _MAKE_CODES = (CallerKind.NODE, CallerKind.BROWSER, CallerKind.CLI)
+
+
+@router.get(
+    "/services/{name}/address",
+    operation_id="getServiceAddress",
+    summary="Show where to call a service",
+    description="The gateway at this address accepts the same personal or task token as the API.",
+    responses=responses("not-found", "conflict"),
+)
+async def get_address(
+    state: TheState, rights: TheRights, request: Request, name: Name
+) -> ServiceAddressAnswer:
+    backend, caller = state.backend, rights.caller
+    may_call = not is_own(name) and caller.may(Role.GUEST, name)
+    workflow = await backend.reads.query(RunQueries.workflow, name) if may_call else None
+    if workflow is None or workflow.definition.service is None:
+        raise NotFound(f"there is no service {name} that {caller.name} may call")
+    url, problem = service_url_for(request, backend, name)
+    if url is None or problem:
+        raise Refused(f"{name} cannot be reached at this server: {problem}")
+    endpoint = workflow.definition.tasks[0].endpoint
+    return ServiceAddressAnswer(url=url, repeat=endpoint is not None and endpoint.repeat)
 
 
 @router.post(

@@ -274,6 +274,11 @@ class ServiceExampleAnswer(Answer):
     )
 
 
+class ServiceAddressAnswer(Answer):
+    url: str = Field(examples=["http://127.0.0.1:8472/services/dashboard/"])
+    repeat: bool = Field(description="True if any request to it may be sent again.")
+
+
 class ServiceLinkRequest(Request):
     page: str = Field(
         "", max_length=8000, description="Path and query to show. Default: the service's own."

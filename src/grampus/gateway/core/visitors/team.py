@@ -1,11 +1,12 @@
 """What a gateway knows of users: their logins and grants.
 
 It has the hashes of cookies, and nothing of the other halves of logins or of tokens. So an attacker
-who takes over a gateway cannot use the API as a user.
+who takes over a gateway can use the API only with the tokens that programs send to it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import accumulate
 from urllib.parse import quote
 
@@ -58,8 +59,12 @@ def team_of(table: AccessTable, now: int) -> Team | None:
 
 
 def _groups(table: AccessTable, name: str) -> str:
-    """Returns the groups of a user, percent-encoded and separated by commas."""
     person = table.people.get(name)
-    texts = [quote(group, safe="/:@") for group in person.groups] if person else []
+    return groups_text(person.groups if person else ())
+
+
+def groups_text(groups: Iterable[str]) -> str:
+    """Returns the value of `Grampus-Groups`: percent-encoded, and separated by commas."""
+    texts = [quote(group, safe="/:@") for group in groups]
     ends = accumulate(len(text) + 1 for text in texts)
     return ",".join(text for text, end in zip(texts, ends, strict=True) if end <= MAX_GROUPS_BYTES)
