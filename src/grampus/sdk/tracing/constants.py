@@ -18,6 +18,7 @@ from typing import Any
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape
 from grampus.domain.templates.value_text import without_numpy
+from grampus.sdk.tracing.arrays import can_be_rebuilt, is_array, items_of
 from grampus.sdk.tracing.refs import Reference, tree_of
 from grampus.tasks.annotations import UNIONS, parts
 from grampus.tasks.arguments import converter
@@ -45,6 +46,8 @@ def to_tree(value: Any) -> Tree:
     """Returns the expression that rebuilds `value` with its exact type. Raises ValueError."""
     if isinstance(value, Reference):
         return tree_of(value)
+    if is_array(value) and can_be_rebuilt(value):
+        return _array_tree(value)
     value = without_numpy(value)
     kind = type(value)
     if kind in _SCALARS and not json_fault(value):
@@ -75,6 +78,13 @@ def to_tree(value: Any) -> Tree:
     if kind is datetime.datetime:
         return operation("datetime.combine", value.date(), value.timetz())
     return _object_tree(value)
+
+
+def _array_tree(array: Any) -> Tree:
+    items = items_of(array)
+    data = to_tree(items) if array.dtype.kind == "U" or json_fault(items) else ["value", items]
+    tree = ["new", ["class", "numpy:array"], ["[]", data, to_tree(array.dtype.str)], ["{}"]]
+    return tree if type(array).__name__ == "ndarray" else ["getitem", tree, to_tree(())]
 
 
 def _object_tree(value: Any) -> Tree:

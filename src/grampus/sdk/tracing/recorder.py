@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any
 from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.templates.template import escape, texts_in
-from grampus.domain.templates.value_text import without_numpy
+from grampus.domain.templates.value_text import UnwritableError, without_numpy
+from grampus.sdk.tracing.arrays import array_warning, can_be_rebuilt, is_array
 from grampus.sdk.tracing.conditions import Group
 from grampus.sdk.tracing.constants import operation, placeholders_in, to_tree, values_in
 from grampus.sdk.tracing.lost_types import changed_types, lost_types
@@ -28,7 +29,7 @@ from grampus.sdk.tracing.refs import (
     owner_of,
 )
 from grampus.tasks.annotations import DICTS, annotations_of, parts, resolved, unwrapped
-from grampus.tasks.arguments import as_declared, as_sent, converter
+from grampus.tasks.arguments import as_declared, as_json, as_sent, converter
 from grampus.tasks.expressions import Tree
 
 if TYPE_CHECKING:
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
 
 #: A loop such as `x = x + x` doubles an expression each time.
 _MAX_PARTS = 100_000
+#: With these annotations, a task asks for an array or a NumPy scalar as Python's own type.
+_ASK_FOR_JSON = (list, tuple, set, frozenset, float, int, str)
 
 
 def record(trace: Recording, name: str, *operands: object) -> Reference:
@@ -53,6 +56,9 @@ def record(trace: Recording, name: str, *operands: object) -> Reference:
     except ValueError as error:
         trace.on_misuse(f"{error}. Compute this value in a task")
         return Unknown(trace, UNKNOWN)
+    for array in filter(is_array, values_in(operands)) if used else ():
+        if not can_be_rebuilt(array):
+            _warn(trace, array_warning("this expression", array))
     return Computed(trace, expression_of(used[0]) if used else "a constant", tree, trace.place())
 
 
@@ -82,6 +88,24 @@ def needs_expression(
     earlier releases sent as JSON still does. `is_list`: `value` is the list of a `map`."""
     if type(value) in (str, bool, type(None)):
         return False
+    is_needed = _needs_it_for_types(trace, function, name, value, is_list)
+    items = value if is_list and isinstance(value, list) else [value]
+    if not (arrays := list(filter(is_array, values_in(items)))):
+        return is_needed
+    hint = hint_of(function, name)
+    if parts(hint)[0] in _ASK_FOR_JSON and all(map(is_array, items)):
+        return is_needed
+    if trace.strictness == "exact" or "numpy" in repr(hint):
+        is_needed = is_needed or any(map(can_be_rebuilt, arrays))
+    for array in arrays:
+        if not (is_needed and can_be_rebuilt(array)):
+            _warn(trace, array_warning(f"`{name}` of {function.__name__}()", array))
+    return is_needed
+
+
+def _needs_it_for_types(
+    trace: Recording, function: Callable[..., Any], name: str, value: Any, is_list: bool
+) -> bool:
     sent = as_sent(function, {name: value})[name]
     if not all(map(_is_sendable, values_in(sent))):
         return True
@@ -115,8 +139,16 @@ def needs_expression(
     return False
 
 
+def _warn(trace: Recording, text: str) -> None:
+    trace.warn(text)
+    if text not in trace.run_warnings:
+        trace.run_warnings.append(text)
+
+
 def changes_as_json(value: object) -> bool:
     """Returns True if JSON doesn't preserve `value`."""
+    if any(is_array(each) and can_be_rebuilt(each) for each in values_in(value)):
+        return True
     return any(changed_types(value)) or not all(map(_is_sendable, values_in(value)))
 
 
@@ -125,6 +157,11 @@ def _is_sendable(value: object) -> bool:
         return not isinstance(value, Computed | Condition)
     if isinstance(value, dict):
         return all(isinstance(key, str) for key in value)
+    if is_array(value):
+        try:
+            return not json_fault(as_json(value))
+        except UnwritableError:
+            return False
     return isinstance(value, str | list | tuple | Group) or not json_fault(without_numpy(value))
 
 
