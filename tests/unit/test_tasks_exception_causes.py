@@ -3,6 +3,7 @@
 import json
 import subprocess
 import threading
+import urllib.error
 
 import pytest
 
@@ -143,3 +144,26 @@ def test_a_path_brings_its_content(tmp_path, monkeypatch):
     report.unlink()
     error = restore_exception(description, "load.0", str(tmp_path / "received"))
     assert error.rows[0].read_text() == "bad rows"
+
+
+def test_a_method_that_needs_a_lost_attribute_says_so():
+    with open(__file__, "rb") as body:
+        error = sent(urllib.error.HTTPError("/a", 404, "Not Found", {}, body))
+    assert error.code == 404
+    assert not hasattr(error, "__missing__")
+    with pytest.raises(LostAttribute, match="couldn't leave its task"):
+        error.read()
+
+
+class Forgetful(Exception):
+    def __reduce__(self):
+        return Forgetful, ()
+
+
+def test_a_returned_exception_loses_nothing_in_silence():
+    error = Forgetful("held", threading.Lock())
+    error.code = 4
+    received = decode(*encode(error))
+    assert (received.code, str(received)) == (4, str(error))
+    with pytest.raises(LostAttribute, match="`args`"):
+        _ = received.args

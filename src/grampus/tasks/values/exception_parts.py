@@ -85,6 +85,7 @@ def _guarded(kind: Any) -> Any:
     """Makes reading a lost attribute an error, even if the class has a default for it. The class is
     changed in place, so that `type(error) is Bad` holds. Its other instances behave as before."""
     read, describe = kind.__getattribute__, kind.__str__
+    find: Any = getattr(kind, "__getattr__", None)
 
     def read_unless_lost(self: object, name: str) -> Any:
         own = read(self, "__dict__")
@@ -95,6 +96,18 @@ def _guarded(kind: Any) -> Any:
             )
         return read(self, name)
 
+    def find_unless_lost(self: object, name: str) -> Any:
+        """`__getattr__` may need a lost attribute, like that of urllib's HTTPError."""
+        try:
+            return find(self, name)
+        except KeyError as error:
+            if name.startswith("__"):
+                raise AttributeError(name) from None
+            read_unless_lost(self, str(error.args[0]))
+            raise
+
+    if find is not None:
+        kind.__getattr__ = find_unless_lost
     kind.__getattribute__ = read_unless_lost
     kind.__str__ = lambda self: vars(self).get(TEXT) or describe(self)
     return kind
@@ -107,13 +120,15 @@ def reduce_exception(error: BaseException) -> Any:
         data = b"" if is_compiled(error) else _pickle(error)
         if not data or _is_faithful(data, error):
             return NotImplemented
-    if lost := {
-        name: "it can't be pickled" for name in attributes if not _pickle(attributes[name])
-    }:
+    args = args_of(error)
+    named = attributes | {"args": args}
+    if lost := {name: "it can't be pickled" for name in named if not _pickle(named[name])}:
         attributes = {name: value for name, value in attributes.items() if name not in lost}
         attributes |= {LOST: attributes.get(LOST, {}) | lost, TEXT: text_of(error)}
-    if not _pickle(args := args_of(error)):
-        return NotImplemented
+    if "args" in lost:
+        if isinstance(error, BaseExceptionGroup):
+            return NotImplemented  # A group can't exist without its members, so pickling fails.
+        args = ()
     parts = classes_of(error)[0], args, LOST in attributes
     return create_exception, parts, attributes, None, None, set_attributes
 
