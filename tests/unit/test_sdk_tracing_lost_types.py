@@ -62,3 +62,78 @@ def test_a_template_warns_when_it_invents_a_zero(expression, text, count):
     warnings = []
     assert render(f"{{{{ {expression} }}}}", {WARN: warnings.append}, quote=True) == text
     assert len(warnings) == count
+
+
+ARRAYS = """
+import numpy as np
+from grampus import shell, task, workflow
+
+@task
+def show(value{hint}):
+    return repr(value)
+
+@task
+def two():
+    return 2
+
+@workflow
+def inner(value):
+    return show(value)
+
+@workflow
+def flow():
+    return {call}
+"""
+
+
+def run_with_arrays(tmp_path, call, hint="", is_exact=True):
+    if is_exact:
+        (tmp_path / "grampus.yaml").write_text("project: a\nformat: 2\nworkflows: [.]\n")
+    (path := tmp_path / "arrays.py").write_text(ARRAYS.format(call=call, hint=hint))
+    with imported(path) as module:
+        run = module.flow.local()
+    return list(run.outputs.values())[-1], " ".join(run.warnings)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "np.eye(2)",
+        "np.array([0.1, np.nan], 'float32')",
+        "np.array(['a b', ''])",
+        "np.array(['2026-01-01T00:00:00.000000001', 'NaT'], 'M8[ns]')",
+        "np.array(3)",
+        "np.arange(0)",
+        "np.uint8(3)",
+        "np.datetime64('2026-01-01')",
+        "{'weights': [np.arange(2)]}",
+    ],
+)
+@pytest.mark.parametrize("call", ["show({})", "inner({})", "show.map([{}])"])
+def test_an_array_stays_an_array(tmp_path, value, call):
+    expected = repr(eval(value, {"np": pytest.importorskip("numpy")}))
+    found, warnings = run_with_arrays(tmp_path, call.format(value))
+    assert (found, warnings) == ([expected] if "map" in call else expected, "")
+
+
+@pytest.mark.parametrize(
+    ("call", "hint", "is_exact", "expected", "warns"),
+    [
+        ("show(two() * np.arange(2))", "", False, "array([0, 2])", False),
+        ("show(np.arange(2))", ": np.ndarray", False, "array([0, 1])", False),
+        ("show(np.arange(2))", ": list[int]", True, "[0, 1]", False),
+        ("show(np.arange(2))", "", False, "[0, 1]", True),
+        ("show(np.ma.array([0, 1]))", "", True, "[0, 1]", True),
+        ("show(np.int64(1))", "", True, "1", False),
+    ],
+)
+def test_an_array_becomes_a_list_only_on_request_or_with_a_warning(
+    tmp_path, call, hint, is_exact, expected, warns
+):
+    found, warnings = run_with_arrays(tmp_path, call, hint, is_exact)
+    assert (found, ".tolist()" in warnings) == (expected, warns)
+
+
+def test_a_local_run_lists_an_invented_zero(tmp_path):
+    _, warnings = run_with_arrays(tmp_path, """shell("echo {{ 'abc' | int }}", name="a")""")
+    assert "`| int` replaced a value" in warnings

@@ -226,7 +226,7 @@ class _Worker:
             self.local.outputs[task.name] = self._try(task, task.name, {})
             return
         results, failures, partials = list[Any](), list[Exception](), self.decisions.partials
-        items = self.decisions.list_items(task)
+        items = self.decisions.list_items(task, partial(self.differences.warn, task, "map"))
         made = partials[task.name] = list[Any]()
         stops = self.workflow.on_failure == "stop" and task.cleanup is None
         for number, item in enumerate(items):
@@ -283,6 +283,7 @@ class _Worker:
             folder=self.folder,
             function=self._function(task, item, checks),
             checks=checks,
+            warn=warn,
             inputs={**self._inputs(task), **item},
             secrets=self.secrets.of_task(task),
         )

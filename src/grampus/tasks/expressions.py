@@ -75,6 +75,11 @@ def _method(owner: Any, name: str, args: list[Any], kwargs: dict[str, Any]) -> A
 
 
 def _attribute(owner: Any, name: str) -> Any:
+    if type(owner) is tuple and not hasattr(owner, name):
+        raise AttributeError(
+            f"'tuple' object has no attribute {name!r}. An annotation doesn't make a tuple a"
+            " NamedTuple: create one in the task, as in `return Outputs(a, b)`"
+        )
     return owner[name] if isinstance(owner, Mapping) and name in owner else getattr(owner, name)
 
 

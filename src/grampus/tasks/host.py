@@ -42,6 +42,10 @@ class Host:
     def checks(self) -> Checks:
         return Checks(self.spec.later_uses, warn, WATCHED in os.environ)
 
+    def warn(self, text: str) -> None:
+        """Adds a warning to the run."""
+        warn(text)
+
     def secrets(self) -> SecretValues:
         return held()
 

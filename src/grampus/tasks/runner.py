@@ -35,12 +35,11 @@ from grampus.tasks.failure import (
     raised_by_user,
     text_of,
 )
+from grampus.tasks.failure_advice import advice_on
 from grampus.tasks.host import Host
 from grampus.tasks.kinds import python
-from grampus.tasks.missing_paths import explain_missing_path
 from grampus.tasks.output import write_error, write_value
 from grampus.tasks.result_writer import write_result
-from grampus.tasks.run_warnings import warn
 from grampus.tasks.secret_values import SecretValues, hold
 from grampus.tasks.spec import Spec, decode_spec, scope_of
 from grampus.tasks.startup.attempt_host import AttemptHost
@@ -108,9 +107,7 @@ def main(
         _failed(output, str(error), names, f"{error}\n", notebook)
     except BaseException as error:
         _pass_exception(spec, output, error)
-        shown = user_traceback(error)
-        if spec.bundle is not None and spec.task.cwd is None and spec.task.airflow is None:
-            shown += explain_missing_path(error)
+        shown = user_traceback(error) + advice_on(error, spec)
         _failed(output, one_line(error), class_names(error), shown)
     # A warm or reused process doesn't call the functions of `atexit` after each attempt.
     if metrics := sys.modules.get("grampus.tasks.tracking.metric_writer"):
@@ -188,7 +185,7 @@ def _scope_with(host: Host, outputs: dict[str, Any]) -> dict[str, Any]:
         tick_start=spec.tick_start,
         states=spec.states,
     )
-    scope[WARN] = warn
+    scope[WARN] = host.warn
     if spec.task.strict:
         scope[STRICT] = "parts"
     return scope

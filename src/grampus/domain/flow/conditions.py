@@ -17,7 +17,7 @@ from grampus.domain.scalars.database_values import TYPES, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
 from grampus.domain.templates.expressions.comparison import strict_types
-from grampus.domain.templates.references import ITEM, STRICT, TemplateError
+from grampus.domain.templates.references import ITEM, STRICT, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.templates.value_text import json_of, to_plain
 from grampus.domain.values.references import Reference
@@ -141,6 +141,7 @@ class ItemList(Struct, frozen=True):
 
     #: The elements; None if the list cannot be computed.
     items: list[Any] | None
+    #: Why there are no elements, or else a warning about them.
     reason: str = ""
     #: True if `items` are the pickles of the elements, because some have types that JSON lacks.
     pickled: bool = False
@@ -153,10 +154,15 @@ def evaluate_list(
     of pickled outputs keep their types; otherwise they become JSON. With `outlined`, each
     pickled element gets its own outline."""
     reader = OutlineReader(restores=typed, outlines=outlined)
+    warnings = list[str]()
     try:
-        return _list_of(evaluate(value, scope.values(reader)), scope, reader if typed else None)
+        elements = evaluate(value, {**scope.values(reader), WARN: warnings.append})
+        found = _list_of(elements, scope, reader if typed else None)
     except (TemplateError, InvalidInput, ValueError) as error:
         return ItemList(None, storable_reason(f"map: {error}"))
+    if warnings and not found.reason:
+        return msgspec.structs.replace(found, reason=f"map: {warnings[0]}")
+    return found
 
 
 def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList:

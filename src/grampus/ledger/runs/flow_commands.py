@@ -89,7 +89,7 @@ class Decision(Struct, frozen=True, array_like=True, forbid_unknown_fields=True)
     #: `skip`: the condition of the task is false. `fail`: its condition, list or params cannot be
     #: computed.
     outcome: Literal["go", "skip", "fail"]
-    #: With `go`, the question of an approval.
+    #: With `go`, the question of an approval, or a warning about a list or a sub-run.
     reason: str = ""
     #: Length of the list, if the task runs once for each element of a list.
     total: int = 0

@@ -74,7 +74,9 @@ class ListQuestion(Struct, frozen=True, tag="list"):
     def answer(self) -> ItemList:
         found = evaluate_list(self.value, self.scope, self.typed, self.outlined)
         if self.scope.tagged and found.items and not found.pickled:
-            return ItemList([msgspec.Raw(encode_marked(item)) for item in found.items])
+            return ItemList(
+                [msgspec.Raw(encode_marked(item)) for item in found.items], found.reason
+            )
         return found
 
 

@@ -337,7 +337,7 @@ class WorkDriver:
             text = f"map: {len(found.items)} elements (allowed: at most {MAX_STARTS})"
             return Decision(*key, "fail", f"{text}: pass them in batches")
         await add_items(self._proposer, self._clock, epoch, work, found.items, found.pickled)
-        return Decision(*key, "go", total=len(found.items))
+        return Decision(*key, "go", found.reason, len(found.items))
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:
         """Returns the values that the expressions of a task can use. Raises InputFailed if the

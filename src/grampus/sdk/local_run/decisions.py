@@ -3,6 +3,7 @@ their conditions, and the lists of tasks with `map`."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from grampus.domain.flow.conditions import (
@@ -66,7 +67,7 @@ class LocalDecisions:
         except TaskFailure as error:
             return Condition("fail", f"when: {error}")
 
-    def list_items(self, task: Task) -> list[Any]:
+    def list_items(self, task: Task, warn: Callable[[str], None]) -> list[Any]:
         """Returns the elements for which a task runs. Raises TaskFailure."""
         parts = LocalParts()
         typed = runs_on_worker(task) or (
@@ -75,6 +76,8 @@ class LocalDecisions:
         found = evaluate_list(task.map, self._scope(task, task.map, parts), typed)
         if found.items is None:
             raise TaskFailure(f"{task.name}: {found.reason}")
+        if found.reason:
+            warn(found.reason)
         return [parts.load(item) for item in found.items] if found.pickled else found.items
 
     def _scope(self, task: Task, value: object, parts: LocalParts) -> Scope:

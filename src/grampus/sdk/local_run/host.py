@@ -59,10 +59,11 @@ class CallerHost(Host):
         inputs: dict[str, Any],
         secrets: SecretValues,
         checks: Checks,
+        warn: Callable[[str], None],
     ) -> None:
         """`folder` has the workflow's files. In a dynamic run, `function` takes no arguments."""
         super().__init__(spec)
-        self._folder, self._function = folder, function
+        self._folder, self._function, self._warn = folder, function, warn
         self._inputs, self._secrets, self._checks = inputs, secrets, checks
         #: The variables that Grampus has set for the attempt. They win over `env`.
         self.reserved: Mapping[str, str] = {}
@@ -70,6 +71,9 @@ class CallerHost(Host):
         self.changed_variables: list[str] = []
         #: The task's `cwd`. The caller's working directory never changes.
         self.cwd = os.path.expanduser(spec.task.cwd) if spec.task.cwd else ""
+
+    def warn(self, text: str) -> None:
+        self._warn(text)
 
     def checks(self) -> Checks:
         return self._checks

@@ -67,6 +67,8 @@ def _decide(tx: RunTransaction, at: int, decision: Decision) -> bool:
     flow = Flow(tx, at, row, graph)
     match decision.outcome:
         case "go" if graph.tasks[index].map is not None:
+            if decision.reason and tx.version >= BOUND_CALL_VERSION:
+                add_warning(tx, row.id, decision.reason, index=index)
             begin_task(tx, at, row, graph, index)
             end_map(tx, at, row, graph, begin_map(tx, at, row, graph, index, decision.total))
             return True

@@ -1,0 +1,77 @@
+"""Explains failures of code that would work as a plain script, below the traceback."""
+
+from __future__ import annotations
+
+import os
+from types import FrameType
+
+from grampus.tasks.changes.objects import is_users_file
+from grampus.tasks.missing_paths import explain_missing_path
+from grampus.tasks.spec import Spec
+
+
+def advice_on(error: BaseException, spec: Spec) -> str:
+    """Returns lines to print, or ""."""
+    if spec.task.airflow is not None:
+        return ""
+    import traceback
+
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    has_own_copy = spec.bundle is not None and spec.task.cwd is None
+    return (
+        (explain_missing_path(error) if has_own_copy else "")
+        + _on_missing_variable(error, frames, spec)
+        + _on_changed_global(frames, spec)
+    )
+
+
+def _on_missing_variable(error: BaseException, frames: list[FrameType], spec: Spec) -> str:
+    lookup = type(os.environ).__getitem__.__code__
+    if type(error) is not KeyError or not frames or frames[-1].f_code is not lookup:
+        return ""
+    name = str(error.args[0])
+    for secret in spec.task.secrets:
+        if secret.lower() == name.lower():
+            return (
+                "grampus: `secrets` sets no environment variables. Read"
+                f' grampus.context().secrets["{secret}"], or give the task'
+                f' env={{"{name}": "{{{{ secrets.{secret} }}}}"}}\n'
+            )
+    return (
+        "grampus: tasks don't get the variables of your shell. Give the task"
+        f' env={{"{name}": "..."}}, or env={{"{name}": "{{{{ secrets.NAME }}}}"}} for a secret\n'
+    )
+
+
+def _on_changed_global(frames: list[FrameType], spec: Spec) -> str:
+    """A task that counts its attempts in a global fails in the same way each time."""
+    if spec.attempt == 1 or not spec.task.retry.max or spec.task.reuse:
+        return ""
+    name = next(filter(None, map(_counter_in, frames)), "")
+    if not name:
+        return ""
+    return (
+        f"grampus: each attempt starts with fresh globals, so `{name}` doesn't remember earlier"
+        " attempts. To count them, use grampus.context().attempt\n"
+    )
+
+
+def _counter_in(frame: FrameType) -> str:
+    """Returns a global that the user's function in `frame` assigns, as a whole or in part."""
+    import dis
+
+    code = frame.f_code
+    if not is_users_file(code.co_filename):
+        return ""
+    loaded: dict[tuple[int | None, int | None], str] = {}
+    for step in dis.get_instructions(code):
+        if step.opname == "STORE_GLOBAL":
+            return str(step.argval)
+        if step.positions is not None:
+            # In `counts[key] = 1`, the target starts where its variable does.
+            start = step.positions.lineno, step.positions.col_offset
+            if step.opname == "LOAD_GLOBAL" and isinstance(frame.f_globals.get(step.argval), dict):
+                loaded[start] = step.argval
+            elif step.opname == "STORE_SUBSCR" and start in loaded:
+                return loaded[start]
+    return ""
