@@ -187,3 +187,150 @@ def test_an_imported_workflow_is_tried_deployed_and_rolled_back_with_its_caller(
     assert result() == ["newer", "newer"]
     cli("workflow", "rollback", "outer")
     assert result() == ["old", "newer"]
+
+
+SUBCLASSES = """
+from dataclasses import dataclass
+from grampus import start, task, workflow
+
+@dataclass
+class Plan:
+    size: int
+
+class Trial(Plan):
+    pass
+
+@dataclass
+class Order:
+    plans: list[Plan]
+
+@task
+def make(kind):
+    return Order([{"base": Plan, "subclass": Trial}[kind](1)])
+
+@task
+def size(order: Order):
+    return order.plans[0].size
+
+@workflow
+def sized(order: Order):
+    return size(order)
+
+@workflow
+def ordered(kind: str):
+    return sized(make(kind))
+
+@workflow(dynamic=True)
+def ordered_later():
+    return sized(Order([Trial(1)]))
+
+@workflow
+def made():
+    return make("base")
+
+@workflow
+def uses_pickle():
+    made.options(name="unused")()
+    size(start.options(name="started")("made"))
+    size(made())
+
+@workflow
+def counted(count: int):
+    make("base")
+
+@workflow
+def guesses(text: str = "abc"):
+    start("counted", count="{{ params.text | int }}")
+"""
+
+
+def test_what_crosses_between_separately_published_workflows_is_reported(client, tmp_path):
+    def warnings(name, **params):
+        run = succeeded(client, client.start(name, params))
+        return [f"{each.task}: {each.text}" for each in run.warnings]
+
+    path = tmp_path / "subclasses.py"
+    path.write_text(SUBCLASSES)
+    client.apply_all([loaded(path)["ordered"]])
+    missing = client.start("ordered", {"kind": "base"}, wait=True)
+    assert "Publish ordered and sized together" in client.task(missing, "sized").reason
+    for each in load(path):
+        client.apply_all([each])
+    assert warnings("ordered", kind="base") == []
+    for [text] in (warnings("ordered", kind="subclass"), warnings("ordered_later")):
+        assert "sized gets `order` as JSON, which changes the value" in text
+    [text] = warnings("uses_pickle")
+    assert text.startswith("made: made was published on its own and returned a pickle")
+    [text] = warnings("guesses")
+    assert "`| int` replaced a value" in text
+
+    client.apply_all(load(path))
+    assert warnings("ordered", kind="subclass") + warnings("uses_pickle") == []
+
+
+def test_a_list_warns_when_it_invents_a_zero(client, tmp_path):
+    path = tmp_path / "zeros.yaml"
+    path.write_text(
+        "workflow: zeros\ntasks:\n  each: {shell: 'true', map: \"{{ ['abc' | int] }}\"}\n"
+    )
+    [warning] = succeeded(client, client.start(path)).warnings
+    assert warning.text.startswith("map: `| int` replaced a value")
+
+
+HABITS = """
+import os
+from typing import NamedTuple
+from grampus import task, workflow
+
+TRIES = {}
+
+class Outputs(NamedTuple):
+    model: str
+
+@task(secrets=["api_key"])
+def reads_secret():
+    return os.environ["API_KEY"]
+
+@task
+def reads_variable():
+    return os.environ["REGION"]
+
+@task(retry=1)
+def counts():
+    TRIES["a"] = TRIES.get("a", 0) + 1
+    assert TRIES["a"] > 1
+
+@task(retry=1)
+def merely_fails():
+    found = {}
+    found["a"] = TRIES["a"]
+
+@task
+def train() -> Outputs:
+    return ("a",)
+
+@task
+def use(model):
+    pass
+
+@workflow(on_failure="continue")
+def habits():
+    reads_secret(), reads_variable(), counts(), merely_fails()
+    use(train().model)
+"""
+
+
+def test_habits_from_other_tools_fail_with_their_fix(client, tmp_path):
+    (tmp_path / "grampus.yaml").write_text("project: habits\nformat: 2\nworkflows: [.]\n")
+    (tmp_path / "habits.py").write_text(HABITS)
+    client.secrets.put("api_key", "a long secret")
+    run = client.start(tmp_path / "habits.py", wait=True)
+    logs = {
+        task.name: "".join(piece.text for piece in client.logs(run, task.name))
+        for task in client.tasks(run)
+    }
+    assert 'context().secrets["api_key"]' in logs["reads_secret"]
+    assert 'env={"REGION": "..."}' in logs["reads_variable"]
+    assert "`TRIES` doesn't remember" in logs["counts"]
+    assert "grampus:" not in logs["merely_fails"]
+    assert "return Outputs(a, b)" in client.task(run, "use").reason

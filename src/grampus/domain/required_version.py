@@ -109,7 +109,10 @@ def _notifies_of_warnings(workflow: Workflow) -> bool:
 
 def _has_calls(workflow: Workflow) -> bool:
     actions = (task.action for task in workflow.tasks)
-    return any(isinstance(each, StartWorkflow) and (each.call or each.untyped) for each in actions)
+    return any(
+        isinstance(each, StartWorkflow) and (each.call or each.untyped or each.classes)
+        for each in actions
+    )
 
 
 def _has_computed(workflow: Workflow) -> bool:
@@ -315,9 +318,10 @@ NEW_FEATURES: tuple[Feature, ...] = (
     Feature(8, f"Template.call={ZIP}", "`zip` in templates", lambda w: _mentions(w, _ZIP)),
     Feature(8, "Template.field=files", "files of other tasks", lambda w: _mentions(w, _FILES)),
     _task("pools", "several pools for one task", lambda task: bool(task.pools), 8),
-    *_kind(5, StartWorkflow, "tasks that start workflows", later=("call", "untyped")),
+    *_kind(5, StartWorkflow, "tasks that start workflows", later=("call", "untyped", "classes")),
     Feature(10, "StartWorkflow.call", "calls of workflows", _has_calls),
     Feature(10, "StartWorkflow.untyped", "calls of workflows", _has_calls),
+    Feature(10, "StartWorkflow.classes", "calls of workflows", _has_calls),
     *_kind(
         5,
         Wait,

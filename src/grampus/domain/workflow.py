@@ -227,6 +227,8 @@ class StartWorkflow(
     call: bool = False
     #: The params that the function doesn't annotate. In that version, they take any value.
     untyped: tuple[str, ...] = ()
+    #: The dataclasses that each param's annotation can rebuild from JSON, as `param.Class`.
+    classes: tuple[str, ...] = ()
 
 
 class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="wait"):

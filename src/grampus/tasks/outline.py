@@ -127,6 +127,8 @@ class _Writer:
 
     def _stand_in(self, like: Any, value: Any) -> dict[str, Any]:
         node = {"like": like, "pickle": self._pickle(value)}
+        if hasattr(type(value), "__dataclass_fields__"):
+            node["class"] = type(value).__name__
         if node["pickle"] is None and self._parts is not None:
             node["part"] = self._parts.add_part(value)
         return node

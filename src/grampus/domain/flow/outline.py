@@ -15,7 +15,7 @@ after the end of a pickle, so workers of all releases can read such an output. A
 The pickle of a part is never loaded here. If the part becomes an element of a `map`, its bytes are
 wrapped into the pickle of that element. `pickle` is null if the part is too large for an element,
 or carries files. The element then refers to the blob: `part` is its number in the second pickle
-there, or "all".
+there, or "all". For a dataclass, `class` is the name of its class.
 """
 
 from __future__ import annotations
@@ -72,6 +72,12 @@ class Opaque:
     __hash__ = object.__hash__
 
 
+class Fields(dict[str, Any]):
+    """The fields of a dataclass."""
+
+    class_name = ""
+
+
 class _Pickled:
     """A pickle within another one. It is loaded together with that one."""
 
@@ -109,8 +115,12 @@ def _record_type(names: tuple[str, ...]) -> Any:
 class OutlineReader:
     """Converts outlines to values for expressions, and results of expressions to pickles."""
 
-    def __init__(self, restores: bool = False, outlines: bool = False) -> None:
-        """`restores`: `pickle_of` will be called. `outlines`: its pickles need outlines."""
+    def __init__(
+        self, restores: bool = False, outlines: bool = False, names_classes: bool = False
+    ) -> None:
+        """`restores`: `pickle_of` will be called. `outlines`: its pickles need outlines.
+        `names_classes`: dataclasses become `Fields`."""
+        self._names_classes = names_classes
         self._restores, self._outlines = restores, outlines
         #: The values that were read from objects in the outline, each with its node, by their id.
         self._nodes: dict[int, tuple[object, Any]] = {}
@@ -145,7 +155,11 @@ class OutlineReader:
             origin, part = node["pickle"], node.get("part")
             if part is not None and self._blob is not None:
                 origin = replace(self._blob, part=None if part == "all" else int(part))
-            return self._stand_in(self._read(node["like"]), origin)
+            value = self._read(node["like"])
+            if self._names_classes and "class" in node and isinstance(value, dict):
+                value = Fields(value)
+                value.class_name = str(node["class"])
+            return self._stand_in(value, origin)
         ((kind, content),) = node.items()
         match kind:
             case "tuple":

@@ -4,7 +4,7 @@ call it in a separate process."""
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import repeat
 from typing import Any
@@ -13,6 +13,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.conditions import Scope
+from grampus.domain.flow.outline import Fields, OutlineReader
 from grampus.domain.param_schema import normalize_value
 from grampus.domain.params import resolve_params
 from grampus.domain.scalars.database_values import without_types
@@ -20,7 +21,7 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.schedule_params import convert_value
 from grampus.domain.schedules.window import Window
-from grampus.domain.templates.references import ITEM, TemplateError
+from grampus.domain.templates.references import ITEM, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, is_simple, texts_in
 from grampus.domain.templates.value_text import json_of
 from grampus.domain.workflow import Param, Schema
@@ -45,6 +46,8 @@ class StartedWorkflow(Struct, frozen=True):
     untyped: tuple[str, ...] = ()
     #: `Workflow.tested_params`
     tested: tuple[str, ...] = ()
+    #: `StartWorkflow.classes`
+    classes: tuple[str, ...] = ()
 
 
 class StartParams(Struct, frozen=True):
@@ -52,6 +55,7 @@ class StartParams(Struct, frozen=True):
 
     #: All params of the run; None if they cannot be computed.
     params: dict[str, Any] | None
+    #: Why there are none, or else a warning about them.
     reason: str = ""
     #: The arguments that have changed on their way through JSON.
     changed: tuple[str, ...] = ()
@@ -62,8 +66,9 @@ def evaluate_start(
 ) -> StartParams:
     """Returns the params of the run. `given` has JSON values with templates. `item` contains the
     element of the list for which the run starts, or nothing."""
+    warnings = list[str]()
     try:
-        values = scope.values()
+        values = {**scope.values(OutlineReader(names_classes=True)), WARN: warnings.append}
         for name in values["tasks"].keys() & scope.tagged:  # Params are plain JSON.
             values["tasks"][name]["output"] = without_types(values["tasks"][name]["output"])
         if item:
@@ -71,7 +76,7 @@ def evaluate_start(
         found, changed = resolve_given(given, values, started)
     except (InvalidInput, TemplateError, ValueError) as error:
         return StartParams(None, storable_reason(f"{started.name}: {error}"))
-    return StartParams(found, changed=changed)
+    return StartParams(found, warnings[0] if warnings else "", changed)
 
 
 def resolve_given(
@@ -94,7 +99,8 @@ def resolve_given(
                 raise ValueError(f"params.{name}: {error}") from None
             found[name] = NOT_SHOWN
         if name in declared and name not in started.passed:
-            if _is_changed(declared[name], original):
+            classes = {f"{name}.{each}" for each in _classes_in(original)}
+            if _is_changed(declared[name], original) or not classes.issubset(started.classes):
                 changed.append(name)
     for param in started.params:
         if param.name in started.tested and param.name in found:
@@ -111,6 +117,14 @@ def _check_tested(param: Param, value: Any, is_passed: bool) -> None:
         f"params.{param.name} has no annotation, so `is` or `isinstance` has assumed the type"
         f" {param.type}. Annotate it, for example as `{param.name}: object`"
     )
+
+
+def _classes_in(value: Any) -> Iterator[str]:
+    if isinstance(value, Fields):
+        yield value.class_name
+    if isinstance(value, dict | list | tuple):
+        for part in value.values() if isinstance(value, dict) else value:
+            yield from _classes_in(part)
 
 
 def _is_changed(declared: Param | Schema, value: Any) -> bool:

@@ -46,6 +46,20 @@ def warnings_for(workflow: Workflow, passed: Iterable[str]) -> list[str]:
     return [text for text in workflow.warnings if not text.startswith(prefixes)]
 
 
+def publish_together(caller: str, callee: str) -> str:
+    return (
+        f"Publish {caller} and {callee} together: use `grampus deploy`, or give both files to one"
+        " `grampus workflow apply`"
+    )
+
+
+def foreign_pickle(caller: str, callee: str) -> str:
+    return (
+        f"{callee} was published on its own and returned a pickle, which may not match this"
+        f" workflow's classes and can run code in its tasks. {publish_together(caller, callee)}"
+    )
+
+
 def approvals_of(workflow: Workflow) -> set[tuple[str, frozenset[str], bool]]:
     """Returns each approval's name and who may give it. An old version must not bypass these."""
     return {

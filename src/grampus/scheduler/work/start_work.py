@@ -18,7 +18,7 @@ from grampus.domain.flow.start_params import (
     is_quick,
     item_templates,
 )
-from grampus.domain.flow.workflow_calls import PASSED, too_large_to_show
+from grampus.domain.flow.workflow_calls import PASSED, publish_together, too_large_to_show
 from grampus.domain.templates.template import references_in
 from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
@@ -95,6 +95,8 @@ async def decide_start(evaluator: Evaluator, work: OpenWork, scope: Scope) -> De
     found = await _evaluate(evaluator, work, action, scope, work.bound)
     if found.params is None:
         return Decision(*key, "fail", found.reason)
+    if found.reason:
+        warnings.append(found.reason)
     if found.changed:
         advice = "Correct the param's annotation, pass a whole result, or upgrade old workers"
         warnings.append(f"{_describe_changes(action, found)}. {advice}")
@@ -107,11 +109,12 @@ async def _start_newest(
 ) -> Decision:
     key = work.run, work.index, work.opened
     if work.started is None:
-        return Decision(*key, "fail", f"there is no workflow {action.name}: apply it first")
+        advice = f". {_together(work, action)}" if action.call else ": apply it first"
+        return Decision(*key, "fail", f"there is no workflow {action.name}{advice}")
     found = await _evaluate(evaluator, work, action, scope, work.started)
     if found.params is None:
         return Decision(*key, "fail", found.reason + advice_on_json(work))
-    warning = ""
+    warning = found.reason
     if action.call and found.changed:
         warning = f"{_describe_changes(action, found)}. {_together(work, action)}"
     start = NewRun(work.started.version, msgspec.json.encode(found.params))
@@ -125,6 +128,7 @@ async def _evaluate(
     scope: Scope,
     started: StartedWorkflow,
 ) -> StartParams:
+    started = replace(started, classes=action.classes)
     items = [] if work.item is None or ITEM_INPUT in work.outputs else [msgspec.Raw(work.item)]
     if not work.outputs and is_quick(action.params, started):
         values = msgspec.json.decode(msgspec.json.encode(items))
@@ -142,10 +146,7 @@ def advice_on_json(work: OpenWork) -> str:
 
 
 def _together(work: OpenWork, action: StartWorkflow) -> str:
-    return (
-        f"Publish {work.workflow} and {action.name} together: use `grampus deploy`, or give both"
-        " files to one `grampus workflow apply`"
-    )
+    return publish_together(work.workflow, action.name)
 
 
 def _describe_changes(action: StartWorkflow, found: StartParams) -> str:

@@ -11,7 +11,7 @@ from grampus.domain.workflow import StartWorkflow
 from grampus.errors import UsageError
 from grampus.sdk.declare import Duration, bind_arguments, first_line
 from grampus.sdk.dynamic.current import refuse_graph_task
-from grampus.sdk.tracing.param_types import untyped_params
+from grampus.sdk.tracing.param_types import param_classes, untyped_params
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Computed, Item, Output, owner_of, task_of
 from grampus.sdk.tracing.trace import Trace, current_trace
@@ -105,7 +105,13 @@ def call_workflow(
         params[name] = encode_argument(trace, flow, name, value, field, is_cleanup=is_cleanup)
         if isinstance(value, Item) and not is_cleanup:
             given["map"] = encode_items(trace, flow, name, given["map"])
-    action = StartWorkflow(workflow, params, call=True, untyped=untyped_params(function))
+    action = StartWorkflow(
+        workflow,
+        params,
+        call=True,
+        untyped=untyped_params(function),
+        classes=param_classes(function),
+    )
     return trace.add_task(node, action, given, flow)
 
 

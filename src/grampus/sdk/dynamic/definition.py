@@ -14,7 +14,7 @@ from grampus.sdk.dynamic.current import HasTarget, Target
 from grampus.sdk.dynamic.params import ARGUMENT
 from grampus.sdk.dynamic.targets import find_reachable, key_of
 from grampus.sdk.inner_tasks import NOT_AT_TOP
-from grampus.sdk.tracing.param_types import untyped_params
+from grampus.sdk.tracing.param_types import param_classes, untyped_params
 from grampus.sdk.tracing.task_names import call_of
 from grampus.sdk.tracing.trace import Trace, display_path
 
@@ -87,7 +87,10 @@ def _claim(trace: Trace, base: str, function: Callable[..., Any], explicit: bool
 def _add_called(trace: Trace, name: str, called: Any) -> None:
     target: Target = called._target
     action: Action = StartWorkflow(
-        target.workflow, call=True, untyped=untyped_params(target.function)
+        target.workflow,
+        call=True,
+        untyped=untyped_params(target.function),
+        classes=param_classes(target.function),
     )
     if not target.workflow:
         action, called = Python(call_of(target.function)), target.function

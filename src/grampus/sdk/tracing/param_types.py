@@ -25,7 +25,16 @@ from grampus.domain.scalars.json_value import json_fault
 from grampus.domain.workflow import Param, ParamType, Schema
 from grampus.errors import UsageError
 from grampus.sdk.tracing.param_values import param_json
-from grampus.tasks.annotations import DICTS, LISTS, MADE_OF_LISTS, UNIONS, annotations_of, parts
+from grampus.tasks.annotations import (
+    DICTS,
+    LISTS,
+    MADE_OF_LISTS,
+    UNIONS,
+    annotations_of,
+    parts,
+    resolved,
+    unwrapped,
+)
 from grampus.tasks.arguments import as_json
 from grampus.tasks.model_classes import fields_of, is_model, is_pydantic
 
@@ -68,6 +77,21 @@ def untyped_params(function: Callable[..., Any]) -> tuple[str, ...]:
     """Returns the params of a workflow function that have no annotation."""
     hints = annotations_of(function)
     return tuple(name for name in inspect.signature(function).parameters if name not in hints)
+
+
+def param_classes(function: Callable[..., Any]) -> tuple[str, ...]:
+    """Returns `StartWorkflow.classes` for a workflow function."""
+    found = []
+    for name, hint in annotations_of(function).items():
+        todo, seen = [resolved(hint, unwrapped(function).__globals__)], set[Any]()
+        while todo and name != "return":
+            kind, inner = parts(todo.pop())
+            todo += inner
+            if is_model(kind) and kind not in seen:
+                seen.add(kind)
+                todo += (field.hint for field in fields_of(kind))
+        found += [f"{name}.{kind.__name__}" for kind in seen if not is_pydantic(kind)]
+    return tuple(sorted(set(found)))
 
 
 def has_model(hint: Any) -> bool:

@@ -10,10 +10,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.domain.flow.elements import FIRST_ELEMENT, task_index
+from grampus.domain.flow.workflow_calls import foreign_pickle
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
-from grampus.domain.workflow import Shell, Wait
+from grampus.domain.workflow import Shell, StartWorkflow, Wait
 from grampus.ledger.apply_versions import (
     BOUND_CALL_VERSION,
     FLOW_VERSION,
@@ -41,6 +42,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
     table_of,
     unstarted_tasks,
 )
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunFinished, RunPaused, RunStarted
 from grampus.ledger.runs.gate import ALONE_IN_SCHEDULE, ALONE_IN_WORKFLOW, run_limit
@@ -316,6 +318,25 @@ def copy_result(tx: RunTransaction, row: RunRow, owner: str, index: int) -> None
         " VALUES (?, ?, ?, ?, ?, ?)",
         (owner, index, *(value or ("json", b"null", None, 4))),
     )
+    if value and value[0] == "pickle" and tx.version >= BOUND_CALL_VERSION:
+        _warn_of_foreign_pickle(tx, row, owner, index)
+
+
+def _warn_of_foreign_pickle(tx: RunTransaction, child: RunRow, owner: str, index: int) -> None:
+    """Released programs rely on pickles from workflows that they publish separately, so a call
+    still gets them. `start` and stored callers do so without a warning."""
+    if tx.db.one("SELECT 1 FROM called_run WHERE run = ?", (child.id,)) is not None:
+        return
+    parent = read_run(tx, owner)
+    assert parent is not None
+    graph = tx.graph(parent.workflow, parent.version)
+    task = graph.task(index)
+    if not (isinstance(task.action, StartWorkflow) and task.action.call):
+        return
+    position = task_index(index)
+    is_read = any(position in graph.inputs_of(each) for each in graph.downstream[position])
+    if is_read or graph.is_dynamic or graph.workflow.returns == task.name:
+        add_warning(tx, owner, foreign_pickle(parent.workflow, child.workflow), index=index)
 
 
 #: SQL condition that excludes runs which wait for another run of their schedule

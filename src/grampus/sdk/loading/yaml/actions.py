@@ -53,6 +53,7 @@ _WORKFLOW: dict[str, Convert] = {
     "params": json_object,
     "call": boolean,
     "untyped": names,
+    "classes": names,
 }
 #: The fields of actions that can be written as objects, for the JSON Schema.
 ACTION_FIELDS = {
