@@ -2524,6 +2524,8 @@ export interface components {
         StartWorkflow: {
             /** @default false */
             call: boolean;
+            /** @default [] */
+            classes: string[];
             name: string;
             /** @default {} */
             params: Record<string, never>;
