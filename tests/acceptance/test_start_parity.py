@@ -112,7 +112,7 @@ ELSEWHERE = {
     "they decide whether and where a task runs, and its process doesn't see them": (
         "either failed ended when optional cleanup map max_parallel max_failed pool pools labels"
     ),
-    "they never fork (test_worker_staging_launching.py)": "endpoint nodes image mounts",
+    "they never fork (test_worker_staging_launching.py)": "endpoint model nodes image mounts",
     "they only add variables or secrets": "spark connections",
     "they call another function (test_dynamic_workflows.py, test_airflow_*.py)": "dynamic airflow",
 }

@@ -340,7 +340,7 @@ def test_a_replica_that_stands_still_keeps_no_request_of_a_burst(
     @looped
     async def test() -> None:
         async with gateway() as ground:
-            await ground.add(still, good, workflow="delay", repeat=True, model=1)
+            await ground.add(still, good, workflow="delay", repeat=True, model=1, concurrency=60)
             asked = (ground.ask(f"POST {MODEL}", b"abc") for _ in range(60))
             answers = await asyncio.gather(*asked)
             assert {each.body[:4] for each in answers} == {b"good"}

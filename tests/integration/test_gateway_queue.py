@@ -170,7 +170,7 @@ def test_after_waking_a_model_gets_only_what_it_can_work_on(announces, expected)
             await ground.add(one := Held("one", announces))
             ground.router.replace([], wanted)
             await send(ground, *(b"%d" % number for number in range(5)))
-            ground.router.replace([one.view(model=1, is_model_server=True)], wanted)
+            ground.router.replace([one.view(model=1)], wanted)
             assert waiting(ground) == 4
             # No answer has come, so its liveness request tells.
             await until(lambda: len(one.open) == expected)

@@ -411,3 +411,24 @@ def test_a_task_survives_kill_9_of_the_node_and_runs_once(client, node, here):
     assert len(client.task(run, "say").attempts) == 1
     assert log(client, run, "say") == "before\nafter\n"
     assert (here / "started").read_text() == "once\n"
+
+
+def test_a_program_gets_the_files_of_a_model_and_follows_its_alias(grampus, client, http, here):
+    def add(text):
+        (here / "menu").mkdir(exist_ok=True)
+        (here / "menu" / "today.txt").write_text(text)
+        grampus("model", "add", "menu", "menu", "--alias", "prod")
+
+    add("soup")
+    command = "exec python3 -m http.server $PORT --bind 127.0.0.1 -d $GRAMPUS_MODEL_DIR"
+    (here / "menus.yaml").write_text(
+        f"service: menus\nmodel: menu@prod\nshell: {command}\nstrip_path: true\n"
+    )
+    grampus("service", "apply", "menus.yaml", "--wait")
+    service = client.service("menus")
+    url, headers = service.wait(PATIENCE).url + "today.txt", service.headers()
+    assert http.get(url, headers=headers).text == "soup"
+    add("stew")
+    until(lambda: http.get(url, headers=headers).text == "stew")
+    assert service.wait(PATIENCE).live_model == "menu@2"
+    service.delete()

@@ -12,7 +12,7 @@ from grampus.sdk.tracing.field_reader import OPTIONS, cache, duration, lease
 #: Fields that follow from the call, from `after=` or from `pool=`, and those of services and cells.
 NO_ARGUMENT = {
     "action", "either", "failed", "ended", "map", "pools", "strict",
-    "endpoint", "connections", "dynamic", "airflow",
+    "endpoint", "connections", "dynamic", "airflow", "model",
 }  # fmt: skip
 #: Arguments that only make sense for one call of a task.
 OF_A_CALL = {"after", "when", "cleanup", "max_parallel", "max_failed"}

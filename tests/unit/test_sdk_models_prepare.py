@@ -128,10 +128,10 @@ def test_what_is_in_no_folder_of_a_model(folder: Path) -> None:
     model.mkdir()
     assert "model: the folder is empty" in refusal("model")
     (model / "a.txt").write_text("a")
-    assert "model: contains no model" in refusal("model")
+    assert (prepare("model").format, prepare("model").entry) == ("files", "a.txt")
     for name in ("a.onnx", "b.onnx"):
         (model / name).write_bytes(ONNX)
-    assert "contains several models (a.onnx, b.onnx)" in refusal("model")
+    assert "several models (a.onnx, b.onnx)" in prepare("model").notes[0]
     (model / "b.onnx").unlink()
     assert paths(prepare("model")) == {"a.txt", "a.onnx"}
     (model / "c.txt").symlink_to("a.txt")

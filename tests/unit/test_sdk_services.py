@@ -309,8 +309,10 @@ def test_mistakes_in_a_service_of_a_model() -> None:
     assert "such as delay@prod or delay@3" in found
     (found,) = wrong("service: a\nmodel: delay\nbatch: {most: 0}")
     assert "batch.most: out of range" in found
-    (found,) = wrong("service: a\nmodel: delay\nshell: serve")
-    assert "this one has shell and model" in found
+    (found,) = wrong("service: a\nmodel: delay\npython: a:b")
+    assert "this one has python and model" in found
+    (found,) = wrong("service: a\nmodel: delay\nshell: serve\nbatch: 3")
+    assert "your program makes its own batches" in found
     (found,) = wrong("service: a\nshell: serve\nbatch: 3")
     assert "only a service with `model`" in found
 

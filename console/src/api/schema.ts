@@ -1224,7 +1224,7 @@ export interface components {
             size: number;
         };
         /** @enum {unknown} */
-        ModelFormat: "callable" | "mlflow" | "onnx" | "sklearn";
+        ModelFormat: "callable" | "files" | "huggingface" | "mlflow" | "onnx" | "sklearn";
         ModelOriginAnswer: {
             attempt: number;
             run: string;
@@ -1274,7 +1274,7 @@ export interface components {
             created: string;
             files: number;
             /** @enum {string} */
-            format: "onnx" | "mlflow" | "sklearn" | "callable";
+            format: "onnx" | "mlflow" | "sklearn" | "callable" | "huggingface" | "files";
             hash: string;
             metrics: {
                 [key: string]: number;
@@ -1292,7 +1292,7 @@ export interface components {
             created: string;
             files: number;
             /** @enum {string} */
-            format: "onnx" | "mlflow" | "sklearn" | "callable";
+            format: "onnx" | "mlflow" | "sklearn" | "callable" | "huggingface" | "files";
             hash: string;
             manifest: {
                 [key: string]: unknown;
@@ -2640,6 +2640,8 @@ export interface components {
             max_parallel: number | null;
             /** @default false */
             mlflow: boolean;
+            /** @default null */
+            model: components["schemas"]["Serve"] | null;
             /** @default [] */
             mounts: string[];
             name: string;

@@ -25,6 +25,12 @@ MAX_FILES, MAX_MODEL_BYTES = 5_000, 64 << 30
 STRICT_MARK = "grampus/strict"
 #: The apply version from which servers mark versions, and the header by which clients ask for it.
 STRICT_VERSION, STRICT_HEADER = 8, "Grampus-Strict"
+#: Path of the file with the address that a version was downloaded from, with its commit.
+SOURCE_PATH = "grampus/source"
+NEEDS_PROGRAM = (
+    "Grampus can't open these files by itself. To serve them, add `shell` with your program to the"
+    " service, which finds them in $GRAMPUS_MODEL_DIR"
+)
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,62}\Z")
 
 
@@ -39,6 +45,14 @@ class ModelFormat(StrEnum):
     SKLEARN = "sklearn"
     #: A Python function or class, `module:name`.
     CALLABLE = "callable"
+    #: A folder of transformers or sentence-transformers. See `domain.huggingface`.
+    HUGGINGFACE = "huggingface"
+    #: Any other files. Only a program of the user can serve them.
+    FILES = "files"
+
+
+#: The formats that servers know since `NEW_FORMATS_VERSION`, an apply version.
+NEW_FORMATS, NEW_FORMATS_VERSION = (ModelFormat.HUGGINGFACE, ModelFormat.FILES), 10
 
 
 class Tensor(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -78,6 +92,7 @@ class Manifest(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     format: ModelFormat
     files: tuple[ModelFile, ...]
     #: The part of the model that is opened: a path in `files`, or `module:name` for a callable.
+    #: It is "" for plain files without a main one.
     entry: str
     #: None if the model does not describe its inputs.
     signature: Signature | None = None

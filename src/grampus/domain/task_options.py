@@ -78,6 +78,7 @@ TASK_OPTIONS = {
     "pools":        Option(8,   False, "flow", False,  True,  False,  "cluster"),
     "dynamic":      Option(9,   True,  "no",   True,   False, False,  "applies"),
     "airflow":      Option(9,   True,  "no",   False,  False, False,  "warns"),
+    "model":        Option(10,  True,  "no",   False,  False, False,  "warns"),
     "description":  Option(1,   True,  "no",   True,   False, False,  "cluster"),
 }  # fmt: skip
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 from typing import Any, Literal, TypeVar
 
 import msgspec
-from msgspec import Struct, field
+from msgspec import Struct, field, structs
 from msgspec.structs import replace
 
 from grampus.domain.scalars.duration import UNITS
@@ -459,6 +459,19 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     #: Its part in a dynamic workflow: it runs the workflow function, or that function can call it.
     dynamic: Literal["driver", "called"] | None = None
     airflow: Airflow | None = None
+    #: For a service with a program of its own: the model whose files that program gets.
+    model: Serve | None = None
+
+    @property
+    def served(self) -> Serve | None:
+        """The model of a service, whether Grampus or the user's program serves it."""
+        return self.action if isinstance(self.action, Serve) else self.model
+
+    def with_model_version(self, version: int | None) -> Task:
+        if isinstance(self.action, Serve):
+            return structs.replace(self, action=structs.replace(self.action, version=version))
+        assert self.model is not None
+        return structs.replace(self, model=structs.replace(self.model, version=version))
 
     @property
     def claims(self) -> tuple[PoolClaim, ...]:

@@ -33,7 +33,7 @@ def _named(workflow: Workflow) -> Iterator[tuple[str, Role, str]]:
         where = f"the task {task.name} of {workflow.name}"
         if task.spark:
             yield f"{where} uses the Spark service {task.spark}", Role.AUTHOR, task.spark
-        match task.action:
+        match task.served or task.action:
             case StartWorkflow(name=started):
                 yield f"{where} starts {started}", Role.OPERATOR, started
             case Wait(after=str(awaited)):

@@ -57,8 +57,8 @@ def add(
         str,
         typer.Argument(
             metavar="PATH",
-            help="An MLflow model folder, an .onnx, .pkl, .joblib or .skops file, or a function or"
-            " class as package.module:name.",
+            help="A folder, hf://OWNER/REPO, an .onnx, .gguf, .pkl, .joblib or .skops file, or a"
+            " function or class as package.module:name.",
         ),
     ],
     alias: Annotated[
@@ -124,6 +124,20 @@ def add(
             help="Weights of an ONNX model that incremental updates may replace; may be repeated.",
         ),
     ] = None,
+    task: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TASK",
+            help="What a Hugging Face model does, such as text-classification or embeddings"
+            " (default: from its configuration).",
+        ),
+    ] = None,
+    trust_remote_code: Annotated[
+        bool,
+        typer.Option(
+            "--trust-remote-code", help="Let workers run the Python files of a Hugging Face model."
+        ),
+    ] = False,
     output: Output = Format.text,
 ) -> None:
     """Add a model version and print its name, such as delay@3.
@@ -135,6 +149,7 @@ def add(
     Examples:
       grampus model add delay mlruns/model/ --alias candidate --metric auc=0.91
       grampus model add delay model.onnx
+      grampus model add minilm hf://sentence-transformers/all-MiniLM-L6-v2
       grampus model add delay pipeline.joblib --example train.parquet
       grampus model add delay serving:Predictor --env requirements.txt
     """
@@ -147,7 +162,8 @@ def add(
                 name, path, metrics=metrics, alias=alias, if_version=if_version, requires=env,
                 include=include or (), example=example, holdout=holdout,
                 columns=[each.strip() for each in (columns or "").split(",") if each.strip()],
-                types=types, replaceable=replaceable or (), on_progress=progress,
+                types=types, replaceable=replaceable or (), task=task,
+                trust_remote_code=trust_remote_code, on_progress=progress,
             )  # fmt: skip
         except ConditionFailed as error:
             raise _not_as_expected(error, name) from error

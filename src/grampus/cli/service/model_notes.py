@@ -18,7 +18,7 @@ def note_model(client: Client, workflow: Workflow) -> None:
     from msgspec import convert
 
     from grampus.domain.column_types import describe_guess
-    from grampus.domain.model import Manifest, ModelFormat, ModelReference
+    from grampus.domain.model import NEEDS_PROGRAM, Manifest, ModelFormat, ModelReference
     from grampus.domain.workflow import Serve
     from grampus.tasks.extras import install_extra
 
@@ -28,6 +28,9 @@ def note_model(client: Client, workflow: Workflow) -> None:
     number = None if action.alias else action.version
     found = client.models.show(str(ModelReference(action.model, action.alias, number)))
     manifest = convert(found.manifest, Manifest)
+    if manifest.format is ModelFormat.FILES:
+        note(f"warning: {found}: {NEEDS_PROGRAM}")
+        return
     if guess := describe_guess(manifest):
         note(f"warning: {found} {guess}")
     if not manifest.says_inputs:

@@ -107,7 +107,7 @@ def _check_named_files(manifest: Manifest) -> Iterator[Problem]:
         if not _CALLABLE.match(entry):
             text = "must be `module:name` for a callable"
             yield Problem(text, field="manifest.entry", found=repr(entry[:100]))
-    elif entry not in paths:
+    elif entry not in paths and (entry or manifest.format != ModelFormat.FILES):
         yield Problem("is none of the files", field="manifest.entry", found=repr(entry[:100]))
     for name in ("example", "holdout"):
         path = getattr(manifest, name)

@@ -51,7 +51,7 @@ def check_service(workflow: Workflow) -> Iterator[Problem]:
         for task in workflow.tasks:
             if task.endpoint is not None:
                 yield Problem(ADVICE, field=f"tasks.{task.name}.endpoint")
-            if isinstance(task.action, Serve):
+            if task.served is not None:
                 yield Problem(ADVICE, field=f"tasks.{task.name}.model")
         return
     endpoints = [task for task in workflow.tasks if task.endpoint is not None]
@@ -130,6 +130,8 @@ def _check_task(task: Task, service: Service) -> Iterator[Problem]:
     if not isinstance(task.action, Shell | Python | Serve):
         found, allowed = str(task.action.__struct_config__.tag), "`shell`, `python` or `model`"
         yield Problem("a service is a program", None, None, found, found, allowed)
+    if task.model is not None and not isinstance(task.action, Shell):
+        yield Problem("only a `shell` command can get the files of a model", field="model")
     if task.slots != 0 or task.timeout is not None or task.retry != Retry():
         yield Problem("a service has no `retry` and `timeout`, and its `slots` are 0")
     for option, facts in TASK_OPTIONS.items():

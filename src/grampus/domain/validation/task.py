@@ -190,6 +190,8 @@ def _check_pool(task: Task) -> Iterator[Fault]:
 
 
 def _check_action(task: Task) -> Iterator[Fault]:
+    if task.model is not None:
+        yield from _check_serve(task.model)
     match task.action:
         case Shell(command=command):
             if not command.strip():

@@ -89,7 +89,7 @@ class EndpointConnection(asyncio.Protocol):
             if not is_rejected:
                 exchange.on_answer_begins(status)
                 exchange.client.write(data)
-            if self._announced != self.replica.limit and self.replica.view.is_model_server:
+            if self._announced != self.replica.limit and self.replica.is_model_server:
                 self.replica.on_announced(self._announced)
             self._wait(exchange, is_reusable=True)
             if is_rejected:
@@ -149,7 +149,7 @@ class EndpointConnection(asyncio.Protocol):
             return False
         self._plain_head, self._plain_bytes = data[: data.find(b"\r\n\r\n") + 4], len(data)
         self._plain_batches = read_batches(self._plain_head)
-        if self.replica.view.is_model_server:
+        if self.replica.is_model_server:
             self._announced = read_concurrency(self._plain_head)
         return True
 
@@ -213,7 +213,7 @@ class EndpointConnection(asyncio.Protocol):
             upgrade=headers.upgrade if status == 101 else b"",
         )  # fmt: skip
         self.replica.tally.add_batches(*read_batches(head))
-        if self.replica.view.is_model_server:
+        if self.replica.is_model_server:
             self.replica.on_announced(read_concurrency(head))
         if may_hold and length is not None and length <= MAX_HELD_BYTES:
             self._held_status = status

@@ -528,7 +528,7 @@ class Exchange:
         slow = self._carrier.call_at(self.now() + PROBE_AFTER_S, lambda: self._probe(replica))
         replica.connecting += 1
         try:
-            if self._failures is not None and self._failures.lost and replica.view.model:
+            if self._failures is not None and self._failures.lost and replica.is_model_server:
                 # Several replicas can end for the same reason, and they accept connections until
                 # their process is gone.
                 await self._carrier.check(replica)

@@ -82,7 +82,7 @@ class Plan(Generic[Connection]):
         does, and a model server answers a GET without computing."""
         if self.moved is not None:
             return self.busy is not None
-        is_quick = replica.view.is_model_server and request.may_repeat
+        is_quick = replica.is_model_server and request.may_repeat
         return not (request.headers.upgrade or is_quick)
 
     def find_room(
@@ -90,7 +90,7 @@ class Plan(Generic[Connection]):
     ) -> Replica[Connection] | None:
         """See `Group.find_room`. A model server keeps no sessions, so any replica suits a
         browser."""
-        login = "" if self._group.replicas[0].view.is_model_server else self._login
+        login = "" if self._group.replicas[0].is_model_server else self._login
         return self._group.find_room(login, now, avoided, is_for_next)
 
     def adapt(

@@ -41,8 +41,8 @@ class Replica(Generic[Connection]):
 
     __slots__ = (
         "added", "avoided_until", "busy_until", "connecting", "heard", "idle", "is_cut_off",
-        "is_gone", "is_silent", "leaving_limit", "limit", "needs_watch", "open", "queue", "taken",
-        "tally", "tunnels", "used", "view",
+        "is_gone", "is_model_server", "is_silent", "leaving_limit", "limit", "needs_watch", "open",
+        "queue", "taken", "tally", "tunnels", "used", "view",
     )  # fmt: skip
 
     def __init__(self, view: EndpointView) -> None:
@@ -74,7 +74,7 @@ class Replica(Generic[Connection]):
         self.is_silent = False
         #: True while the gateway cannot reach its machine. It gets no requests then.
         self.is_cut_off = False
-        self.needs_watch = view.model > 0
+        self.needs_watch = self.is_model_server = view.is_model_server
         self.leaving_limit = LeavingLimit()
         #: Idle connections, the most recently used one last.
         self.idle: list[Connection] = []

@@ -15,7 +15,6 @@ A service has also failed while its callers get errors, however well its replica
 from __future__ import annotations
 
 from grampus.domain.service import revision_text
-from grampus.domain.workflow import Serve
 from grampus.ledger.alerts.raising import is_muted, raise_alert
 from grampus.ledger.alerts.subjects import SERVICE, UPDATE
 from grampus.ledger.apply_versions import ERRORS_VERSION
@@ -160,8 +159,8 @@ def report_change(tx: RunTransaction, event: ServiceChanged) -> None:
 
 def _revision(tx: RunTransaction, service: str, version: int) -> str:
     graph = tx.find_graph(service, version)
-    action = None if graph is None else graph.tasks[0].action
-    model = f"{action.model}@{action.version}" if isinstance(action, Serve) else ""
+    action = None if graph is None else graph.tasks[0].served
+    model = f"{action.model}@{action.version}" if action is not None else ""
     return revision_text(version, model)
 
 

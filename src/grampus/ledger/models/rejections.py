@@ -57,8 +57,7 @@ class Definitions(NamedTuple):
 
 
 def serve_of(workflow: Workflow | None) -> Serve | None:
-    action = None if workflow is None else workflow.tasks[0].action
-    return action if isinstance(action, Serve) else None
+    return None if workflow is None else workflow.tasks[0].served
 
 
 def model_text(action: Serve | None) -> str:

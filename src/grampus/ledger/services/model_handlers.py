@@ -112,8 +112,10 @@ def _is_in_steps(tx: RunTransaction, service: str, version: int) -> bool:
         " AND NOT stopped",
         (service,),
     )
-    action = None if live is None else tx.graph(service, live).workflow.tasks[0].action
-    return action is not None and not (isinstance(action, Serve) and action.version == version)
+    if live is None:
+        return False
+    served = tx.graph(service, live).workflow.tasks[0].served
+    return served is None or served.version != version
 
 
 def follow_alias(tx: RunTransaction, at: int, service: str) -> None:
@@ -121,9 +123,9 @@ def follow_alias(tx: RunTransaction, at: int, service: str) -> None:
     in steps during which the alias has changed."""
     newest = tx.db.value("SELECT version FROM service WHERE name = ?", (service,))
     workflow = tx.graph(service, newest).workflow
-    action = workflow.tasks[0].action
+    action = workflow.tasks[0].served
     tx.db.execute("UPDATE service SET follows = 0 WHERE name = ?", (service,))
-    if isinstance(action, Serve) and action.alias:
+    if action is not None and action.alias:
         alias = ModelReference(action.model, action.alias)
         version = find_version(tx, alias)
         if version not in (None, action.version) and not find_unfollowed(tx, alias, service):

@@ -56,8 +56,8 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
     in_use = _IN_USE.format(kept=_KEPT if tx.version >= PROBATION_VERSION else "")
     for name, version in tx.db.query(_NEWEST if newest else in_use, (text,)):
         workflow = tx.graph(name, version).workflow
-        action = workflow.tasks[0].action
-        if isinstance(action, Serve) and action.model == model:
+        action = workflow.tasks[0].served
+        if action is not None and action.model == model:
             found.append(ModelUser(name, workflow, action))
     return found
 
@@ -65,8 +65,8 @@ def find_users(tx: RunTransaction, model: str, *, newest: bool = False) -> list[
 def fill_in_version(tx: RunTransaction, workflow: Workflow) -> Workflow | Refusal:
     """Returns the definition with the version number of its model: the one that the alias names
     now, or the newest version if the definition has neither alias nor number."""
-    action = workflow.tasks[0].action
-    if not isinstance(action, Serve):
+    action = workflow.tasks[0].served
+    if action is None:
         return workflow
     number = None if action.alias else action.version
     reference = ModelReference(action.model, action.alias, number)
@@ -85,15 +85,13 @@ def fill_in_version(tx: RunTransaction, workflow: Workflow) -> Workflow | Refusa
 def with_version(workflow: Workflow, version: int) -> Workflow:
     """Returns the definition of a service with the version number of its model replaced."""
     (task,) = workflow.tasks
-    assert isinstance(task.action, Serve)
-    action = replace(task.action, version=version)
-    return replace(workflow, tasks=(replace(task, action=action),))
+    return replace(workflow, tasks=(task.with_model_version(version),))
 
 
 def check_version(tx: RunTransaction, workflow: Workflow) -> Refusal | None:
     """Returns a Refusal if the version of the model in a definition was deleted."""
-    action = workflow.tasks[0].action
-    if not isinstance(action, Serve):
+    action = workflow.tasks[0].served
+    if action is None:
         return None
     reference = ModelReference(action.model, version=action.version)
     if find_version(tx, reference) is not None:

@@ -32,7 +32,6 @@ from grampus.domain.workflow import (
     Notebook,
     Python,
     Score,
-    Serve,
     Shell,
     Sql,
     Task,
@@ -332,8 +331,8 @@ class AssignmentBuilder:
     def _model(self, run: str, index: int, task: Task) -> ModelFiles | None:
         """Returns the version of a model that a task uses, or None."""
         action, found = task.action, None
-        if isinstance(action, Serve) and action.version is not None:
-            found = version_files(self._queries, action.model, action.version)
+        if task.served is not None and task.served.version is not None:
+            found = version_files(self._queries, task.served.model, task.served.version)
         elif isinstance(action, Score):
             found = run_model(self._queries, run, task_index(index))
         return None if found is None else ModelFiles(*found)

@@ -12,7 +12,8 @@ class AddedModel(Struct, frozen=True, kw_only=True):
     """The result of adding a model. Its text names the version: `delay@3`.
 
     `created`: False if the model had a version with the same content already.
-    `format`: onnx, mlflow, sklearn or callable. `size`: of all files, in bytes.
+    `format`: onnx, mlflow, sklearn, callable, huggingface or files.
+    `size`: of all files, in bytes.
     `notes`: what you should know although the model was added.
     """
 

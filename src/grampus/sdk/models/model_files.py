@@ -1,7 +1,8 @@
 """Lists the files of a model in a folder, and refuses links and files that cannot be read.
 
 Links are refused, also those to files in the same folder: the version of a model has to contain
-what its folder shows, on every machine.
+what its folder shows, on every machine. The exception is the cache of Hugging Face, whose snapshots
+consist of links.
 """
 
 from __future__ import annotations
@@ -62,7 +63,7 @@ def source_file(path: Path, folder: Path) -> SourceFile:
     a folder between them is a link, or if it cannot be read."""
     name = path.relative_to(folder).as_posix()
     linked = next((each for each in _between(path, folder) if each.is_symlink()), None)
-    if linked is not None:
+    if linked is not None and not _is_cached_file(linked):
         text = (
             "is a link, which other machines do not have: copy the folder with `cp -rL`, and add"
             " the copy"
@@ -85,6 +86,13 @@ def source_file(path: Path, folder: Path) -> SourceFile:
     if problem:
         raise InvalidInput([Problem(problem, display(path))])
     return SourceFile(name, path, status.st_size)
+
+
+def _is_cached_file(link: Path) -> bool:
+    """Returns True for a link from a snapshot in the cache of Hugging Face to its content."""
+    content = Path(os.path.normpath(link.parent.resolve() / link.readlink()))
+    snapshots = content.parent.with_name("snapshots") if content.parent.name == "blobs" else None
+    return snapshots in link.parent.resolve().parents and link.is_file()
 
 
 def _is_pointer(path: Path) -> bool:

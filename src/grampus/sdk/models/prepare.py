@@ -9,17 +9,18 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from grampus.domain.definition.canonical_forms import index_first
 from grampus.domain.definition.requirements import canonical_lines
-from grampus.domain.model import ModelFormat, Signature, Tensor
+from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, ModelFormat, Signature, Tensor
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.models.formats.code_files import included_files
 from grampus.sdk.models.formats.examples import EXAMPLE_PATH, read_example, write_example
+from grampus.sdk.models.formats.huggingface_folder import from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.reader import (
     from_callable,
@@ -30,6 +31,7 @@ from grampus.sdk.models.formats.reader import (
     is_pickle,
 )
 from grampus.sdk.models.formats.training_columns import is_example_table, with_table, with_types
+from grampus.sdk.models.formats.weight_files import is_huggingface
 from grampus.sdk.models.holdout import check_holdout
 from grampus.sdk.models.model_files import SourceFile, display, list_model_files, source_file
 from grampus.sdk.models.prepared import PreparedModel
@@ -41,13 +43,23 @@ _DEFINED = re.compile(r"^(?:def|class) ([^\W_]\w*)", re.MULTILINE)
 MAX_NAMES_SHOWN = 5
 #: Matches URLs, including those of MLflow such as runs:/ID/model.
 _ADDRESS = re.compile(r"[a-z][a-z0-9+.-]+:/", re.IGNORECASE)
+_HUB_PAGE = re.compile(r"https://(?:huggingface|hf)\.co/([\w.-]+/[\w.-]+)")
+_LATER_SHARD = re.compile(r"-(?!00001)\d{5}-of-\d{5}\.gguf\Z")
 _FORMATS = (
-    "an MLflow model folder, an .onnx, .pkl, .joblib or .skops file, or a callable as"
+    "a folder, hf://OWNER/REPO, an .onnx, .gguf, .pkl, .joblib or .skops file, or a callable as"
     " package.module:name"
 )
 #: Name of the rows that an estimator of scikit-learn takes.
 _ROWS = "X"
 HOLDOUT_PATH = "grampus/holdout.npz"
+
+
+class LibraryOptions(NamedTuple):
+    """What only models of Hugging Face have: see `from_huggingface`."""
+
+    task: str | None = None
+    hub_task: str = ""
+    trust_remote_code: bool = False
 
 
 def prepare(
@@ -61,13 +73,19 @@ def prepare(
     columns: Iterable[str] = (),
     types: Mapping[str, str] | None = None,
     folder: Path | None = None,
+    library: LibraryOptions | None = None,
 ) -> PreparedModel:
     """Returns the model at `source`. The parameters are those of `Models.add`. `folder` is where
     modules and `include` are searched; default is the working directory.
 
     Raises InvalidInput with place and reason, and UsageError."""
     folder = folder or Path.cwd()
-    found = _read_source(source, folder)
+    library = library or LibraryOptions()
+    found = _read_source(source, folder, library)
+    if found.format != ModelFormat.HUGGINGFACE and (library.task or library.trust_remote_code):
+        option = "task" if library.task else "trust_remote_code"
+        text = f"is for models of Hugging Face, and this one has the format {found.format}"
+        raise InvalidInput([Problem(text, field=option)])
     names, is_table = tuple(columns), is_example_table(example)
     doubts = found.doubts
     if requires is not None:
@@ -77,7 +95,8 @@ def prepare(
         else:
             lines = _checked(requires)
         # The earlier notes are about packages without a requirement. The caller has named all.
-        found = replace(found, requires=lines, notes=tuple(map(str, notes)))
+        kept = found.notes if found.format in NEW_FORMATS else ()
+        found = replace(found, requires=lines, notes=(*kept, *map(str, notes)))
     extra = list(included_files(include, folder))
     if is_table:
         found = with_table(found, example, names, types or {})
@@ -157,7 +176,9 @@ def _with_columns(model: PreparedModel, names: tuple[str, ...]) -> Signature:
     return replace(signature, inputs=(replace(matrix, columns=names),))
 
 
-def _read_source(source: str | Path | Callable[..., Any], folder: Path) -> PreparedModel:
+def _read_source(
+    source: str | Path | Callable[..., Any], folder: Path, library: LibraryOptions
+) -> PreparedModel:
     """Returns the model at `source` without what the caller adds."""
     if callable(source):
         return from_callable(_name_of(source), folder)
@@ -165,7 +186,9 @@ def _read_source(source: str | Path | Callable[..., Any], folder: Path) -> Prepa
     if path.name == MLMODEL and path.is_file():
         path = path.parent
     if path.is_dir():
-        return _read_folder(path.resolve(), folder)
+        return _read_folder(path.resolve(), folder, library)
+    if path.suffix == ".gguf" and path.exists():
+        return _as_files((source_file(path, path.parent),))
     if is_onnx(path) and path.exists():
         return from_onnx(path.parent, path.name)
     if is_pickle(path) and path.exists():
@@ -179,6 +202,8 @@ def _read_source(source: str | Path | Callable[..., Any], folder: Path) -> Prepa
                 "is an address: download the model, and add the folder or file (from MLflow:"
                 " mlflow artifacts download --artifact-uri URI --dst-path FOLDER)"
             )
+            if page := _HUB_PAGE.match(str(source)):
+                text = f"is a web page: to add that model, write hf://{page[1]}"
             raise InvalidInput([Problem(text, str(source))])
         problem = Problem("there is no such file or folder", display(path), allowed=_FORMATS)
         raise InvalidInput([problem])
@@ -188,23 +213,37 @@ def _read_source(source: str | Path | Callable[..., Any], folder: Path) -> Prepa
         allowed = ", ".join(f"{source}:{name}" for name in names[:MAX_NAMES_SHOWN])
         raise InvalidInput([Problem(text, display(path), allowed=allowed)])
     text = "is not a model that can be served as it is: write a callable that loads it"
+    if (path.parent / "config.json").is_file():
+        text = "is only a part of a model: add its folder, with the configuration beside it"
     raise InvalidInput([Problem(text, display(path), allowed=_FORMATS)])
 
 
-def _read_folder(path: Path, folder: Path) -> PreparedModel:
-    """Returns the model in a folder: that of MLflow, or the only model file."""
+def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedModel:
+    """Returns the model in a folder: that of a library, the only model file, or just the files."""
     if (path / MLMODEL).is_file():
         return from_mlflow(path, folder)
     files = list_model_files(path)
+    if is_huggingface([each.path for each in files]):
+        return from_huggingface(path, files, **library._asdict())
     models = [each.path for each in files if is_onnx(Path(each.path)) or is_pickle(Path(each.path))]
-    if len(models) != 1:
-        text = "contains no model"
-        if models:
-            text = f"contains several models ({', '.join(models[:5])}): name one of them"
-        raise InvalidInput([Problem(text, display(path), allowed=_FORMATS)])
+    if len(models) > 1:
+        text = f"it has several models ({', '.join(models[:5])}). To serve one as it is, add that"
+        return _as_files(files, f"{text} file instead")
+    if not models:
+        return _as_files(files)
     if is_onnx(Path(models[0])):
         return from_onnx(path, models[0], files)
     return from_pickle(path, models[0], folder, files)
+
+
+def _as_files(files: tuple[SourceFile, ...], *notes: str) -> PreparedModel:
+    """Returns a model that only a program of the user can serve. Its main file is the only one, or
+    the only model for llama.cpp, which is opened by its first shard."""
+    paths = [each.path for each in files]
+    for_llama = [each for each in paths if each.endswith(".gguf") and not _LATER_SHARD.search(each)]
+    main = for_llama or paths
+    entry = main[0] if len(main) == 1 else ""
+    return PreparedModel(ModelFormat.FILES, files, entry, notes=(*notes, NEEDS_PROGRAM))
 
 
 def _name_of(source: Callable[..., Any]) -> str:

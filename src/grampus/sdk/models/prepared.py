@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from grampus.domain.model import ModelFormat, Signature
+from grampus.domain.model import SOURCE_PATH, ModelFormat, Signature
 from grampus.sdk.models.model_files import SourceFile
 
 
@@ -33,3 +34,13 @@ class PreparedModel(Struct, frozen=True):
     #: Whether the server is asked to mark the version; see `Manifest.strict`.
     strict: bool = True
     doubts: Doubts = Doubts()
+
+    def with_source(self, address: str) -> PreparedModel:
+        """Returns the model with a record of where it was downloaded from."""
+        content = f"{address}\n".encode()
+        files = [each for each in self.files if each.path != SOURCE_PATH]
+        return replace(
+            self,
+            files=(*files, SourceFile(SOURCE_PATH, content, len(content))),
+            notes=(f"to get the same files again, use {address}", *self.notes),
+        )

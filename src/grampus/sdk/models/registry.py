@@ -8,6 +8,7 @@ import shutil
 import tempfile
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
@@ -33,6 +34,7 @@ from grampus.sdk.models.transfer import IGNORE, OnProgress
 
 if TYPE_CHECKING:
     from grampus.sdk.answers.models import ModelRollback
+    from grampus.sdk.models.hub.download import Downloaded
     from grampus.sdk.models.loaded import LoadedModel
     from grampus.sdk.models.prediction import Predictor
     from grampus.sdk.models.prepared import PreparedModel
@@ -84,15 +86,17 @@ class Models:
         replaceable: Iterable[str] = (),
         columns: Iterable[str] = (),
         types: Mapping[str, str] | None = None,
+        task: str | None = None,
+        trust_remote_code: bool = False,
         on_progress: OnProgress = IGNORE,
     ) -> AddedModel:
         """Adds a model version, or returns the existing version with the same content.
 
             client.models.add("delay", "model.onnx", alias="candidate")
 
-        `source`: an MLflow folder, an .onnx, .pkl, .joblib or .skops file, or a function or class,
-            which you can also give as `package.module:name`. Nothing is unpickled, and no code
-            runs.
+        `source`: a folder, `hf://OWNER/REPO`, an .onnx, .gguf, .pkl, .joblib or .skops file, or a
+            function or class, which you can also give as `package.module:name`. Nothing is
+            unpickled, and no code runs.
         `metrics`: numbers by name, such as `{"auc": 0.91}`.
         `alias`: an alias to point at this version. Services that follow it start an update.
         `if_version`: raises ConditionFailed unless the alias points to this version. Pass 0 to
@@ -108,26 +112,34 @@ class Models:
             name. With an example table, the columns that the model takes.
         `types`: column types that the model doesn't record, such as `{"zip": "text"}`. Use text,
             number, boolean, datetime or category.
-        `on_progress`: called while files are read and uploaded.
+        `task`: what a Hugging Face model does, such as "text-classification" or "embeddings".
+            Default: from its configuration.
+        `trust_remote_code`: lets workers run the Python files of a Hugging Face model.
+        `on_progress`: called while files are downloaded, read and uploaded.
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
         """
-        from grampus.sdk.models.prepare import prepare
+        from grampus.sdk.models.prepare import LibraryOptions, prepare
 
-        prepared = prepare(
-            source,
-            requires=Path(requires) if isinstance(requires, str) else requires,
-            include=include,
-            example=Path(example) if isinstance(example, str) else example,
-            holdout=None if holdout is None else Path(holdout),
-            replaceable=replaceable,
-            columns=columns,
-            types=types,
-        )
-        return self.add_prepared(
-            name, prepared, metrics=metrics, alias=alias, if_version=if_version,
-            on_progress=on_progress,
-        )  # fmt: skip
+        _check_names(name, alias)
+        with _fetched(source, on_progress) as found:
+            prepared = prepare(
+                source if found is None else found.path,
+                requires=Path(requires) if isinstance(requires, str) else requires,
+                include=include,
+                example=Path(example) if isinstance(example, str) else example,
+                holdout=None if holdout is None else Path(holdout),
+                replaceable=replaceable,
+                columns=columns,
+                types=types,
+                library=LibraryOptions(task, found.task if found else "", trust_remote_code),
+            )
+            if found is not None:
+                prepared = prepared.with_source(str(found.address))
+            return self.add_prepared(
+                name, prepared, metrics=metrics, alias=alias, if_version=if_version,
+                on_progress=on_progress,
+            )  # fmt: skip
 
     def add_prepared(
         self,
@@ -144,9 +156,7 @@ class Models:
         other parameters are those of `add`."""
         from grampus.sdk.models.upload import hash_files
 
-        problems = check_model_name(name, "name")
-        if problems := problems + (check_alias(alias, "alias") if alias is not None else []):
-            raise InvalidInput(problems)
+        _check_names(name, alias)
         numbers = _numbers(metrics or {})
         manifest, parts = hash_files(prepared, on_progress)
         body = {
@@ -444,6 +454,22 @@ def _reference(text: str) -> ModelReference:
 
 def _model_path(name: str) -> str:
     return f"{MODELS}/{segment(name)}"
+
+
+def _check_names(name: str, alias: str | None) -> None:
+    problems = check_model_name(name, "name")
+    if problems := problems + (check_alias(alias, "alias") if alias is not None else []):
+        raise InvalidInput(problems)
+
+
+def _fetched(source: object, on_progress: OnProgress) -> AbstractContextManager[Downloaded | None]:
+    """Downloads a model that is on the hub."""
+    from grampus.sdk.models.hub.address import SCHEME
+    from grampus.sdk.models.hub.download import download_model
+
+    if isinstance(source, str) and source.startswith(SCHEME):
+        return download_model(source, on_progress)
+    return nullcontext()
 
 
 def _numbers(metrics: Mapping[str, Any]) -> dict[str, float]:

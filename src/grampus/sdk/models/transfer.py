@@ -13,7 +13,8 @@ FILES = "/model-files"
 class TransferProgress(Struct, frozen=True):
     """How far `Models.add` or `Models.download` is. Each step begins at 0.
 
-    `step`: "reading" while files are hashed, "uploading" what the servers lack, or "downloading".
+    `step`: "reading" while files are hashed, "uploading" what the servers lack, or "downloading"
+        from the servers or the hub.
     `done`, `total`: in bytes.
     """
 

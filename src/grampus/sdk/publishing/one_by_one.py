@@ -120,8 +120,8 @@ class _Checks:
             if not self._exists(f"/pools/{segment(pool)}"):
                 text = f"there is no pool {pool}. Create it first, such as with `grampus pool set"
                 yield Problem(f"{text} {pool} 3`", field=f"tasks.{task.name}.pool")
-        for action in (task.action for task in workflow.tasks):
-            if isinstance(action, Serve) and not self._has_model(action):
+        for action in (task.served for task in workflow.tasks):
+            if action is not None and not self._has_model(action):
                 model = ModelReference(action.model, action.alias, action.version)
                 yield Problem(f"there is no model {model}: grampus model list shows all")
         if text := self._check_starts([name], {}):

@@ -96,11 +96,17 @@ ONLY_FOR_SERVICES = {
 
 
 def make_service(
-    reader: FieldReader, name: str, action: Action, python: str | None, done: Mapping[str, Any]
+    reader: FieldReader,
+    name: str,
+    action: Action,
+    python: str | None,
+    done: Mapping[str, Any],
+    model: Serve | None = None,
 ) -> tuple[Workflow, int | None]:
     """Returns the service, and its number of replicas if the user has given one.
 
-    `done`: the fields of SERVICE that were read. `python`: the interpreter."""
+    `done`: the fields of SERVICE that were read. `python`: the interpreter. `model`: the model
+    whose files a program of the user gets."""
     is_model = isinstance(action, Serve)
     health = done.get("health", {})
     if isinstance(health, str):
@@ -133,6 +139,7 @@ def make_service(
         lease=None if exclusive else KEEP,
         python=python,
         endpoint=endpoint,
+        model=model,
         **{key: done[key] for key in _TASK if key in done},
     )
     replicas = done.get("replicas")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from grampus.domain.model import Manifest, ModelFormat, read_manifest
+from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, Manifest, ModelFormat, read_manifest
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.model import Model, ModelFolder, missing_library
 
@@ -25,7 +25,8 @@ def open_model(folder: Path, threads: int | None = None) -> Model:
     os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")
     manifest = read_folder(folder)
     version = ModelFolder(folder, manifest)
-    if manifest.format != ModelFormat.ONNX and str(version.files) not in sys.path:
+    has_modules = manifest.format not in (ModelFormat.ONNX, *NEW_FORMATS)
+    if has_modules and str(version.files) not in sys.path:
         sys.path.insert(0, str(version.files))  # Its modules are there, also those of a pickle.
     model = _open(version, threads)
     model.strict = manifest.strict
@@ -52,6 +53,8 @@ def _open(version: ModelFolder, threads: int | None) -> Model:
                 from grampus.tasks.models.loaders.callable import CallableModel
 
                 return CallableModel(version)
+            case ModelFormat.HUGGINGFACE | ModelFormat.FILES:
+                raise TaskFailure(NEEDS_PROGRAM)
     except ModuleNotFoundError as error:
         raise missing_library(error.name, f"this model ({manifest.format})") from error
 

@@ -25,9 +25,11 @@ from grampus.domain.model import (
     MAX_FILES,
     MAX_MODEL_BYTES,
     Manifest,
+    ModelFormat,
     read_manifest,
 )
 from grampus.errors import GrampusError
+from grampus.protocol import ModelFiles
 from grampus.worker.staging.bundles import MAX_NAME_BYTES
 from grampus.worker.staging.kept_folders import KeptFolders, size_of
 
@@ -136,6 +138,19 @@ class ModelFolders:
         for parent, _, _ in os.walk(files):
             os.chmod(parent, 0o500)
         return size_of(folder)
+
+
+def model_variables(model: ModelFiles, folder: Path, manifest: Manifest) -> dict[str, str]:
+    """Returns the environment variables by which a process finds its model."""
+    variables = {
+        "GRAMPUS_MODEL": str(folder),
+        "GRAMPUS_MODEL_DIR": str(folder / FILES),
+        "GRAMPUS_MODEL_NAME": model.model,
+        "GRAMPUS_MODEL_VERSION": str(model.version),
+    }
+    if manifest.entry and manifest.format not in (ModelFormat.CALLABLE, ModelFormat.HUGGINGFACE):
+        variables["GRAMPUS_MODEL_FILE"] = str(folder / FILES / manifest.entry)
+    return variables
 
 
 def _link(blob: str, target: Path) -> None:

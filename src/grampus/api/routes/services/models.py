@@ -49,7 +49,7 @@ from grampus.domain.model import Manifest, ModelOrigin, ModelReference, manifest
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.service import describe_rejection
 from grampus.domain.validation.model import check_alias, check_manifest, check_model_name
-from grampus.errors import ConditionFailed, InvalidInput, NotFound
+from grampus.errors import ConditionFailed, InvalidInput, NotFound, VersionMismatch
 from grampus.ledger.models.commands import (
     AddModelVersion,
     DeleteModel,
@@ -311,6 +311,12 @@ async def add_version(
     if problems:
         raise InvalidInput(problems)
     manifest = await asyncio.to_thread(read_manifest, body.manifest)
+    if manifest.format in model.NEW_FORMATS and not await backend.reads.query(
+        RunQueries.has_version, model.NEW_FORMATS_VERSION
+    ):
+        raise VersionMismatch(
+            f"models of the format {manifest.format} need the newest Grampus on every server"
+        )
     if missing := await _missing(backend, uploads, manifest.blobs):
         text = f"{len(missing)} parts of files are not stored: PUT them to /api/v1/model-files"
         raise HttpProblem("missing-files", text, more={"missing": missing})

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, Time
 
-Format = Literal["onnx", "mlflow", "sklearn", "callable"]
+Format = Literal["onnx", "mlflow", "sklearn", "callable", "huggingface", "files"]
 MetricName = Annotated[str, Field(min_length=1, max_length=200)]
 IfVersion = Annotated[int | None, Field(ge=0, le=2**53)]
 _IF_VERSION = (

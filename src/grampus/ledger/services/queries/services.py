@@ -15,7 +15,7 @@ from grampus.domain.model import ModelReference
 from grampus.domain.run import TaskState
 from grampus.domain.service import ReplicaState, revision_text
 from grampus.domain.workbench import is_interpreter, setup_in
-from grampus.domain.workflow import Action, Serve
+from grampus.domain.workflow import Task
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.apply_versions import (
     ERRORS_VERSION,
@@ -186,10 +186,10 @@ def list_endpoints(queries: RunQueries) -> list[EndpointView]:
                 name=run if is_replica else str(msgspec.json.decode(params)["id"]),
                 worker=worker, session=session, n=n, port=port, relay=relay, token=token,
                 token_number=number, strip_path=endpoint.strip_path, repeat=endpoint.repeat,
-                unreachable=bool(silent), share=share, model=_model_of(graph.tasks[0].action),
+                unreachable=bool(silent), share=share, model=_model_of(graph.tasks[0]),
                 owner=setup_in(params).person if is_interpreter(workflow) else "",
                 concurrency=0 if settings is None else settings.concurrency or 0,
-                is_model_server=isinstance(graph.tasks[0].action, Serve),
+                has_own_program=graph.tasks[0].model is not None,
             )
         )  # fmt: skip
     return found
@@ -217,8 +217,8 @@ def list_model_users(queries: RunQueries) -> list[ModelUserView]:
     return found
 
 
-def _model_of(action: Action) -> int:
-    return (action.version or 0) if isinstance(action, Serve) else 0
+def _model_of(task: Task) -> int:
+    return 0 if task.served is None else task.served.version or 0
 
 
 def list_updates(queries: RunQueries) -> list[UpdateInStep]:
@@ -233,7 +233,7 @@ def list_updates(queries: RunQueries) -> list[UpdateInStep]:
         rules = graph.workflow.service.update
         assert rules is not None
         began = None if answers_since is None else max(since, answers_since)
-        is_model = isinstance(graph.tasks[0].action, Serve)
+        is_model = graph.tasks[0].served is not None
         found.append(
             UpdateInStep(name, version, live, step, since, bool(paused), rules, began, is_model)
         )

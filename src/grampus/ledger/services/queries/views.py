@@ -232,8 +232,14 @@ class EndpointView(Struct, frozen=True):
     scope: str = ""
     #: How many requests it may get at once, as the user has set it; 0 if they haven't.
     concurrency: int = 0
-    #: True if Grampus's own model server answers, which announces its concurrency.
-    is_model_server: bool = False
+    #: True if a program of the user serves the model.
+    has_own_program: bool = False
+
+    @property
+    def is_model_server(self) -> bool:
+        """True if Grampus's own model server answers. It announces its concurrency, and answers
+        liveness requests while it computes."""
+        return self.model > 0 and not self.has_own_program
 
 
 class ModelUserView(Struct, frozen=True):

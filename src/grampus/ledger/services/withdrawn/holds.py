@@ -20,8 +20,7 @@ def fingerprint(workflow: Workflow) -> str:
     is not part of the file."""
     action = serve_of(workflow)
     if action is not None and action.alias:
-        task = replace(workflow.tasks[0], action=replace(action, version=None))
-        workflow = replace(workflow, tasks=(task,))
+        workflow = replace(workflow, tasks=(workflow.tasks[0].with_model_version(None),))
     return hashlib.sha256(workflow.content()).hexdigest()
 
 

@@ -110,6 +110,8 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
         }
     elif replicas is not None:
         top["replicas"] = replicas
+    if task.model is not None:
+        top |= _action(Task(task.name, task.model))
     top |= _action(task)
     if service.concurrency is not None:
         top["concurrency"] = service.concurrency
@@ -129,7 +131,7 @@ def _service(workflow: Workflow, replicas: int | None) -> dict[str, Any]:
     top |= {name: True for name, value in flags if getattr(value, name)}
     if endpoint.repeat != is_model:
         top["repeat"] = endpoint.repeat
-    apart = ("name", "action", "after", "python", "slots", "lease", "endpoint")
+    apart = ("name", "action", "after", "python", "slots", "lease", "endpoint", "model")
     return top | _changed(task, Task(task.name, task.action), apart) | _needs(task)
 
 

@@ -283,6 +283,9 @@ def _read_service(
     if given.get("service") is None:
         reader.add_problem("service", "`service` is missing")
     kinds = [kind for kind in _PROGRAMS if given.get(kind) is not None]
+    served = None
+    if kinds == ["shell", "model"]:
+        kinds, served = ["shell"], read_model(reader, raw)
     if len(kinds) != 1:
         found = f"has {' and '.join(kinds)}" if kinds else "has none of them"
         text = f"a service has one program, `shell`, `python` or `model`; this one {found}"
@@ -295,7 +298,8 @@ def _read_service(
         if isinstance(action, Python):
             action = with_text_arguments(reader, action, "python", TextArguments(folder))
         if "batch" in given:
-            reader.add_problem("batch", "only a service with `model` computes requests together")
+            text = "only a service with `model` computes requests together"
+            reader.add_problem("batch", "your program makes its own batches" if served else text)
     has_bundle = kinds != ["model"]
     if has_bundle and not (interpreter or raw.get("image")) and (lock := default_requires(folder)):
         raw.setdefault("requires", lock)
@@ -304,7 +308,7 @@ def _read_service(
             reader, raw["requires"], "requires", folder, has_bundle=has_bundle
         )
     name = raw.get("service", "unnamed")
-    workflow, replicas = make_service(reader, name, action, interpreter, raw)
+    workflow, replicas = make_service(reader, name, action, interpreter, raw, served)
     return workflow, raw.get("include", ()), replicas
 
 

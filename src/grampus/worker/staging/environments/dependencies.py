@@ -45,7 +45,7 @@ from grampus.worker.staging.environments.images.sandbox import Image
 from grampus.worker.staging.environments.images.store import Images
 from grampus.worker.staging.environments.installed_packages import InstalledPackages
 from grampus.worker.staging.environments.pinning import OWN_PYTHON, Pinning
-from grampus.worker.staging.model_files import FetchBlob, ModelFolders
+from grampus.worker.staging.model_files import FetchBlob, ModelFolders, model_variables
 
 #: How long one part of a model may take to arrive.
 PART_TIMEOUT_S = 600.0
@@ -122,26 +122,27 @@ class SharedFolders:
     def take_now(self, invocation: Invocation, task: Task) -> Dependencies | None:
         """Returns the dependencies of an attempt, or None if one of them has to be made first.
         Raises EnvironmentFailed, OSError."""
-        if task.image is not None:
-            image = self._images.acquire(_image_key(invocation, task.image))
-            if image is None:
-                return None
-            return Dependencies(names=(_IMAGE + image.claim,), image=image)
-        if invocation.model is None and not task.requires:
+        if invocation.model is None and not task.requires and task.image is None:
             return NONE
-        names, variables, manifest = [], {}, None
+        names: list[str] = []
+        variables: dict[str, str] = {}
+        manifest = None
         try:
             if invocation.model is not None:
                 found = self._models.acquire(invocation.model.manifest)
                 if found is None:
                     return None
                 names.append(_MODEL + invocation.model.manifest)
-                path, manifest = found
-                variables = {
-                    "GRAMPUS_MODEL": str(path),
-                    "GRAMPUS_MODEL_NAME": invocation.model.model,
-                    "GRAMPUS_MODEL_VERSION": str(invocation.model.version),
-                }
+                variables = model_variables(invocation.model, *found)
+                # A program of the user brings its own packages.
+                manifest = found[1] if task.model is None else None
+            if task.image is not None:
+                image = self._images.acquire(_image_key(invocation, task.image))
+                if image is None:
+                    return None
+                names.append(_IMAGE + image.claim)
+                taken, names = Dependencies(None, variables, tuple(names), image=image), []
+                return taken
             environment = None
             requires = _requirements(task.requires, manifest)
             variant = self._pinning.find(requires, invocation.pins) if requires else OWN_PYTHON
@@ -172,6 +173,13 @@ class SharedFolders:
         tell = partial(self.set_waiting, n)
         try:
             while (taken := self.take_now(invocation, task)) is None:
+                model = invocation.model
+                if task.model is not None and model is not None:
+                    if model.manifest not in self._models:
+                        tell("its model is being fetched")
+                        await self._models.make(model.manifest, _in_time(fetch))
+                        continue
+                    model = None
                 if task.image is not None:
                     tell(f"its image {task.image} is being pulled")
                     key, is_service = _image_key(invocation, task.image), task.endpoint is not None
@@ -181,7 +189,7 @@ class SharedFolders:
                 is_ready = self.states().get(environment_key(task.requires)) == "ready"
                 waiter = Waiter(name, task.endpoint is None and not is_ready)
                 _, scope = await self._make(
-                    task.requires, invocation.model, invocation.pins, bundle, fetch, waiter, tell
+                    task.requires, model, invocation.pins, bundle, fetch, waiter, tell
                 )
                 invocation = replace(invocation, pins=scope)
         finally:

@@ -151,6 +151,8 @@ class LaunchSteps:
         paths = {self.folder, *(Path(path).parent.parent for path in inputs)}
         if staged.invocation.checkpoints:
             paths.add(self.checkpoints.path(staged.invocation.checkpoints))
+        if model := (staged.dependencies or NONE).variables.get("GRAMPUS_MODEL"):
+            paths.add(Path(model))
         return paths if self.authority is None else paths | {self.authority}
 
     def _add_checkpoints(self, attempt: _Attempt, process: Process) -> Process:

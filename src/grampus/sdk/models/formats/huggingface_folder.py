@@ -1,0 +1,144 @@
+"""Reads a folder that transformers or sentence-transformers has saved, or that came from the hub.
+
+Only its JSON files are read. The functions raise InvalidInput with place and reason.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from grampus.domain.definition.requirements import canonical_lines
+from grampus.domain.huggingface import (
+    DESCRIPTION_PATH,
+    EMBEDDINGS,
+    TASKS,
+    HuggingFaceModel,
+    packages_for,
+)
+from grampus.domain.model import ModelFormat
+from grampus.domain.scalars.suggestions import did_you_mean
+from grampus.errors import InvalidInput, Problem
+from grampus.sdk.models.formats.weight_files import choose_files
+from grampus.sdk.models.model_files import SourceFile, display
+from grampus.sdk.models.prepared import PreparedModel
+
+_MAX_NAMES_SHOWN = 5
+#: The files whose `auto_map` can name classes of the model's own code.
+_CONFIGS = ("config.json", "tokenizer_config.json", "preprocessor_config.json")
+_TRUST = "If you trust it, add the model with --trust-remote-code"
+
+
+def from_huggingface(
+    folder: Path,
+    files: Sequence[SourceFile],
+    *,
+    task: str | None = None,
+    hub_task: str = "",
+    trust_remote_code: bool = False,
+) -> PreparedModel:
+    """Returns the model that has these files. `task` is the user's choice, and `hub_task` what the
+    hub says of the model."""
+    chosen = set(choose_files([each.path for each in files]))
+    notes = []
+    if others := [each.path for each in files if each.path not in chosen]:
+        notes.append(f"left out other weights and checkpoints: {_listed(others)}")
+    if trust_remote_code:
+        _check_code_is_here(folder)
+    else:
+        notes += _check_without_code(folder)
+        chosen = {path for path in chosen if not path.endswith(".py")}
+    _check_shards(folder, chosen)
+    if task is not None and task not in TASKS:
+        text = f"is not a task that Grampus serves{did_you_mean(task, list(TASKS))}"
+        raise InvalidInput([Problem(text, None, None, "task", task, ", ".join(TASKS))])
+    task = task or _find_task(folder, hub_task)
+    if not task:
+        notes.append(
+            "Grampus can't tell what this model does. Add it with --task, or serve it with your own"
+            " program: a service with both `model` and `shell`"
+        )
+    content = msgspec.json.encode(HuggingFaceModel(task, trust_remote_code))
+    kept = [each for each in files if each.path in chosen and each.path != DESCRIPTION_PATH]
+    return PreparedModel(
+        ModelFormat.HUGGINGFACE, (*kept, SourceFile(DESCRIPTION_PATH, content, len(content))),
+        DESCRIPTION_PATH, requires=canonical_lines(packages_for(task)), notes=tuple(notes),
+    )  # fmt: skip
+
+
+def _find_task(folder: Path, hub_task: str) -> str:
+    kind = _read(folder / "config_sentence_transformers.json", dict).get("model_type")
+    if (folder / "modules.json").is_file() and kind in (None, "SentenceTransformer"):
+        return EMBEDDINGS
+    if hub_task in TASKS:
+        return hub_task
+    classes = [str(each) for each in _read(folder / "config.json", dict).get("architectures") or ()]
+    for name, task in TASKS.items():
+        if any(each.endswith(task.classes) for each in classes):
+            return name
+    return ""
+
+
+def _own_classes(folder: Path) -> Iterator[str]:
+    """Yields the classes that the model's configuration takes from its own code."""
+    for name in _CONFIGS:
+        mapping = _read(folder / name, dict).get("auto_map") or {}
+        for value in mapping.values() if isinstance(mapping, dict) else [mapping]:
+            yield from filter(None, value if isinstance(value, list) else [value])
+
+
+def _check_without_code(folder: Path) -> list[str]:
+    """Returns a note if the model has code. transformers has built many such models in since."""
+    for module in _read(folder / "modules.json", list):
+        kind = str(module.get("type") if isinstance(module, dict) else module)
+        if not kind.startswith("sentence_transformers."):
+            text = f"runs its own code ({kind}). {_TRUST}"
+            raise InvalidInput([Problem(text, display(folder / "modules.json"))])
+    if not any(_own_classes(folder)):
+        return []
+    return [
+        "left out the model's own code, so it works only if transformers knows its architecture."
+        f" {_TRUST}"
+    ]
+
+
+def _check_code_is_here(folder: Path) -> None:
+    for name in map(str, _own_classes(folder)):
+        if "--" in name:
+            repository = name.partition("--")[0]
+            text = (
+                f"loads code from {repository}, which workers can't download: copy those files into"
+                f" the model's folder, remove `{repository}--` from `auto_map`, and add the folder"
+            )
+            raise InvalidInput([Problem(text, display(folder))])
+
+
+def _check_shards(folder: Path, chosen: set[str]) -> None:
+    """Refuses weights that were saved or copied only in part."""
+    for index in sorted(path for path in chosen if path.endswith(".index.json")):
+        shards = set(_read(folder / index, dict).get("weight_map", {}).values())
+        beside = index.rpartition("/")[0]
+        if missing := sorted(s for s in shards if f"{beside}/{s}".lstrip("/") not in chosen):
+            text = f"names weights that are missing: {_listed(missing)}"
+            raise InvalidInput([Problem(text, display(folder / index))])
+
+
+def _read(path: Path, kind: type[Any]) -> Any:
+    """Returns the content of a JSON file, which is empty if there is no such file."""
+    try:
+        # Python's own module, because transformers writes `Infinity` and `NaN`.
+        found = json.loads(path.read_bytes()) if path.is_file() else kind()
+    except (OSError, ValueError) as error:
+        raise InvalidInput([Problem(f"cannot be read as JSON: {error}", display(path))]) from error
+    if not isinstance(found, kind):
+        raise InvalidInput([Problem("is not what the library saves there", display(path))])
+    return found
+
+
+def _listed(paths: Sequence[str]) -> str:
+    more = len(paths) - _MAX_NAMES_SHOWN
+    return ", ".join(paths[:_MAX_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,202 @@
+"""Lists and downloads the files of one commit of a repository on the hub.
+
+It uses the variables of `huggingface_hub`, and the token that `hf auth login` saves. That library
+isn't needed for two kinds of requests, and would add its requirements to every project's.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import re
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import quote
+
+import httpx
+import msgspec
+from msgspec import Struct
+
+from grampus.errors import InvalidInput, Problem, Refused, ServerUnreachable
+from grampus.sdk.models.hub.address import HubAddress
+from grampus.system.user_folders import home_folder
+
+ENDPOINT = "https://huggingface.co"
+#: How long the hub may be silent, in s. A mirror may have to fetch a large file first.
+TIMEOUT_S = 300.0
+#: How often in a row a download may break off without progress.
+MAX_TRIES = 3
+_COMMIT = re.compile(r"[0-9a-f]{40}")
+_LOG_IN = "set HF_TOKEN to a token of your account, or run `hf auth login`"
+
+
+class _LargeFile(Struct):
+    sha256: str = ""
+
+
+class _Sibling(Struct):
+    rfilename: str
+    size: int | None = None
+    lfs: _LargeFile | None = None
+
+
+class _Listing(Struct):
+    sha: str
+    siblings: list[_Sibling]
+    pipeline_tag: str | None = None
+
+
+class HubFile(NamedTuple):
+    path: str
+    #: None if the hub doesn't say, as some mirrors don't.
+    size: int | None
+    sha256: str
+
+
+class Commit(NamedTuple):
+    #: Its revision is the hash of the commit.
+    address: HubAddress
+    files: dict[str, HubFile]
+    task: str
+
+
+class Hub:
+    """Use it in a `with` block. The methods raise InvalidInput, Refused and ServerUnreachable."""
+
+    def __init__(self, environ: Mapping[str, str]) -> None:
+        self._endpoint = (environ.get("HF_ENDPOINT") or ENDPOINT).rstrip("/")
+        self._token = find_token(environ)
+        headers = {"Accept-Encoding": "identity"}
+        if self._token:  # httpx drops it when a redirect leads to another host.
+            headers["Authorization"] = f"Bearer {self._token}"
+        self._http = httpx.Client(
+            headers=headers, follow_redirects=True, timeout=httpx.Timeout(TIMEOUT_S, connect=15)
+        )
+
+    def __enter__(self) -> Hub:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._http.close()
+
+    def resolve(self, address: HubAddress) -> Commit:
+        """Returns the commit that a revision names now."""
+        revision = quote(address.revision, safe="")
+        url = f"{self._endpoint}/api/models/{address.repository}/revision/{revision}?blobs=true"
+        with self._request("GET", url, address) as response:
+            content = response.read()
+        try:
+            listing = msgspec.json.decode(content, type=_Listing)
+        except msgspec.DecodeError as error:
+            raise Refused(f"{self._endpoint} doesn't answer like the hub: {error}") from error
+        if not _COMMIT.fullmatch(listing.sha):
+            raise Refused(f"{self._endpoint} names no commit for {address}")
+        files = {
+            each.rfilename: HubFile(each.rfilename, each.size, each.lfs.sha256 if each.lfs else "")
+            for each in listing.siblings
+        }
+        return Commit(address._replace(revision=listing.sha), files, listing.pipeline_tag or "")
+
+    def size_of(self, commit: Commit, file: HubFile) -> int:
+        if file.size is not None:
+            return file.size
+        with self._request("HEAD", self._url(commit, file), commit.address) as response:
+            return int(response.headers.get("content-length", 0))
+
+    def download(
+        self, commit: Commit, file: HubFile, target: Path, on_size: Callable[[int], None]
+    ) -> None:
+        """Downloads a file, or the rest of it. `on_size` gets how many bytes are there."""
+        partial = target.with_name(f".{target.name}.part")
+        partial.parent.mkdir(parents=True, exist_ok=True)
+        partial.touch()
+        tries = 0
+        while True:
+            before = partial.stat().st_size
+            try:
+                self._continue(commit, file, partial, on_size)
+                break
+            except ServerUnreachable:
+                tries = 1 if partial.stat().st_size > before else tries + 1
+                if tries == MAX_TRIES:
+                    raise
+        if not _is_whole(file, partial):
+            partial.unlink()
+            raise Refused(f"{file.path} arrived damaged. To retry, run the same command again")
+        partial.replace(target)
+
+    def _continue(
+        self, commit: Commit, file: HubFile, partial: Path, on_size: Callable[[int], None]
+    ) -> None:
+        done = partial.stat().st_size
+        headers = {"Range": f"bytes={done}-"} if done else {}
+        with self._request("GET", self._url(commit, file), commit.address, headers) as response:
+            if response.status_code == httpx.codes.REQUESTED_RANGE_NOT_SATISFIABLE:
+                return
+            is_rest = response.status_code == httpx.codes.PARTIAL_CONTENT
+            with partial.open("ab" if is_rest else "wb") as out:
+                for piece in response.iter_bytes():
+                    out.write(piece)
+                    on_size(out.tell())
+
+    def _url(self, commit: Commit, file: HubFile) -> str:
+        repository, revision, _ = commit.address
+        return f"{self._endpoint}/{repository}/resolve/{revision}/{quote(file.path)}"
+
+    @contextlib.contextmanager
+    def _request(
+        self, method: str, url: str, address: HubAddress, headers: Mapping[str, str] | None = None
+    ) -> Iterator[httpx.Response]:
+        try:
+            with self._http.stream(method, url, headers=headers) as response:
+                self._check(response, address)
+                yield response
+        except httpx.HTTPError as error:
+            raise ServerUnreachable(
+                f"the download from {self._endpoint} failed: {error or type(error).__name__}. To"
+                " resume, run the same command again"
+            ) from error
+
+    def _check(self, response: httpx.Response, address: HubAddress) -> None:
+        status, code = response.status_code, response.headers.get("x-error-code", "")
+        if status < 400 or status == httpx.codes.REQUESTED_RANGE_NOT_SATISFIABLE:
+            return
+        if status == httpx.codes.TOO_MANY_REQUESTS or status >= 500:
+            text = f"{self._endpoint} answered {status}. To resume, run the same command later"
+            raise ServerUnreachable(text)
+        page = f"{self._endpoint}/{address.repository}"
+        if code == "GatedRepo" and self._token:
+            text = f"is gated, and your token has no access: request it at {page}"
+        elif code == "GatedRepo":
+            text = f"is gated: accept its terms at {page}, then {_LOG_IN}"
+        elif code == "RevisionNotFound":
+            text = f"the repository has no branch, tag or commit {address.revision}"
+        elif self._token:
+            text = f"doesn't exist, or your token has no access to it (the hub answered {status})"
+        else:
+            text = f"doesn't exist, or needs a token (the hub answered {status}): {_LOG_IN}"
+        raise InvalidInput([Problem(text, str(address))])
+
+
+def _is_whole(file: HubFile, path: Path) -> bool:
+    if file.size is not None and path.stat().st_size != file.size:
+        return False
+    if not file.sha256:
+        return True
+    with path.open("rb") as data:
+        return hashlib.file_digest(data, "sha256").hexdigest() == file.sha256
+
+
+def find_token(environ: Mapping[str, str]) -> str:
+    if token := environ.get("HF_TOKEN") or environ.get("HUGGING_FACE_HUB_TOKEN"):
+        return token.strip()
+    home = environ.get("HF_HOME") or cache_folder(environ) / "huggingface"
+    try:
+        return Path(environ.get("HF_TOKEN_PATH") or Path(home, "token")).read_text().strip()
+    except OSError:
+        return ""
+
+
+def cache_folder(environ: Mapping[str, str]) -> Path:
+    return Path(environ.get("XDG_CACHE_HOME") or (home_folder(environ) or Path()) / ".cache")

@@ -1,0 +1,67 @@
+"""Downloads a model into the user's cache, where it stays until it has been added."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+from grampus.domain.model import MAX_FILES, MAX_MODEL_BYTES
+from grampus.errors import InvalidInput, Problem, Refused
+from grampus.sdk.models.hub.address import HubAddress, read_address, select_files
+from grampus.sdk.models.hub.client import Commit, Hub, cache_folder
+from grampus.sdk.models.transfer import OnProgress, TransferProgress
+
+
+class Downloaded(NamedTuple):
+    #: The model's file or folder.
+    path: Path
+    #: Its revision is the hash of a commit.
+    address: HubAddress
+    #: What the hub says that the model does, or "".
+    task: str
+
+
+@contextlib.contextmanager
+def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]:
+    """Yields the model at an `hf://` address. Its files are deleted only if the block succeeds, so
+    that the same command resumes. Raises InvalidInput, Refused and ServerUnreachable."""
+    with Hub(os.environ) as hub:
+        commit = hub.resolve(read_address(source))
+        paths = select_files(commit.address, commit.files)
+        name = hashlib.sha256(str(commit.address).encode()).hexdigest()[:16]
+        folder = cache_folder(os.environ) / "grampus" / "hub" / name
+        try:
+            _download(hub, commit, paths, folder, on_progress)
+        except OSError as error:
+            raise Refused(
+                f"the model can't be saved in {folder}: {error.strerror}. To use another disk, set"
+                " XDG_CACHE_HOME"
+            ) from error
+    path = folder / commit.address.path
+    # A file with parts beside it is added as a folder.
+    is_split = path.suffix == ".gguf" and len(paths) > 1
+    yield Downloaded(path.parent if is_split else path, commit.address, commit.task)
+    shutil.rmtree(folder, ignore_errors=True)
+
+
+def _download(
+    hub: Hub, commit: Commit, paths: list[str], folder: Path, on_progress: OnProgress
+) -> None:
+    sizes = {path: hub.size_of(commit, commit.files[path]) for path in paths[:MAX_FILES]}
+    total, done = sum(sizes.values()), 0
+    if len(paths) > MAX_FILES or total > MAX_MODEL_BYTES:
+        allowed = f"{MAX_FILES:,} files and {MAX_MODEL_BYTES >> 30} GiB"
+        raise InvalidInput([Problem("is too large", str(commit.address), allowed=allowed)])
+
+    def on_size(size: int) -> None:
+        on_progress(TransferProgress("downloading", done + size, max(total, done + size)))
+
+    for path in paths:
+        if not (folder / path).is_file():
+            hub.download(commit, commit.files[path], folder / path, on_size)
+        done += sizes[path]

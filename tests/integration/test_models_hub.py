@@ -1,0 +1,226 @@
+"""Models from Hugging Face: folders as its libraries save them, and downloads from a mock hub."""
+
+import hashlib
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
+
+import pytest
+
+from grampus.errors import InvalidInput, Refused, ServerUnreachable
+from grampus.sdk.models.hub.download import download_model
+from grampus.sdk.models.prepare import LibraryOptions, prepare
+
+COMMIT = "ab" * 20
+WEIGHTS = bytes(range(256)) * 400
+CONFIG = json.dumps({"architectures": ["BertForSequenceClassification"]}).encode()
+BERT = {"config.json": CONFIG, "model.safetensors": WEIGHTS, "vocab.txt": b"a\nb\n"}
+
+
+def save(folder, files):
+    for path, content in files.items():
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (folder / path).write_bytes(
+            content if type(content) is bytes else json.dumps(content).encode()
+        )
+    return folder
+
+
+def stored(model):
+    return {each.path for each in model.files} - {model.entry}
+
+
+def described(model):
+    return json.loads(next(each.source for each in model.files if each.path == model.entry))
+
+
+def test_one_copy_of_the_weights_is_kept_for_each_module(tmp_path):
+    others = (
+        "pytorch_model.bin tf_model.h5 model.fp16.safetensors onnx/config.json training_args.bin"
+    )
+    others = [*others.split(), "checkpoint-50/model.safetensors"]
+    kept = BERT | {"2_Dense/pytorch_model.bin": b"w", "modules.json": []}
+    model = prepare(save(tmp_path, kept | dict.fromkeys(others, b"x")))
+    assert (stored(model), described(model)) == (set(kept), {"task": "embeddings"})
+    assert "left out other weights and checkpoints: checkpoint-50" in model.notes[0]
+    assert "sentence-transformers>=5" in model.requires
+
+
+@pytest.mark.parametrize(
+    ("architecture", "options", "task"),
+    [
+        ("LlamaForCausalLM", LibraryOptions(), "text-generation"),
+        ("WhisperForConditionalGeneration", LibraryOptions(), "automatic-speech-recognition"),
+        ("BertModel", LibraryOptions(), ""),
+        ("BertModel", LibraryOptions(task="embeddings"), "embeddings"),
+        (
+            "BartForSequenceClassification",
+            LibraryOptions(hub_task="zero-shot-classification"),
+            "zero-shot-classification",
+        ),
+    ],
+)
+def test_the_task_of_a_model(tmp_path, architecture, options, task):
+    config = {"architectures": [architecture], "limit": float("inf")}
+    model = prepare(save(tmp_path, BERT | {"config.json": config}), library=options)
+    assert described(model) == {"task": task}
+    assert any("--task" in each for each in model.notes) == (not task)
+
+
+def test_a_models_code_is_stored_only_if_it_is_trusted(tmp_path):
+    config = {"auto_map": {"AutoModel": "modeling.Own"}}
+    save(tmp_path, BERT | {"config.json": config, "modeling.py": b"1 / 0"})
+    plain, trusted = (
+        prepare(tmp_path, library=LibraryOptions(None, "", each)) for each in (False, True)
+    )
+    assert ["modeling.py" in stored(each) for each in (plain, trusted)] == [False, True]
+    assert "--trust-remote-code" in plain.notes[0]
+    assert ["trust_remote_code" in described(each) for each in (plain, trusted)] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("files", "options", "text"),
+    [
+        ({"modules.json": [{"type": "own.Pool"}]}, {}, "--trust-remote-code"),
+        (
+            {"config.json": {"auto_map": {"AutoModel": "o/r--modeling.Own"}}},
+            {"trust_remote_code": True},
+            "loads code from o/r",
+        ),
+        (
+            {"model.safetensors.index.json": {"weight_map": {"a": "model-2-of-2.safetensors"}}},
+            {},
+            "weights that are missing",
+        ),
+        ({"config.json": b"{"}, {}, "cannot be read as JSON"),
+        ({}, {"task": "text-clasification"}, "text-classification"),
+    ],
+)
+def test_what_would_fail_on_a_worker_is_refused(tmp_path, files, options, text):
+    with pytest.raises(InvalidInput, match=text):
+        prepare(save(tmp_path, BERT | files), library=LibraryOptions(**options))
+
+
+def test_a_snapshot_in_the_cache_is_read_through_its_links_and_no_others(tmp_path):
+    snapshot = tmp_path / "models--o--r" / "snapshots" / COMMIT
+    snapshot.mkdir(parents=True)
+    save(tmp_path / "models--o--r" / "blobs", BERT)
+    for name in BERT:
+        (snapshot / name).symlink_to(f"../../blobs/{name}")
+    assert stored(prepare(snapshot)) == set(BERT)
+    (snapshot / "other").symlink_to(save(tmp_path / "blobs", BERT) / "vocab.txt")
+    with pytest.raises(InvalidInput, match="other: is a link"):
+        prepare(snapshot)
+
+
+class Hub(BaseHTTPRequestHandler):
+    def do_GET(self):
+        hub, token = self.server, self.headers.get("Authorization")
+        if self.path.startswith("/api/models/o/r/revision/"):
+            siblings = [
+                {
+                    "rfilename": path,
+                    "size": len(data),
+                    "lfs": {"sha256": hashlib.sha256(data).hexdigest()},
+                }
+                for path, data in hub.files.items()
+            ]
+            return self.send(200, json.dumps({"sha": COMMIT, "siblings": siblings}).encode())
+        if not self.path.startswith(f"/o/r/resolve/{COMMIT}/"):
+            return self.send(401, b"")
+        if hub.is_gated and token != "Bearer right":
+            return self.send(403 if token else 401, b"", {"X-Error-Code": "GatedRepo"})
+        path = unquote(self.path.split("/", 5)[5])
+        begin = int(self.headers.get("Range", "bytes=0-")[6:-1])
+        hub.asked.append((path, begin))
+        data = hub.damaged.get(path, hub.files[path])
+        self.send(206 if begin else 200, data[begin:], sent=max(hub.breaks_at - begin, 0))
+
+    def send(self, status, body, headers=(), sent=None):
+        self.send_response(status)
+        for name, value in {"Content-Length": len(body), **dict(headers)}.items():
+            self.send_header(name, str(value))
+        self.end_headers()
+        self.wfile.write(body[:sent])
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def hub(tmp_path, monkeypatch):
+    with ThreadingHTTPServer(("127.0.0.1", 0), Hub) as server:
+        server.files, server.asked, server.damaged = dict(BERT), [], {}
+        server.is_gated, server.breaks_at = False, 1 << 30
+        monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
+        monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+        monkeypatch.setenv("NO_PROXY", "127.0.0.1")
+        for name in ("HF_TOKEN", "HF_HOME", "HF_TOKEN_PATH", "HUGGING_FACE_HUB_TOKEN"):
+            monkeypatch.delenv(name, raising=False)
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield server
+        server.shutdown()
+
+
+def fetch(source="hf://o/r"):
+    """Returns the address, the model and the last progress."""
+    progress = []
+    with download_model(source, progress.append) as found:
+        return str(found.address), prepare(found.path), progress[-1]
+
+
+def test_a_download_pins_the_commit_skips_other_weights_and_resumes(hub, tmp_path):
+    hub.files |= {"pytorch_model.bin": b"x", ".gitattributes": b"x", "../outside": b"x"}
+    hub.breaks_at = 70_000
+    with pytest.raises(ServerUnreachable, match="run the same command again"):
+        fetch()
+    hub.breaks_at, hub.asked = 1 << 30, []
+    address, model, progress = fetch()
+    assert (address, stored(model)) == (f"hf://o/r@{COMMIT}", set(BERT))
+    assert hub.asked == [("model.safetensors", 70_000), ("vocab.txt", 0)]
+    assert progress.done == progress.total == sum(map(len, BERT.values()))
+    assert not list((tmp_path / "grampus" / "hub").iterdir())
+
+
+def test_a_damaged_file_is_downloaded_again(hub):
+    hub.damaged = {"model.safetensors": WEIGHTS[::-1]}
+    with pytest.raises(Refused, match="arrived damaged"):
+        fetch()
+    hub.damaged = {}
+    assert fetch()[1].format == "huggingface"
+
+
+def test_a_gated_model_asks_for_a_token(hub, tmp_path, monkeypatch):
+    hub.is_gated = True
+    with pytest.raises(InvalidInput, match=r"is gated: accept its terms .* HF_TOKEN"):
+        fetch()
+    save(tmp_path, {"huggingface/token": b"wrong\n"})
+    with pytest.raises(InvalidInput, match="your token has no access"):
+        fetch()
+    monkeypatch.setenv("HF_TOKEN", "right")
+    assert fetch()[1].format == "huggingface"
+
+
+def test_one_variant_of_a_model_for_llama_cpp_is_chosen_with_all_its_shards(hub):
+    shards = ["q8/m-00001-of-00002.gguf", "q8/m-00002-of-00002.gguf"]
+    hub.files = dict.fromkeys(["README.md", "m-q4.gguf", *shards], b"x")
+    with pytest.raises(InvalidInput, match=r"name one, such as hf://o/r@\w+/m-q4\.gguf"):
+        fetch()
+    _, single, _ = fetch("hf://o/r/m-q4.gguf")
+    assert (single.format, single.entry, stored(single)) == ("files", "m-q4.gguf", set())
+    _, split, _ = fetch(f"hf://o/r@main/{shards[0]}")
+    assert (split.entry, stored(split)) == ("m-00001-of-00002.gguf", {"m-00002-of-00002.gguf"})
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        ("hf://gpt2", "hf://OWNER/REPO"),
+        ("hf://o/other", "doesn't exist, or needs a token"),
+        ("hf://o/r/../x", "no such file or folder"),
+    ],
+)
+def test_wrong_addresses(hub, source, text):
+    with pytest.raises(InvalidInput, match=text):
+        fetch(source)
