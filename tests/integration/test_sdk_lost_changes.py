@@ -50,6 +50,13 @@ def test_a_program_gets_its_warning(warnings_of, body, dynamic):
     check(warnings_of(declare("flow", body, dynamic)), (BOTH | DYNAMIC | GRAPHS)[body])
 
 
+def test_a_change_does_not_overtake_an_earlier_reader(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    body = "rows = load(); show(rows, bad(write_all())); filled(rows)"
+    with imported(write_project(tmp_path, declare("flow", body, False))) as module:
+        assert module.flow.local().outputs["show"] == "[{'n': 1}, {'n': 2}]"
+
+
 @pytest.mark.parametrize("dynamic", [False, True])
 def test_a_global_is_reported_in_the_second_run_too(warnings_of, dynamic):
     check(warnings_of(declare("flow", "CFG['env'] = 'test'; env()", dynamic), times=2), SHARED)

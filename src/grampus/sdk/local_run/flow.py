@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Callable, Iterator
 from graphlib import TopologicalSorter
 from typing import Any
@@ -68,13 +69,16 @@ class LocalFlow:
 
     def _order(self) -> Iterator[int]:
         """Yields the indexes of the tasks, each after its upstream tasks, and otherwise in the
-        order of their declaration."""
+        order of their declaration. Tasks share their arguments here, so one that changes a value
+        must not overtake an earlier one that reads it."""
         sorter = TopologicalSorter(dict(enumerate(self._rules.upstream)))
         sorter.prepare()
-        while sorter.is_active():
-            ready = sorted(sorter.get_ready())
-            yield from ready
-            sorter.done(*ready)
+        ready = sorted(sorter.get_ready())
+        while ready:
+            yield (first := heapq.heappop(ready))
+            sorter.done(first)
+            for index in sorter.get_ready():
+                heapq.heappush(ready, index)
 
     def _try(self, index: int) -> Exception | None:
         """Runs a task, unless its condition is false. Returns its exception, if it fails."""

@@ -60,7 +60,7 @@ class Unsampled:
     def add_column(self, column: Any) -> None:
         """Adds one of pandas' extension arrays."""
         for name in ("_ndarray", "_data", "_mask"):
-            if ("numpy", "ndarray") in lineage(type(array := getattr(column, name, None))):
+            if hasattr(array := getattr(column, name, None), "flat"):
                 self.add_array(array)
         strings = getattr(column, "_pa_array", None)
         if strings is not None and strings.type == "large_string":
