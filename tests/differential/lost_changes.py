@@ -167,6 +167,7 @@ BOTH = {
     "db = create(); count(db, show(insert(db).name))": "`db` (the file w.db)",
     "db = creates(); insert(db); count(db)": "the file w.db",
     "db = resolved(); insert(db); count(db)": "the file w.db",
+    "db = create(); remove(db); show(db)": "the file w.db",
     "publish(write('a'))": "a received path is absolute",
     "joined(write('a'))": "a received path is absolute",
     "show(Path('/lake') / write('a'))": "a received path is absolute",

@@ -71,6 +71,11 @@ def test_patterns_that_match_or_merely_match_nothing_are_fine(root, patterns):
     assert "v12/flow.py" not in excluded(root, patterns)
 
 
+def test_files_that_git_ignores_make_no_pattern_suspicious(root):
+    (root / ".gitignore").write_text("data/\n")
+    assert excluded(root, ["*.CSV"]) == {RAW}
+
+
 @pytest.mark.parametrize(
     ("file", "head"), [("grampus.yaml", "project: p"), ("airflow.yaml", "airflow: 3")]
 )

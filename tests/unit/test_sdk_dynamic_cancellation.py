@@ -108,6 +108,14 @@ async def race():
     tasks[0].cancel()
 
 
+async def race_of_three():
+    """The call that is cancelled last ends first."""
+    tasks = [asyncio.create_task(call(name)) for name in ("write", "write", "quick")]
+    await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    tasks[1].cancel()
+    tasks[0].cancel()
+
+
 def blocking():
     try:
         submit("write")
@@ -128,7 +136,7 @@ def then_unlock(body):
 
 BODIES = (
     run_cancelled, run_cancelled_in_a_blocking_call, wait_for, no_time_left, two_timeouts, gathered,
-    task_group, race,
+    task_group, race, race_of_three,
 )  # fmt: skip
 
 
