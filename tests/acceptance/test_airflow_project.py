@@ -268,3 +268,44 @@ def test_a_range_keeps_each_dates_run_id_and_xcoms(client, tmp_path):
         [f"old {day}", f"scheduled__{day}T00:00:00+00:00", 2]
         for day in ("2026-09-20", "2026-09-21")
     ]
+
+
+SENSED = """
+from datetime import timedelta
+from airflow.providers.standard.sensors.external_task import ExternalTaskSensor
+from airflow.sdk import DAG, task
+
+with DAG("sensed", schedule="@daily"):
+    @task
+    def rows(dag_run): return dag_run.clear_number
+    rows(), rows.override(task_id="other")()
+
+with DAG("sensing", schedule="@daily"):
+    ExternalTaskSensor(
+        task_id="wait", external_dag_id="sensed", external_task_id="rows",
+        execution_delta=timedelta(days=1),
+    )
+
+with DAG("pulling", schedule="@daily"):
+    @task
+    def pull(ti): return ti.xcom_pull(dag_id="sensed", task_ids="rows")
+    pull()
+"""
+
+
+def test_a_repair_follows_sensors_and_xcoms_into_other_dags(client, tmp_path):
+    root = tmp_path / "sensed"
+    (root / "dags").mkdir(parents=True)
+    (root / "airflow.yaml").write_text(f"airflow: 3\npython: {PYTHON}\n")
+    (root / "dags/dag.py").write_text(SENSED)
+    client.deploy(root)
+    for name, day in ("sensed", 22), ("pulling", 22), ("sensing", 23):
+        finish(client, client.start(name, tick=f"2026-09-{day}"))
+    for name in "other", "rows":
+        source = next(iter(client.runs(workflow="sensed")))
+        finish(client, client.rerun(source, [name], dependents=True))
+    for each in client.backfills.list():
+        client.backfills.wait(each.id, 120)
+    pulled = [value(client, run, "pull") for run in client.runs(workflow="pulling")]
+    assert pulled == [2, 0]
+    assert len(list(client.runs(workflow="sensing"))) == 2

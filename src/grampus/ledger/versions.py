@@ -177,6 +177,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.backfills", "schema_10.sql"),
         ("grampus.ledger.runs", "schema_10_callees.sql"),
         ("grampus.ledger.calls", "schema_10_parking.sql"),
+        ("grampus.ledger.airflow", "schema_10.sql"),
     ),
 }
 

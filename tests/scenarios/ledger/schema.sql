@@ -12,6 +12,13 @@ CREATE TABLE airflow_ending (
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
 
+CREATE TABLE airflow_input (
+    run TEXT NOT NULL, reader TEXT NOT NULL, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
+    task TEXT NOT NULL,
+    PRIMARY KEY (run, reader, workflow, tick, task)
+) WITHOUT ROWID;
+CREATE INDEX airflow_input_by_tick ON airflow_input (workflow, tick);
+
 CREATE TABLE airflow_skip (
     run TEXT NOT NULL, idx INTEGER NOT NULL, branch INTEGER NOT NULL, attempt INTEGER NOT NULL,
     PRIMARY KEY (run, idx, branch)

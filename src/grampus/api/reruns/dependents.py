@@ -17,6 +17,7 @@ from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.following import period_of
 from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
+from grampus.ledger.airflow.queries import find_readers
 from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.started_rows import read_started
@@ -153,6 +154,7 @@ class _Search:
     def uses_of(self, upstream: str, changes: Sequence[Repaired]) -> Iterator[_Use]:
         for change in changes:
             yield from self._started(change)
+            yield from self._readers(upstream, change)
         changes = [change for change in changes if change.is_planned]
         for name in self._versions:
             if name == upstream or (workflow := self._newest(name)) is None:
@@ -179,6 +181,15 @@ class _Search:
                     seen.add((workflow, params, tick))
                     yield _Use(newest, self._roots(workflow), change, is_started=True)
             sender = self._db.value("SELECT source FROM rerun WHERE run = ?", (sender,))
+
+    def _readers(self, upstream: str, change: Repaired) -> Iterator[_Use]:
+        """Only Airflow's code knows which date a sensor waits for, so its attempts report that."""
+        for name, run, reader, read in find_readers(self._queries, upstream, change.tick):
+            if read and change.tasks is not None and read not in change.tasks:
+                continue
+            graph = self._queries.graph(name, self._versions.get(name, 0))
+            if graph is not None and reader in graph.index:
+                yield _Use((newest_repair(self._db, run) or (run,))[0], [reader], change)
 
     def _roots(self, workflow: str) -> list[str]:
         """Returns the selection that reruns all of a workflow."""

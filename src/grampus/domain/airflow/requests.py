@@ -8,8 +8,10 @@ from msgspec import Meta, Struct
 
 PATH = "/api/v1/airflow"
 Ending = Literal["success", "skipped", "failed", "failed_for_good", "later"]
+MAX_INPUTS = 500
 ItemKind = Literal["variable", "connection"]
 _Count = Annotated[int, Meta(ge=0, lt=2**53)]
+_Name = Annotated[str, Meta(max_length=128)]
 _Time = Annotated[int, Meta(gt=-(2**53), lt=2**53)]
 
 
@@ -27,6 +29,17 @@ class Position(Struct, frozen=True):
     is_planned: bool = False
     #: The tries before the task was rerun, which `try_number` doesn't count.
     earlier_tries: int = 0
+    #: How often the run has been retried or rerun.
+    clear_number: int = 0
+
+
+class Input(Struct, frozen=True, order=True):
+    """A task or run of another DAG, whose state or XComs an attempt has read."""
+
+    workflow: _Name
+    tick: _Time
+    #: "" for the whole run.
+    task: _Name
 
 
 class Declare(Struct, frozen=True, tag=True):
@@ -38,6 +51,7 @@ class Declare(Struct, frozen=True, tag=True):
     lengths: dict[str, _Count] = {}
     due: _Count = 0
     saved: Annotated[str, Meta(max_length=65536)] = ""
+    inputs: Annotated[tuple[Input, ...], Meta(max_length=MAX_INPUTS)] = ()
 
 
 class ReadXComs(Struct, frozen=True, tag=True):

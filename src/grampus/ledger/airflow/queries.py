@@ -61,21 +61,29 @@ def read_position(queries: RunQueries, run: str, index: int) -> Position:
         (*key, round, failures),
     ) or (0, "")
     total = db.value("SELECT total FROM map WHERE run = ? AND idx = ?", (run, task_index(index)))
-    earlier = _tries_in_other_runs(queries, run, index)
+    related = _related_runs(queries, run)
+    earlier = _tries_in_other_runs(queries, run, index, related)
+    rounds = [db.value("SELECT round FROM run WHERE id = ?", (each,)) or 1 for each in related]
     if round > 1:
         earlier += max(db.value(_TRIES, key) - failures, 0)
     return Position(
         _map_index(index), total or 0, failures + 1, looks, saved, started or 0, bool(is_planned),
-        earlier,
+        earlier, round - 1 + sum(rounds),
     )  # fmt: skip
 
 
-def _tries_in_other_runs(queries: RunQueries, run: str, index: int) -> int:
+def _related_runs(queries: RunQueries, run: str) -> list[str]:
     """To Airflow, a run and all its reruns are the same run."""
-    if not queries.has_version(RERUN_VERSION) or (own := find_dag(queries, run)) is None:
+    if not queries.has_version(RERUN_VERSION):
+        return []
+    return [id for (id,) in queries.database.query(_RELATED_RUNS, (run,))]
+
+
+def _tries_in_other_runs(queries: RunQueries, run: str, index: int, related: list[str]) -> int:
+    if (own := find_dag(queries, run)) is None:
         return 0
     db, tries = queries.database, 0
-    for (other,) in list(db.query(_RELATED_RUNS, (run,))):
+    for other in related:
         if graph := find_dag(queries, other):
             tries += db.value(_TRIES, (other, graph.find(own.label(index))))
     return tries
@@ -156,3 +164,17 @@ def find_runs(queries: RunQueries, asked: FindRuns, own: str) -> list[RunStatus]
                 )
             )  # fmt: skip
     return sorted(found, key=lambda run: -run.tick)[: asked.limit]
+
+
+def find_readers(queries: RunQueries, workflow: str, tick: int) -> list[tuple[str, str, str, str]]:
+    """Returns who has read a DAG's run for a tick: the workflow, run and task, and the task that it
+    has read, or "". Leaves out trials."""
+    if not queries.has_version(RERUN_VERSION):
+        return []
+    return list(
+        queries.database.query(
+            "SELECT run.workflow, id, reader, task FROM airflow_input i CROSS JOIN run"
+            f" ON id = i.run WHERE i.workflow = ? AND i.tick = ? AND {PUBLISHED}",
+            (workflow, tick),
+        )
+    )

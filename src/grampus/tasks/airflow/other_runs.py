@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from grampus.domain.airflow.dates import NO_DATE, Dates, dates_of, read_date, to_ms
 from grampus.domain.airflow.facts import Settings, name_of
+from grampus.domain.airflow.requests import Input
 from grampus.tasks.airflow.engine.attempt import Attempt
 from grampus.tasks.failure import TaskFailure
 
@@ -25,6 +26,7 @@ class DagRun(NamedTuple):
     conf: dict[str, Any]
     started: int | None
     ended: int | None = None
+    clear_number: int = 0
 
 
 class Runs:
@@ -37,7 +39,18 @@ class Runs:
         except ValueError as error:
             raise TaskFailure(f"the run's logical_date isn't valid: {error}") from None
         conf = spec.params.get("conf") or {}
-        self.own = DagRun(spec.run, attempt.step.dag, "running", dates, conf, attempt.run_started)
+        self.own = DagRun(
+            spec.run, attempt.step.dag, "running", dates, conf, attempt.run_started,
+            clear_number=attempt.clear_number,
+        )  # fmt: skip
+        self._triggered: set[str] = set()
+
+    def note_input(self, run: DagRun, task: str = "") -> None:
+        """Makes the attempt a dependent of a run, or of one of its tasks. A task that waits for a
+        run that it has triggered is none, because rerunning it would trigger another."""
+        if run.dag != self.own.dag and run.dag not in self._triggered:
+            workflow = name_of(self._settings.prefix + run.dag)
+            self._attempt.cluster.inputs.add(Input(workflow, to_ms(run.dates.run_after), task))
 
     def _list(self, dag: str, **query: Any) -> list[DagRun]:
         found = []
@@ -99,6 +112,7 @@ class Runs:
         """Starts a run. Returns False if it already exists."""
         dag, date, spec = request.dag_id, request.logical_date, self._attempt.spec
         workflow = name_of(self._settings.prefix + dag)
+        self._triggered.add(dag)
         key = f"{workflow} {request.run_id}"
         if request.reset_dag_run:
             key += f" {spec.run} {spec.task.name} {spec.attempt}"

@@ -56,6 +56,7 @@ def run_model(run: DagRun, kind: Any = models.DagRun) -> Any:
         start_date=to_datetime(run.started) if run.started else None,
         end_date=to_datetime(run.ended) if run.ended else None,
         conf=run.conf,
+        clear_number=run.clear_number,
         consumed_asset_events=[],
     )
 
@@ -139,8 +140,10 @@ class Supervisor:
             self._refuse("reading the XComs of earlier runs (include_prior_dates)")
         task, index = request.task_id, self.attempt.map_index
         if not self._is_own_run(request):
-            run = self.runs.with_id(request.dag_id, request.run_id)
-            found = self.cluster.xcoms(name_of(task), run.id) if run else {}
+            found = {}
+            if run := self.runs.with_id(request.dag_id, request.run_id):
+                found = self.cluster.xcoms(name_of(task), run.id)
+                self.runs.note_input(run, name_of(task))
         elif task == self.attempt.step.task:
             found = (self.cluster.xcoms(name_of(task)) if index >= 0 else {}) | {index: self.xcom}
         else:
@@ -219,6 +222,8 @@ class Supervisor:
 
     def _count_runs(self, request: Any) -> Any:
         runs = self.runs.matching(request.dag_id, request.logical_dates, request.run_ids)
+        for run in runs:
+            self.runs.note_input(run)
         count = sum(not request.states or run.state in request.states for run in runs)
         return make(comms.DRCount, count=count)
 
@@ -244,6 +249,7 @@ class Supervisor:
                     raise TaskFailure(f"no task id in {request.dag_id} begins with `{group}.`")
             for task in tasks:
                 if task.task_id and request.map_index in (None, task.index):
+                    self.runs.note_input(run, task.name)
                     key = task.task_id if task.index < 0 else f"{task.task_id}_{task.index}"
                     yield run.dates.run_id, key, None if task.state == "none" else task.state
 

@@ -327,7 +327,7 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         drop_blob_refs_of_run(tx, run)
         newer = (*newer, "output_expiry")
     if tx.version >= RERUN_VERSION:
-        newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run")
+        newer = (*newer, "rerun", "rerun_child", "rerun_offer", "started_run", "airflow_input")
     if tx.version >= DYNAMIC_VERSION:
         newer = (*newer, "call", "call_history")
     if tx.version >= AIRFLOW_VERSION:

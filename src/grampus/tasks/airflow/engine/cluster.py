@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from grampus.domain.airflow import requests
-from grampus.domain.airflow.requests import Item, ItemKind, RunStatus, Started, TaskStatus
+from grampus.domain.airflow.requests import Input, Item, ItemKind, RunStatus, Started, TaskStatus
 from grampus.errors import (
     GrampusError,
 )
@@ -25,6 +25,8 @@ class Cluster:
     def __init__(self, run: str, masked: MaskedOutput) -> None:
         self._run = run
         self._masked = masked
+        #: What the attempt has read of other DAGs.
+        self.inputs: set[Input] = set()
 
     def xcoms(
         self, task: str, run: str | None = None, index: int | None = None

@@ -9,7 +9,7 @@ from importlib import import_module
 
 import msgspec
 
-from grampus.domain.airflow.requests import Declare, Position
+from grampus.domain.airflow.requests import MAX_INPUTS, Declare, Position
 from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT
 from grampus.tasks.airflow.engine.attempt import Attempt, Outcome
 from grampus.tasks.airflow.engine.cluster import Cluster
@@ -44,11 +44,15 @@ def run_attempt(spec: Spec) -> bytes:
     finally:
         masked.finish()
     reason, xcom = as_utf8(masked.mask(outcome.reason)), _encode(outcome, masked)
-    if outcome.state != "success" or outcome.skips or outcome.lengths:
+    # A sensor that is still waiting will see repaired data by itself.
+    inputs = () if outcome.state == "later" else tuple(sorted(cluster.inputs))
+    if len(inputs) > MAX_INPUTS:
+        warn(f"it read over {MAX_INPUTS:,} tasks of other DAGs, so --dependents may miss this run")
+    if outcome.state != "success" or outcome.skips or outcome.lengths or inputs:
         cluster.declare(
             Declare(
                 outcome.state, reason[:1000], outcome.skips, outcome.lengths, outcome.due,
-                outcome.saved,
+                outcome.saved, inputs[:MAX_INPUTS],
             )
         )  # fmt: skip
     if outcome.state in ("success", "skipped"):

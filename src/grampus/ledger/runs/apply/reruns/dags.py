@@ -30,6 +30,11 @@ def copy_endings(db: Database, run: str, rerun: Rerun, kept: dict[int, int]) -> 
     for branch, attempt, skipped in db.query(sql, (rerun.source,)):
         skips[branch, attempt].append(rerun.before.label(skipped))
     for index, there in kept.items():
+        db.execute(
+            "INSERT OR IGNORE INTO airflow_input SELECT ?, ?, workflow, tick, task"
+            " FROM airflow_input WHERE run = ? AND reader = ?",
+            (run, rerun.graph.label(index), rerun.source, rerun.before.label(there)),
+        )
         for each in read_instances(db, rerun.source, there):
             if each.state != TaskState.SUCCEEDED:
                 continue
