@@ -167,7 +167,9 @@ tasks:
         expect(page.get_by_role("link", name="load: succeeded")).to_have_count(2)
         expect(page.get_by_role("link", name="load: failed")).to_have_count(0)
         page.goto(f"/#/runs/{runs[0]}")
-        page.get_by_role("link", name="View the rerun").click()
+        expect(page.get_by_role("link", name="View the rerun")).to_be_visible()
+        page.get_by_role("button", name="Run from here").click()
+        plan.get_by_role("button", name="View the rerun").click()
         expect(page.get_by_role("region", name="Summary")).to_contain_text("The run succeeded")
 
 

@@ -11,12 +11,12 @@ from grampus.api.rights.rights import Rights
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.reruns.selection import Selection
 from grampus.errors import Forbidden
 from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills, read_results
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.commands import Refusal
-from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.run_list import RunFilter
 from tests.backfill_world import DAY, BackfillWorld, day
@@ -151,9 +151,10 @@ def failed_on(*dates):
     return world, runs
 
 
-def continued(world, source, id, params=b"{}"):
+def continued(world, source, id, is_repair=True):
     tick = world.queries().run(source).tick
-    world.do(SubmitPart(world.now, id, "load", 1, params, id, 0, tick, source, "load"))
+    selection = Selection(("load",), unfinished=is_repair).text()
+    world.do(SubmitPart(world.now, id, "load", 1, b"{}", id, 0, tick, source, selection))
     return id
 
 
@@ -178,14 +179,10 @@ def test_a_repair_takes_the_place_of_its_run_in_the_grid():
     assert [run.replaced_by for run in world.of("load")] == [None, "fixed", "fixed", None]
 
 
-def test_a_rerun_with_other_params_and_no_date_stays_beside_its_run():
-    world = Waiting()
-    world.add("load")
-    world.do(SubmitRun(world.now, "run", "load", 1, b"{}", "r", 0, world.now))
-    world.end_run("run")
-    for id, params in ("first", b"{}"), ("second", b"{}"), ("other", b'{"n":1}'):
-        world.end_run(continued(world, "run", id, params))
-    assert [each.id for each in world.queries().grid("load", 9).runs] == ["other", "second"]
+def test_an_experiment_stays_beside_its_run_in_the_grid():
+    world, (run,) = failed_on("11-10")
+    world.end_run(continued(world, run, "other", is_repair=False))
+    assert [each.id for each in world.queries().grid("load", 9).runs] == ["other", run]
 
 
 def test_now_shows_a_failure_until_its_own_date_is_repaired():

@@ -6,6 +6,7 @@ import { useMayAs } from "../api/me"
 import { useRead } from "../api/queries"
 import { newRunId } from "../api/run_id"
 import type { RerunPlan, Run, Workflow } from "../api/types"
+import { Confirm } from "../parts/dialog"
 import { RunAgain } from "../parts/run_again"
 import { go, href, runPath } from "../routes/hash"
 import { PlanDialog, Steps } from "./plan"
@@ -54,6 +55,19 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
       if (!inPlace) go(runPath(id))
     },
   })
+  if (run.replaced_by && !start.isPending) {
+    const newer = runPath(run.replaced_by)
+    return (
+      <Confirm
+        title="This run has already been rerun"
+        action="View the rerun"
+        onConfirm={() => go(newer)}
+        onClose={onClose}
+      >
+        <p>Continue from run {run.replaced_by}, so that you keep its newer results.</p>
+      </Confirm>
+    )
+  }
   return (
     <PlanDialog
       title={tasks.length > 0 ? `Rerun from ${selected.join(", ")}?` : `Continue ${run.workflow}?`}
@@ -76,15 +90,6 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
         {plan.data?.dynamic &&
           " A call is reused if the workflow makes it with the same arguments."}
       </p>
-      {run.replaced_by && (
-        <p role="alert">
-          This run has been replaced by{" "}
-          <a className="text" href={href(runPath(run.replaced_by))} onClick={onClose}>
-            run {run.replaced_by}
-          </a>
-          . Rerun that one to keep its newer results.
-        </p>
-      )}
       {isOutdated && (
         <label className="start-form-null">
           <input

@@ -23,8 +23,8 @@ from grampus.ledger.runs.apply.overlap import PUBLISHED
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
+from grampus.ledger.runs.replacements import newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
-from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
 from grampus.storage.sqlite import Database
 
 #: The search stops when it has found more.

@@ -24,7 +24,7 @@ from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import make_graph
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
+from grampus.ledger.runs.replacements import newest_repair
 
 #: Further sub-runs are only planned when they start.
 _MAX_SUB_RUNS = 200

@@ -51,7 +51,7 @@ from grampus.ledger.runs.apply.runs import Part, cancel_run, create_run, find_fr
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.commands import CancelRun, RetryRun, SubmitRun
-from grampus.ledger.succeeded_ticks.open_repairs import newest_repair
+from grampus.ledger.runs.replacements import newest_repair
 
 #: Maximum number of planned ticks of a backfill, and of backfills that have not finished.
 MAX_TICKS, MAX_UNFINISHED = 100_000, 100

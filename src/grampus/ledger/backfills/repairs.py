@@ -12,8 +12,8 @@ from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING, SUCCEEDED
 from grampus.ledger.runs.apply.rows.started_rows import has_started
+from grampus.ledger.runs.replacements import has_repairs, newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
-from grampus.ledger.succeeded_ticks.open_repairs import has_repairs, newest_repair
 from grampus.storage.sqlite import Database
 
 Action = Literal["repair", "wait", "whole", "skip", "stop"]

@@ -27,7 +27,6 @@ from grampus.ledger.runs.queries.blobs import BLOB_TABLES, read_named_blobs, rea
 from grampus.ledger.runs.queries.overview.grid import read_grid
 from grampus.ledger.runs.queries.overview.outcomes import OutcomeCache
 from grampus.ledger.runs.queries.overview.overview import read_overview
-from grampus.ledger.runs.queries.replacements import IS_REPLACED
 from grampus.ledger.runs.queries.run_list import (
     EVERY_RUN,
     NO_ENDPOINT,
@@ -57,6 +56,7 @@ from grampus.ledger.runs.queries.workers.worker_sessions import (
     read_workers,
 )
 from grampus.ledger.runs.queries.workflows import read_versions, read_workflow, read_workflows
+from grampus.ledger.runs.replacements import IS_REPLACED
 from grampus.ledger.runs.run_status import RunStatus
 from grampus.ledger.runs.story import StoryPage
 from grampus.ledger.runs.views import (

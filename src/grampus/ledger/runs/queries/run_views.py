@@ -30,8 +30,8 @@ from grampus.ledger.runs.queries.overview.outcomes import (
     RoundKey,
     read_outcome,
 )
-from grampus.ledger.runs.queries.replacements import IS_REPLACED, find_replacement
 from grampus.ledger.runs.queries.sub_runs import read_owner
+from grampus.ledger.runs.replacements import IS_REPLACED, newest_repair
 from grampus.ledger.runs.views import RunView, WarningView
 from grampus.storage.sqlite import Database
 
@@ -110,6 +110,7 @@ class RunViews:
             if state in FINAL_RUN:
                 self._outcomes.add(key, outcome)
         times = [] if state in FINAL_RUN else [due, None if late or row[15] else moment]
+        repair = newest_repair(self._db, row[0]) if is_replaced else None
         return RunView(
             id=row[0], seq=row[1], workflow=workflow, version=row[3], state=state,
             reason=reason, params=msgspec.json.decode(row[6]), priority=row[7], tick=row[8],
@@ -123,7 +124,7 @@ class RunViews:
             else None,
             cleaning=self._cleaning(row[0], workflow, row[3]) if state == "CANCELLING" else (),
             warnings=self._warnings(row[0]) if is_warned else (),
-            replaced_by=find_replacement(self._db, row[0]) if is_replaced else None,
+            replaced_by=repair[0] if repair else None,
         )  # fmt: skip
 
     def _without_hidden(self, outcome: Outcome, run: str, workflow: str, version: int) -> Outcome:

@@ -6,7 +6,7 @@ A repair mends its own date, even if it belongs to a backfill. It says nothing a
 from __future__ import annotations
 
 from grampus.domain.run import RunState
-from grampus.ledger.runs.queries.replacements import IS_REPLACED, find_replacement
+from grampus.ledger.runs.replacements import IS_REPLACED, newest_repair
 from grampus.storage.sqlite import Database
 
 _MAX_SEARCHED = 300
@@ -43,5 +43,5 @@ def after_repairs(
 
 
 def _is_repaired(db: Database, run: str) -> bool:
-    state = db.value("SELECT state FROM run WHERE id = ?", (find_replacement(db, run),))
-    return bool(state == RunState.SUCCEEDED)
+    repair = newest_repair(db, run)
+    return repair is not None and repair[1] == RunState.SUCCEEDED
