@@ -1,5 +1,7 @@
 """Outside format 2, a run warns exactly if an argument arrives with another type."""
 
+import collections
+
 import pytest
 
 from grampus.domain.templates.references import WARN
@@ -65,7 +67,9 @@ def test_a_template_warns_when_it_invents_a_zero(expression, text, count):
 
 
 ARRAYS = """
+import collections
 import numpy as np
+import pandas as pd
 from grampus import shell, task, workflow
 
 @task
@@ -107,11 +111,18 @@ def run_with_arrays(tmp_path, call, hint="", is_exact=True):
         "np.uint8(3)",
         "np.datetime64('2026-01-01')",
         "{'weights': [np.arange(2)]}",
+        "pd.Timestamp('2026-01-01 00:00:00.000000001')",
+        "pd.Timestamp('2026-10-25 01:30Z').tz_convert('Europe/Oslo')",
+        "pd.Timestamp('2026-01-01', tz='UTC')",
+        "pd.Timedelta('1D')",
+        "collections.Counter('abb')",
+        "collections.OrderedDict(b=1, a=2)",
     ],
 )
 @pytest.mark.parametrize("call", ["show({})", "inner({})", "show.map([{}])"])
-def test_an_array_stays_an_array(tmp_path, value, call):
-    expected = repr(eval(value, {"np": pytest.importorskip("numpy")}))
+def test_a_value_of_a_library_keeps_its_type(tmp_path, value, call):
+    np, pd = pytest.importorskip("numpy"), pytest.importorskip("pandas")
+    expected = repr(eval(value, {"np": np, "pd": pd, "collections": collections}))
     found, warnings = run_with_arrays(tmp_path, call.format(value))
     assert (found, warnings) == ([expected] if "map" in call else expected, "")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import datetime
 import decimal
@@ -99,11 +100,25 @@ def _object_tree(value: Any) -> Tree:
         return operation("new", kind, [value.value], {})
     if isinstance(value, tuple) and hasattr(kind, "_fields"):
         return operation("new", kind, list(value), {})
+    if kind in (collections.OrderedDict, collections.Counter):
+        return operation("new", kind, [dict(value)], {})
+    if kind.__module__.startswith("pandas") and kind.__name__ in ("Timestamp", "Timedelta"):
+        return _pandas_tree(value)
     if is_pydantic(kind):
         return operation("model", kind, value.__getstate__())
     if is_model(kind):
         return operation("dataclass", kind, _attributes(value))
     raise ValueError(f"a value of type {kind.__name__} can't be stored in a workflow")
+
+
+def _pandas_tree(time: Any) -> Tree:
+    """Goes through NumPy, which keeps the unit. A moment in NumPy is in UTC."""
+    kind = ["class", f"pandas:{type(time).__name__}"]
+    if (zone := getattr(time, "tzinfo", None)) is None:
+        return ["new", kind, to_tree([time.to_numpy()]), ["{}"]]
+    in_utc = ["new", kind, to_tree([time.to_numpy()]), to_tree({"tz": "UTC"})]
+    zone = getattr(zone, "zone", None) or zone  # pandas 2 uses pytz, and looks names up there.
+    return ["method", in_utc, to_tree("astimezone"), to_tree([zone]), ["{}"]]
 
 
 def _attributes(value: Any) -> dict[str, Any]:
