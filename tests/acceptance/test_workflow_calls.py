@@ -317,14 +317,20 @@ def use(model):
 def habits():
     reads_secret(), reads_variable(), counts(), merely_fails()
     use(train().model)
+
+@workflow(dynamic=True)
+def dynamic_habits():
+    counts()
 """
 
 
 def test_habits_from_other_tools_fail_with_their_fix(client, tmp_path):
     (tmp_path / "grampus.yaml").write_text("project: habits\nformat: 2\nworkflows: [.]\n")
     (tmp_path / "habits.py").write_text(HABITS)
+    flows = loaded(tmp_path / "habits.py")
     client.secrets.put("api_key", "a long secret")
-    run = client.start(tmp_path / "habits.py", wait=True)
+    run = client.submit_trial(flows["habits"])
+    client.wait(run)
     logs = {
         task.name: "".join(piece.text for piece in client.logs(run, task.name))
         for task in client.tasks(run)
@@ -334,3 +340,6 @@ def test_habits_from_other_tools_fail_with_their_fix(client, tmp_path):
     assert "`TRIES` doesn't remember" in logs["counts"]
     assert "grampus:" not in logs["merely_fails"]
     assert "return Outputs(a, b)" in client.task(run, "use").reason
+
+    run = client.wait(client.submit_trial(flows["dynamic_habits"]))
+    assert "`TRIES`" in "".join(piece.text for piece in client.logs(run, "dynamic_habits"))

@@ -26,8 +26,7 @@ def advice_on(error: BaseException, spec: Spec) -> str:
 
 
 def _on_missing_variable(error: BaseException, frames: list[FrameType], spec: Spec) -> str:
-    lookup = type(os.environ).__getitem__.__code__
-    if type(error) is not KeyError or not frames or frames[-1].f_code is not lookup:
+    if type(error) is not KeyError or not frames or frames[-1].f_globals is not vars(os):
         return ""
     name = str(error.args[0])
     for secret in spec.task.secrets:

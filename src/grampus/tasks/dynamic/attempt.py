@@ -18,6 +18,7 @@ from grampus.tasks.callables import find
 from grampus.tasks.changes.checks import Checks
 from grampus.tasks.dynamic.arguments import OwnFolders, decode_arguments
 from grampus.tasks.failure import NotYet, TaskFailure
+from grampus.tasks.failure_advice import advice_on
 from grampus.tasks.kinds.python import Hooks, awaited
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec, load_inputs
@@ -67,7 +68,7 @@ def write_exception(output: str, error: Exception, spec: Spec) -> None:
 
     folders = OwnFolders(spec.bundle or "", spec.scratch)
     with open(output, "w") as file:
-        json.dump(describe_exception(error, held().values, folders), file)
+        json.dump(describe_exception(error, held().values, folders, advice_on(error, spec)), file)
 
 
 @equal_paths()

@@ -38,10 +38,13 @@ _NO_FOLDERS = OwnFolders()
 
 
 def describe_exception(
-    error: Exception, secrets: Mapping[str, str], folders: OwnFolders = _NO_FOLDERS
+    error: Exception,
+    secrets: Mapping[str, str],
+    folders: OwnFolders = _NO_FOLDERS,
+    advice: str = "",
 ) -> dict[str, str]:
     """Returns a JSON object for `restore_exception`, without the values of `secrets`. Paths within
-    `folders` bring their content."""
+    `folders` bring their content. `advice` follows the traceback."""
     masks = Masks(secrets)
     packer, chain = _Packer(masks, folders), [error]
     while isinstance(cause := chain[-1].__cause__, Exception) and len(chain) <= _MAX_CAUSES:
@@ -50,7 +53,7 @@ def describe_exception(
         base64.b64encode(packer.dump(packer.pack(each, with_cause=False))).decode()
         for each in chain
     )
-    traceback = masks.mask_text(as_utf8(user_traceback(error)))[-_MAX_TEXT:]
+    traceback = masks.mask_text(as_utf8(user_traceback(error) + advice))[-_MAX_TEXT:]
     return {"exception": pickled, "causes": " ".join(causes), "traceback": traceback}
 
 
