@@ -32,6 +32,9 @@ CLOCKS: dict[str, int | None] = {
     **{f"pendulum.{name}": None for name in ("now", "today", "yesterday", "tomorrow")},
     "arrow.now": None,
     "arrow.utcnow": None,
+    "arrow.get": 0,
+    "email.utils.formatdate": 0,
+    "email.utils.localtime": 0,
 }
 _TIME_FUNCTIONS = {
     function: f"time.{name}" for name, function in vars(time).items() if f"time.{name}" in CLOCKS
