@@ -104,6 +104,20 @@ def variable(): return os.getenv("LOST_CHANGE")
 @task
 def note(): SEEN.append(1)
 @task
+def note_by_alias():
+    seen = SEEN
+    seen.append(1)
+@task
+def note_in_copies():
+    seen = SEEN[:]
+    third = SEEN
+    third = list(third)
+    seen.append(1), third.append(1)
+@task
+def grid(): return __import__("numpy").zeros((2, 2))
+@task
+def bump(array): array += 1
+@task
 def notes(earlier): return len(SEEN)
 @task
 def memo(key): return MEMO.setdefault(key, key)
@@ -178,6 +192,10 @@ BOTH = {
     "global LEVEL; LEVEL = 2; level()": SHARED,
     "os.environ['LOST_CHANGE'] = 'test'; variable()": SHARED,
     "notes(note())": SHARED,
+    "notes(note_by_alias())": SHARED,
+    "notes(note_in_copies())": "",
+    "g = grid(); bump(g[0]); show(g)": "copy of `array`",
+    "g = grid(); a, b = g[0], g[1]; bump(a); show(b); show(len(g))": "",
     "draw.map([1, 2])": SAME,
     "draw(1); draw(2)": SAME,
     "draw_from.map([1, 2], generator())": SAME,
@@ -222,6 +240,8 @@ DYNAMIC = {
     "rows = load()\ndef report(): print(rows)\nfill(rows); report()": ROWS,
     "rows = load(); await asyncio.gather(fill_later(rows)); return rows": ROWS,
     "note(); return SEEN": SHARED,
+    "g = grid(); a, b = g[:, 0], g[:, 1]; bump(a); show(b)": "",
+    "g = grid(); column = g[:, 0]; bump(g); show(column)": "copy of `array`",
     "env_of.map(range(25))\nCFG['env'] = 'test'\nenv_of(0)": SHARED,
     "rows = load()\nwhile len(rows) < 5: rows = filled(rows)\nreturn rows": "",
     "for row in load(): mark(row)": "",

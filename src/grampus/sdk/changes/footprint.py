@@ -18,6 +18,7 @@ from grampus.sdk.changes.source import (
     path_of,
     reads_in,
     step_of,
+    through_aliases,
     writes_in,
 )
 from grampus.tasks.annotations import unwrapped
@@ -76,7 +77,8 @@ class Footprint:
         """Adds a piece of code. The names in `hidden` aren't globals there."""
         self.code[tree] = namespace
         scope = _Scope(namespace, hidden | bound_in(tree), dict(_imports_in(tree)))
-        self.writes += filter(_is_plain_write, filter(None, map(scope.variable, writes_in(tree))))
+        writes = map(scope.variable, through_aliases(writes_in(tree), tree))
+        self.writes += filter(_is_plain_write, filter(None, writes))
         reads = list(filter(None, map(scope.variable, dict.fromkeys(reads_in(tree)))))
         self.reads += reads
         for node in ast.walk(tree):

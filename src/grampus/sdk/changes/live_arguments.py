@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from grampus.domain.values.later_use import EACH, LaterUse, Steps
 from grampus.sdk.changes.liveness import reads_after
 from grampus.sdk.changes.source import known_steps
-from grampus.tasks.changes.objects import is_users_file, part_at, walk
+from grampus.tasks.changes.objects import best_effort, is_users_file, lineage, part_at, walk
 
 #: With more shared objects than this in one collection, the task checks all its elements.
 _MAX_LISTED = 8
@@ -43,9 +43,9 @@ def held_by_frames() -> Iterator[Held]:
 
 
 def uses_of(arguments: Mapping[str, Any], held: Iterable[Held]) -> Iterator[LaterUse]:
-    paths = {
-        _identity(each): (key, *path) for key in arguments for path, each in walk(arguments[key])
-    }
+    objects = [((key, *path), each) for key in arguments for path, each in walk(arguments[key])]
+    paths = {_identity(each): path for path, each in objects}
+    arrays = [(path, each) for path, each in objects if _is_array(each)][:_MAX_LISTED]
     for value, steps, user, is_certain in held if paths else ():
         with suppress(LookupError):
             while steps and _identity(value) not in paths:
@@ -53,9 +53,23 @@ def uses_of(arguments: Mapping[str, Any], held: Iterable[Held]) -> Iterator[Late
         if path := paths.get(_identity(value)):
             yield LaterUse(path, steps, user, is_certain)
             continue
+        if not steps and _is_array(value):  # One may be a slice of the other.
+            views = (path for path, each in arrays if _shares_memory(each, value))
+            yield from (LaterUse(path, (), user, is_certain) for path in views)
         shared = {paths[key]: None for _, each in walk(value) if (key := _identity(each)) in paths}
         for path in _outermost(list(shared)):
             yield LaterUse(path, (), user, is_certain)
+
+
+def _is_array(value: object) -> bool:
+    kind: Any = type(value)
+    return ("numpy", "ndarray") in lineage(kind)
+
+
+@best_effort
+def _shares_memory(first: object, second: object) -> bool:
+    """Gives up on strides that would take long to compare."""
+    return bool(sys.modules["numpy"].shares_memory(first, second, max_work=1_000))
 
 
 def _identity(value: object) -> object:

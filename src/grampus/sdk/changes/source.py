@@ -5,7 +5,8 @@ from __future__ import annotations
 import ast
 import linecache
 import warnings
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from types import CodeType
 
@@ -104,6 +105,22 @@ def writes_in(node: ast.AST) -> Iterator[Steps]:
             continue
         if path:
             yield path
+
+
+def through_aliases(paths: Iterable[Steps], scope: ast.AST) -> Iterator[Steps]:
+    """After `db = CONFIG["db"]`, turns `db["host"]` into `CONFIG["db"]["host"]`. Only variables
+    that are assigned once count."""
+    nodes = list(ast.walk(scope))
+    bound = Counter(n.id for n in nodes if isinstance(n, ast.Name) and type(n.ctx) is ast.Store)
+    bound.update(n.arg for n in nodes if isinstance(n, ast.arg))
+    aliases: dict[str | int, Steps] = {}
+    for node in nodes:
+        match node:
+            case ast.Assign(targets=[ast.Name(id=name)], value=value) if bound[name] == 1:
+                if (path := path_of(value)) and EACH not in path:  # A slice is a copy.
+                    aliases[name] = path
+    for path in paths:
+        yield (*aliases[path[0]], *path[1:]) if path[1:] and path[0] in aliases else path
 
 
 def bound_in(scope: ast.AST) -> set[str]:
