@@ -29,6 +29,8 @@ class Model(ABC):
     optional_inputs: frozenset[str] = frozenset()
     #: Inputs whose values are lists, dicts or other values of JSON, and may be given as its texts.
     json_inputs: frozenset[str] = frozenset()
+    #: Inputs whose values are files. They arrive as `bytes`, however they were sent.
+    file_inputs: frozenset[str] = frozenset()
     #: Names of the params that `predict_with` takes.
     param_names: frozenset[str] = frozenset()
     #: The params that `predict` uses; None for their defaults.
