@@ -220,7 +220,7 @@ def test_a_retry_after_a_cleanup_needs_a_call_to_start_from(client, tmp_path):
         (tmp_path / name).touch()
     run = ends(client, client.start("gated", {"folder": tmp_path, "names": ["a", "b"]}), "FAILED")
     (tmp_path / "b.fails").unlink()
-    with pytest.raises(Refused, match=r"called step\.2 after .* --from step\.1 "):
+    with pytest.raises(Refused, match=r"called step\.2 after .* --from step\.1\b"):
         client.retry(run)
     client.retry(run, "step.1")
     ends(client, run, "SUCCEEDED")
