@@ -512,3 +512,14 @@ def FLOW():
     fixed = project.rerun(run)
     assert project.report(fixed) == ["badbad"]
     assert project.report(project.rerun(fixed, "fit")) == ["bad"]
+
+
+def test_futures_count_as_arguments_by_their_results(project):
+    run = project.start("""
+@workflow(dynamic=True)
+def FLOW():
+    return report([load(fetch.submit(r)) for r in ["eu", "uk"]])
+""")
+    project.edit('["eu", "uk"]', '["uk"]')
+    assert project.report(project.rerun(run, "report")) == ["load:fetch:uk"]
+    assert project.calls() == ["report"]

@@ -4,6 +4,7 @@ from itertools import count
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.api.reruns import dependent_backfills
 from grampus.api.reruns.dependents import Repaired, find_dependents
@@ -12,6 +13,7 @@ from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.reruns.selection import Selection
+from grampus.domain.workflow import Param
 from grampus.errors import Forbidden
 from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills, read_results
@@ -203,3 +205,23 @@ def test_now_shows_the_newest_date_again_when_an_older_one_took_two_repairs():
     assert failing(world) == second
     world.end_run(continued(world, second, "last"))
     assert failing(world) is None
+
+
+def test_a_repair_keeps_the_params_of_a_run_unless_it_has_its_own():
+    world, tick = Waiting(), ms("2026-11-10 02:00")
+    world.add("load", at(2), params=(Param("x", "int", 0), Param("y", "int", 0)))
+    world.do(SubmitRun(world.now, "old", "load", 1, b'{"x":1,"y":1}', "r", 0, tick))
+    world.end_run("old")
+    world.do(replace(repair(world.now, tick, 1, "load"), params=b'{"y":2}'))
+    assert world.of("load")[1].params == {"x": 1, "y": 2}
+
+
+@pytest.mark.parametrize(("task", "count"), [("load", 1), ("other", 0)])
+def test_a_wait_for_one_task_only_depends_on_that_task(task, count):
+    world, tick = Waiting(), ms("2026-11-10 02:00")
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load/load"))
+    world.end_run(run := world.run_for("load", "11-10 02:00"))
+    world.end_run(world.run_for("report", "11-10 04:00"))
+    repaired = Repaired(run, tick, frozenset({task}))
+    assert len(find_dependents(world.queries(), "load", [repaired], ALL_NAMES)) == count

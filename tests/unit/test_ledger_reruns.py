@@ -5,7 +5,7 @@ import re
 import pytest
 
 from grampus.domain.flow.elements import element_index
-from grampus.domain.workflow import Param, Shell, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import Param, Python, Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.commands import CancelRun, SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
@@ -117,3 +117,30 @@ def test_a_cancelled_map_continues_with_the_elements_that_are_left():
         world.end("new", element_index(0, number))
     world.settle()
     assert world.state("new") == "SUCCEEDED"
+
+
+def test_identical_calls_reuse_one_result_each_in_their_order():
+    def draws(count):
+        names = ["draw", *(f"draw_{number}" for number in range(2, count + 1))]
+        return [Task(name, Python("m:draw")) for name in names]
+
+    world = Edited(*draws(2))
+    world.end("top", 0, output=b"7")
+    world.end("top", 1, output=b"8")
+    world.edit(*draws(3))
+    assert world.rerun("+unfinished") == ["draw_3"]
+    assert [world.output("new", index) for index in (0, 1)] == [b"7", b"8"]
+
+
+def test_elements_from_before_a_map_started_over_are_not_reused():
+    world = Edited(Task("load", Shell("true"), map=[1, 2], max_parallel=1))
+    for number in (0, 1):
+        world.end("top", element_index(0, number))
+    world.settle()
+    world.retry("top", "load")
+    world.settle()
+    world.propose(CancelRun(world.now, "top", "ann"))
+    world.end("top", element_index(0, 0), "CANCELLED")
+    assert world.rerun("+unfinished") == ["load.0"]
+    world.end("new", element_index(0, 0))
+    assert world.running() == ["load.1"]
