@@ -19,6 +19,7 @@ from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills, read_results
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.commands import SubmitRun
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.runs.queries.run_list import RunFilter
 from tests.backfill_world import DAY, BackfillWorld, day
