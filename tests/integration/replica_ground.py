@@ -66,13 +66,23 @@ class Gate:
 
 @asynccontextmanager
 async def replica(
-    model: Model, batch: int = 64, kind: ModelFormat = ModelFormat.CALLABLE
+    model: Model, batch: int = 64, kind: ModelFormat = ModelFormat.CALLABLE, rows: int = 0
 ) -> AsyncIterator[httpx.AsyncClient]:
     """Yields a client that asks as the gateway does."""
     import asyncio
 
     settings = Settings(
-        1, SECRET, Path("/nowhere"), "delay", "3", "/services/delay", batch, 1, 0, "k3v9"
+        1,
+        SECRET,
+        Path("/nowhere"),
+        "delay",
+        "3",
+        "/services/delay",
+        batch,
+        1,
+        0,
+        "k3v9",
+        batch_rows=rows,
     )
     served = Replica(settings, Manifest(kind, (), "a"), model)
     if isinstance(model, FunctionModel):

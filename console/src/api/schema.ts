@@ -2279,6 +2279,8 @@ export interface components {
             /** @default 64 */
             batch: number;
             model: string;
+            /** @default null */
+            rows: number | null;
             /** @enum {unknown} */
             type: "serve";
             /** @default null */

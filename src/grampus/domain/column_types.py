@@ -28,6 +28,8 @@ class Kind(StrEnum):
     TIME = "datetime"
     #: A `category` of pandas whose values are not known.
     CATEGORY = "category"
+    #: The content of a file, as bytes. Only a callable has such columns.
+    FILE = "file"
     #: The model needs the column, but ignores its values.
     UNUSED = "unused"
     #: Nothing is known about it, for example because code of the user reads it.

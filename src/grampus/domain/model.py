@@ -27,6 +27,8 @@ STRICT_MARK = "grampus/strict"
 STRICT_VERSION, STRICT_HEADER = 8, "Grampus-Strict"
 #: Path of the file with the address that a version was downloaded from, with its commit.
 SOURCE_PATH = "grampus/source"
+#: Path of the JSON list of the inputs of a callable that are files.
+FILE_INPUTS_PATH = "grampus/file-inputs.json"
 NEEDS_PROGRAM = (
     "Grampus can't open these files by itself. To serve them, add `shell` with your program to the"
     " service, which finds them in $GRAMPUS_MODEL_DIR"

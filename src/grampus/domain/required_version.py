@@ -219,6 +219,10 @@ def _has_steps(workflow: Workflow) -> bool:
     return workflow.service is not None and workflow.service.update is not None
 
 
+def _limits_rows(workflow: Workflow) -> bool:
+    return any(task.served is not None and task.served.rows for task in workflow.tasks)
+
+
 def _has_setting(workflow: Workflow, name: str) -> bool:
     return workflow.service is not None and getattr(workflow.service, name) is not None
 
@@ -270,7 +274,8 @@ NEW_FEATURES: tuple[Feature, ...] = (
     *_kind(3, Notebook, "notebooks", later=("folder", "report")),
     Feature(FOLDER_VERSION, "Notebook.folder", "folders of notebooks", _has_folder),
     Feature(8, "Notebook.report", "reports of notebooks", _has_report),
-    *_kind(4, Serve, "model services"),
+    *_kind(4, Serve, "model services", later=("rows",)),
+    Feature(10, "Serve.rows", "a limit of the rows in a batch", _limits_rows),
     *_kind(4, Score, "scoring with models", later=("params",)),
     Feature(8, "Score.params", "params of models", _has_model_params),
     Feature(4, "Service.update", "updates in steps", _has_steps),

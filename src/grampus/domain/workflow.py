@@ -188,6 +188,8 @@ class Serve(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True,
     version: int | None = None
     #: How many requests are computed at once. None waits for others.
     batch: int = 64
+    #: How many rows the model gets at once. None is any number.
+    rows: int | None = None
 
 
 class Score(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="score"):

@@ -104,6 +104,9 @@ class Computation:
         #: Whether the last request could share a batch, and the recent time of a batch in s. The
         #: example doesn't count, because it may be much quicker than real requests.
         self._shares_batches = False
+        self._last_rows = 1
+        #: Whether a request with more than `waiting.most_rows` may be computed in pieces.
+        self.may_split = True
         self._recent_seconds = 2 * _AHEAD_S
 
     def warm_up(self, times: int = 3) -> None:
@@ -126,12 +129,16 @@ class Computation:
         """How many requests gateways should send at once. The others wait there, so that they can
         go to whichever replica is free first."""
         batch = self.waiting.most if self._shares_batches else 1
+        if self.waiting.most_rows:
+            batch = max(min(batch, self.waiting.most_rows // self._last_rows), 1)
         ahead = min(int(_AHEAD_S / (self._recent_seconds or 1)), _MAX_AHEAD)
         return min(batch * (1 + ahead), MAX_WAITING)
 
     def submit(self, query: Query) -> None:
         """Computes the request as soon as possible. Raises Refusal if too many requests wait."""
         self._shares_batches = not query.is_alone
+        if self.waiting.most_rows:
+            self._check_rows(query)
         if self.is_busy:
             self.waiting.add(query)
             return
@@ -146,6 +153,13 @@ class Computation:
             # Requests that arrive in the same iteration of the event loop join this batch.
             self.waiting.add(query)
             self._loop.call_soon(self._next)
+
+    def _check_rows(self, query: Query) -> None:
+        most = self.waiting.most_rows
+        rows = max((len(each) for each in query.inputs.values() if each.ndim), default=0)
+        if rows > most and (query.is_alone or not self.may_split):
+            raise Refusal(413, f"the model gets at most {most} rows at once: split the request")
+        self._last_rows = max(rows, 1)
 
     def _next(self) -> None:
         batch, late = self.waiting.take(self._loop.time())
@@ -185,6 +199,8 @@ class Computation:
                 result = batch[0].compute()
             elif not rows and batch[0].kind is not None and self._example:
                 result = self._call_without_rows()
+            elif 0 < self.waiting.most_rows < rows:
+                result = self._call_in_pieces(batch[0].inputs, rows)
             elif len(batch) == 1:
                 result = self._call(batch[0].inputs)
             else:
@@ -212,6 +228,15 @@ class Computation:
 
     def _call(self, inputs: dict[str, Array]) -> Result:
         return {name: as_output(value) for name, value in self._predict(inputs).items()}
+
+    def _call_in_pieces(self, inputs: dict[str, Array], rows: int) -> Result:
+        most, pieces = self.waiting.most_rows, []
+        for at in range(0, rows, most):
+            piece = self._call({name: each[at : at + most] for name, each in inputs.items()})
+            if any(not each.ndim or len(each) != min(most, rows - at) for each in piece.values()):
+                raise Refusal(413, f"the model gets at most {most} rows at once: split the request")
+            pieces.append(piece)
+        return {name: np.concatenate([each[name] for each in pieces]) for name in pieces[0]}
 
     def _call_without_rows(self) -> Result:
         """Returns a result without rows. It is made from the result for the example, which has the

@@ -110,11 +110,16 @@ class Wish(NamedTuple):
 
 
 def read_request(
-    body: bytes, json_bytes: int | None, *, strict: bool = False, as_json: Collection[str] = ()
+    body: bytes,
+    json_bytes: int | None,
+    *,
+    strict: bool = False,
+    as_json: Collection[str] = (),
+    files: Collection[str] = (),
 ) -> tuple[dict[str, Array], Wish]:
     """Returns the inputs, and the requested outputs and format. `json_bytes` is the length of the
-    JSON, or None if the body has no binary tensors. `strict` is `Model.strict`, and `as_json` is
-    `Model.json_inputs`. Raises Refusal."""
+    JSON, or None if the body has no binary tensors. `strict` is `Model.strict`, `as_json` is
+    `Model.json_inputs`, and `files` is `Model.file_inputs`. Raises Refusal."""
     if json_bytes is not None and not 0 < json_bytes <= len(body):
         text = f"the JSON has {json_bytes} bytes by its header, and the body {len(body)}"
         raise Refusal(400, text)
@@ -144,6 +149,8 @@ def read_request(
             if each.datatype == "BYTES":
                 content = "json" if each.name in as_json else each.parameters.get("content_type")
                 found = _decode_texts(found, content)
+                if size is not None and each.name in files:
+                    found = _as_sent(found)
         except Refusal as error:
             raise Refusal(error.status, f"the input {each.name!r}: {error.text}") from None
         if each.name in inputs:
@@ -192,6 +199,12 @@ def _decode_texts(found: Array, content_type: object) -> Array:
             ]
         except ValueError as error:
             raise Refusal(400, f"each of its values has to be base64: {error}") from None
+    return object_array(values).reshape(found.shape)
+
+
+def _as_sent(found: Array) -> Array:
+    """Returns the values of a binary tensor as bytes, also those that happen to be UTF-8."""
+    values = (each.encode() if isinstance(each, str) else each for each in found.flat)
     return object_array(values).reshape(found.shape)
 
 

@@ -149,6 +149,11 @@ def in_order(names: Sequence[str]) -> Sequence[str]:
     )
 
 
+def read_cells(name: str, texts: list[str], datatype: str) -> Array:
+    """Returns an input whose values were sent as text. Raises Refusal."""
+    return _read_named({name: _parse(texts, name, datatype)}, [Tensor(name, datatype, (-1,))])[name]
+
+
 def _parse(texts: list[Any], name: str, datatype: str) -> list[Any]:
     """Returns the values of a column of CSV."""
     if datatype in ("BYTES", ""):

@@ -21,17 +21,20 @@ from grampus.serving.computation import Computation
 from grampus.serving.http_connection import Request
 from grampus.serving.inference import Wish, check_outputs, find_params, read_request, write_answer
 from grampus.serving.input_check import InputCheck
-from grampus.serving.invocations import find_writer, read_invocation
+from grampus.serving.invocations import find_writer, read_invocation, write_predictions
 from grampus.serving.metrics import write_metrics
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import read_body
 from grampus.serving.sample_request import sample_request
 from grampus.serving.settings import Settings
 from grampus.serving.tensors import as_output
+from grampus.serving.uploads import read_upload
 from grampus.serving.waiting import Query, Result
+from grampus.tasks.models.file_inputs import as_files
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.objects import has_none, has_objects
 from grampus.tasks.models.tensors import Array, with_keys_as_outputs
+from grampus.tasks.wrong_input import WrongInput
 
 if TYPE_CHECKING:
     from grampus.serving.mlflow_requests import MlflowRequests
@@ -43,6 +46,7 @@ _NO_SIGNATURE = (
     " add --example FILE), wrong ones are refused with 400"
 )
 _HANGING = b"the model still computes, but no client waits for the result any more"
+_ALL_AS_JSON = Wish(None, None, False)
 Handler = Callable[[Request], None]
 
 
@@ -105,6 +109,7 @@ class Routes:
 
     def _metadata(self) -> object:
         signature = self._signature or Signature(())
+        files = self._model.upload_inputs
         as_json, params = self._model.json_inputs, sorted(self._model.param_names)
         inputs = (
             Tensor(each.name, "BYTES", (-1,)) if each.name in as_json else each
@@ -115,7 +120,7 @@ class Routes:
             "name": self._service,
             "versions": [self._version],
             "platform": "grampus",
-            "inputs": [*map(_tensor, inputs)],
+            "inputs": [_tensor(each, is_file=each.name in files) for each in inputs],
             "outputs": [*map(_tensor, signature.outputs)],
         }
 
@@ -165,10 +170,17 @@ class Routes:
 
     def _infer(self, request: Request) -> None:
         length = request.headers.get(b"inference-header-content-length")
+        if length is None and (upload := self._read_upload(request)) is not None:
+            self._submit(request, upload, partial(self._send_outputs, request, _ALL_AS_JSON))
+            return
         json_bytes = None if length is None else _integer(length)
         model = self._model
         inputs, wish = read_request(
-            request.body, json_bytes, strict=model.strict, as_json=model.json_inputs
+            request.body,
+            json_bytes,
+            strict=model.strict,
+            as_json=model.json_inputs,
+            files=model.file_inputs,
         )
         if request.headers.get(b"ignore-unknown-inputs") == b"true":
             inputs = model.without_unused(inputs)
@@ -181,6 +193,11 @@ class Routes:
 
     def _invoke(self, request: Request) -> None:
         content_type = request.headers.get(b"content-type", b"")
+        if (upload := self._read_upload(request)) is not None:
+            self._submit(
+                request, upload, partial(self._send_predictions, request, write_predictions)
+            )
+            return
         if self._mlflow is not None:
             self._invoke_mlflow(request, content_type, self._mlflow)
             return
@@ -188,6 +205,12 @@ class Routes:
         inputs = read_invocation(body, self._model)
         write = find_writer(body, self._model)
         self._submit(request, inputs, partial(self._send_predictions, request, write))
+
+    def _read_upload(self, request: Request) -> dict[str, Array] | None:
+        content_type = request.headers.get(b"content-type", b"")
+        if content_type == b"application/json":
+            return None
+        return read_upload(request.body, content_type, self._model)
 
     def _invoke_mlflow(self, request: Request, content_type: bytes, mlflow: MlflowRequests) -> None:
         send = partial(self._send_predictions, request, mlflow.write_plain)
@@ -207,6 +230,9 @@ class Routes:
         on_result: Callable[[Result], None],
         params: dict[str, Any] | None = None,
     ) -> None:
+        for name in self._model.file_inputs:
+            if name in inputs:
+                inputs[name] = _as_files(name, inputs[name])
         rows, kind = self._check.check(inputs)
         missing = any(map(has_none, inputs.values()))
         compute = partial(self._predict_with, inputs, params) if params else None
@@ -282,6 +308,13 @@ def send_error(request: Request, refusal: Refusal) -> None:
     request.answer(refusal.status, msgspec.json.encode({"error": refusal.text}), headers)
 
 
+def _as_files(name: str, values: Array) -> Array:
+    try:
+        return as_files(name, values)
+    except WrongInput as error:
+        raise Refusal(400, str(error)) from None
+
+
 def _has_nan(inputs: dict[str, Array]) -> bool:
     return any(each.dtype.kind == "f" and np.isnan(each).any() for each in inputs.values())
 
@@ -292,8 +325,9 @@ def _say(value: object) -> Handler:
     return lambda request: request.answer(200, body)
 
 
-def _tensor(tensor: Tensor) -> object:
-    return {"name": tensor.name, "datatype": tensor.datatype, "shape": tensor.shape}
+def _tensor(tensor: Tensor, *, is_file: bool = False) -> object:
+    found = {"name": tensor.name, "datatype": tensor.datatype, "shape": tensor.shape}
+    return found | {"parameters": {"content_type": "base64"}} if is_file else found
 
 
 def _integer(value: bytes) -> int:

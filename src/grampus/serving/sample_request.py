@@ -32,6 +32,8 @@ def sample_request(model: Model) -> dict[str, Any]:
         shape = [abs(size) for size in tensor.shape] or [1]
         value = _PLACEHOLDERS.get(tensor.datatype, 0)
         inputs.append(_input(tensor.name, tensor.datatype, shape, value))
+        if tensor.name in model.upload_inputs:
+            inputs[-1] |= {"data": [], "parameters": {"content_type": "base64"}}
     return {"inputs": inputs}
 
 

@@ -40,6 +40,8 @@ class Settings(Struct, frozen=True):
     output: str = ""
     #: Whether a request may be computed twice: `repeat` of the service.
     repeats: bool = True
+    #: Maximum number of rows that the model gets at once; 0 means no limit.
+    batch_rows: int = 0
 
     @property
     def name(self) -> str:
@@ -67,6 +69,7 @@ def read_settings(environ: Mapping[str, str]) -> Settings:
         replica=environ.get("GRAMPUS_RUN", ""),
         output=environ.get("GRAMPUS_OUTPUT", ""),
         repeats=environ.get("GRAMPUS_REPEAT") != "false",
+        batch_rows=_number(environ, "GRAMPUS_BATCH_ROWS", 0, 1_000_000),
     )
 
 

@@ -62,6 +62,8 @@ class WaitingQueries:
     def __init__(self, most: int) -> None:
         """`most` is the maximum number of requests in a batch."""
         self.most = most
+        #: Maximum number of rows of a batch with several requests; 0 means no limit.
+        self.most_rows = 0
         self._queries: deque[Query] = deque()
         self._bytes = 0
 
@@ -91,7 +93,7 @@ class WaitingQueries:
         loop."""
         queries, late = self._queries, []
         batch: list[Query] = []
-        size = 0
+        size = rows = 0
         while queries and len(batch) < self.most:
             query = queries[0]
             if query.is_late(now):
@@ -102,10 +104,11 @@ class WaitingQueries:
                 first, size = batch[0], size + query.size
                 if first.is_alone or query.is_alone or query.kind != first.kind:
                     break
-                if size > MAX_BATCH_BYTES:
+                if size > MAX_BATCH_BYTES or 0 < self.most_rows < rows + query.rows:
                     break
             else:
                 size = query.size
+            rows += query.rows
             batch.append(queries.popleft())
             self._bytes -= query.size
         return batch, late

@@ -280,6 +280,8 @@ def prepare(
     if isinstance(action, Serve):
         threads = max(1, task.resources.cpu // 1000)
         own = {"GRAMPUS_BATCH": str(action.batch), "GRAMPUS_THREADS": str(threads)}
+        if action.rows is not None:
+            own["GRAMPUS_BATCH_ROWS"] = str(action.rows)
         if task.endpoint is not None and not task.endpoint.repeat:
             own["GRAMPUS_REPEAT"] = "false"
         if task.endpoint is not None and task.endpoint.ready_within is not None:

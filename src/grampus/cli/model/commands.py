@@ -92,7 +92,7 @@ def add(
         typer.Option(
             metavar="FILE",
             help="Training rows as Parquet or CSV, which show the names and types of its columns;"
-            " or a request of the Open Inference Protocol.",
+            " an image or audio file; or a request of the Open Inference Protocol.",
         ),
     ] = None,
     holdout: Annotated[
@@ -114,7 +114,7 @@ def add(
             "--type",
             metavar="NAME=TYPE",
             help="The type of a column that the model does not record: text, number, boolean,"
-            " datetime or category; may be repeated.",
+            " datetime, category or file; may be repeated.",
         ),
     ] = None,
     replaceable: Annotated[

@@ -243,6 +243,8 @@ def _check_serve(serve: Serve) -> Iterator[Fault]:
     if serve.version is not None:
         yield from check_range("model", serve.version, 1, 10**9)
     yield from check_range("batch.most", serve.batch, 1, MAX_BATCH)
+    if serve.rows is not None:
+        yield from check_range("batch.rows", serve.rows, 1, 1_000_000)
 
 
 def _check_score(score: Score) -> Iterator[Fault]:

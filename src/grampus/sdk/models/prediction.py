@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 LATE_ANSWER_S = 1.0
 JSON_LENGTH = "Inference-Header-Content-Length"
 _LENGTH = struct.Struct("<I")
+Inputs = Mapping[str, Any] | list[Any]
 Params = Mapping[str, Any] | None
 
 
@@ -76,7 +77,7 @@ class Predictor:
             self._gateways = None
 
     def predict(
-        self, inputs: Mapping[str, Any], version: int | None, params: Params = None
+        self, inputs: Inputs, version: int | None, params: Params = None
     ) -> dict[str, Array]:
         """Returns the outputs by name. See `Models.predict`."""
         if self._gateways is None:
@@ -96,13 +97,15 @@ class Predictor:
         return self._ask(self._gateways or self._connect(), inputs, version, params)
 
     def _ask(
-        self, gateways: Transport, inputs: Mapping[str, Any], version: int | None, params: Params
+        self, gateways: Transport, inputs: Inputs, version: int | None, params: Params
     ) -> dict[str, Array]:
         if unknown := [name for name in params or () if name not in self._param_names]:
             # A replica ignores the parameters of a request if its model has no params.
             known = ", ".join(self._param_names)
             has = f"its params are {known}" if known else "it takes no params"
             raise UsageError(f"the model has no param {unknown[0]!r}: {has}")
+        if isinstance(inputs, list) or not hasattr(inputs, "items"):
+            inputs = {self._only_input(): inputs}
         body, json_bytes = encode_request(inputs, self._datatypes, params)
         which = "" if version is None else f"/versions/{version}"
         response = gateways.request(
@@ -116,6 +119,12 @@ class Predictor:
             },
         )  # fmt: skip
         return decode_answer(response)
+
+    def _only_input(self) -> str:
+        if len(self._datatypes) != 1:
+            names = ", ".join(self._datatypes) or "NAME"
+            raise UsageError(f"pass a dict with a list for each input of the model: {names}")
+        return next(iter(self._datatypes))
 
     def _connect(self) -> Transport:
         """Returns the connection to the gateways of all servers that answer. Raises GrampusError if

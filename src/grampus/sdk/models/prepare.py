@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from grampus.domain.column_types import Kind
 from grampus.domain.definition.canonical_forms import index_first
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, ModelFormat, Signature, Tensor
@@ -20,6 +21,12 @@ from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.models.formats.code_files import included_files
 from grampus.sdk.models.formats.examples import EXAMPLE_PATH, read_example, write_example
+from grampus.sdk.models.formats.file_example import (
+    files_in_example,
+    is_media_file,
+    read_media_file,
+    with_file_inputs,
+)
 from grampus.sdk.models.formats.huggingface_folder import from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.reader import (
@@ -98,6 +105,8 @@ def prepare(
         kept = found.notes if found.format in NEW_FORMATS else ()
         found = replace(found, requires=lines, notes=(*kept, *map(str, notes)))
     extra = list(included_files(include, folder))
+    if is_media_file(example):
+        example, names = read_media_file(Path(str(example)), found, names), ()
     if is_table:
         found = with_table(found, example, names, types or {})
     elif example is not None:
@@ -124,7 +133,9 @@ def prepare(
     weights = tuple(replaceable)
     if weights:
         _check_replaceable(found, weights)
-    return replace(found, files=tuple(files.values()), replaceable=weights)
+    found = replace(found, files=tuple(files.values()), replaceable=weights)
+    declared = {name for name, kind in (types or {}).items() if kind == Kind.FILE}
+    return with_file_inputs(found, declared | files_in_example(found))
 
 
 def _names_columns(signature: Signature | None) -> bool:

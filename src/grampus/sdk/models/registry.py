@@ -105,13 +105,14 @@ class Models:
             folder or the pickle.
         `include`: other files that the model needs, as paths or patterns such as `weights/*.npy`.
         `example`: training rows that show the names and types of the columns, as a data frame or a
-            Parquet or CSV file. You can also pass a dict of arrays, or a file with a request.
+            Parquet or CSV file. You can also pass a dict of arrays, an image or audio file, or a
+            file with a request.
         `holdout`: an `npz` file with `x` and `y`, used to evaluate incremental updates.
         `replaceable`: the weights of an ONNX model that incremental updates may replace.
         `columns`: names for the columns of the model's input matrix, so that tables are matched by
             name. With an example table, the columns that the model takes.
         `types`: column types that the model doesn't record, such as `{"zip": "text"}`. Use text,
-            number, boolean, datetime or category.
+            number, boolean, datetime, category or file.
         `task`: what a Hugging Face model does, such as "text-classification" or "embeddings".
             Default: from its configuration.
         `trust_remote_code`: lets workers run the Python files of a Hugging Face model.
@@ -379,7 +380,7 @@ class Models:
     def predict(
         self,
         service: str,
-        inputs: Mapping[str, Any],
+        inputs: Mapping[str, Any] | builtins.list[Any],
         *,
         version: int | None = None,
         timeout: float = PREDICT_TIMEOUT_S,
@@ -391,7 +392,8 @@ class Models:
 
         `service`: the service's name, as in `grampus service list`.
         `inputs`: a DataFrame, or a dict of NumPy arrays or lists. Numbers are converted to the
-            types that the model expects, and None is a missing value.
+            types that the model expects, and None is a missing value. Pass a file as `bytes`. For a
+            model with one input, a list of its rows is enough.
         `params`: values for the params in an MLflow model's signature.
         `version`: uses only replicas that serve this model version.
         `timeout`: how many seconds a server has to respond. If one is down, the next is tried.

@@ -52,7 +52,7 @@ def model_service(
     model: str,
     *,
     replicas: int | Mapping[str, Any] | None = None,
-    batch: int | None = None,
+    batch: int | Mapping[str, int] | None = None,
     resources: Mapping[str, Any] | None = None,
     labels: Mapping[str, Any] | None = None,
     update: Mapping[str, Any] | None = None,
@@ -76,7 +76,7 @@ def model_service(
     `model`: `delay@prod` follows the alias, and starts an update when it moves. `delay@3` pins a
         version, and `delay` pins the newest version at the time of `apply`.
     `batch`: the largest number of requests in a batch. No request waits for a batch to fill.
-        Default: 64.
+        Default: 64. To limit the rows too, pass a dict such as {"most": 64, "rows": 256}.
     `repeat`: pass False if the model has side effects, so that requests are never resent.
     `concurrency`: the most requests that a replica gets at once. Default: as many as the model can
         work on.

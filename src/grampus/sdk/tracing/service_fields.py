@@ -60,7 +60,7 @@ _SCALING: dict[str, Convert] = {
     "target": integer,
     "down_after": duration,
 }
-_BATCH: dict[str, Convert] = {"most": integer}
+_BATCH: dict[str, Convert] = {"most": integer, "rows": integer}
 #: Path at which a replica of a model answers after it has tested the model.
 MODEL_HEALTH = "/ready"
 _HEALTH: dict[str, Convert] = {"http": text, "every": duration}
@@ -171,6 +171,7 @@ def read_model(reader: FieldReader, done: Mapping[str, Any]) -> Serve:
     batch = done.get("batch", {})
     if isinstance(batch, int) and not isinstance(batch, bool):
         batch = {"most": batch}
-    fields = reader.read_mapping(batch, "batch", "a number of requests, or most")
-    most = reader.read_fields(fields, "batch", _BATCH).get("most", Serve("m").batch)
-    return Serve(reference.model, reference.alias, reference.version, most)
+    fields = reader.read_mapping(batch, "batch", "a number of requests, or most and rows")
+    limits = reader.read_fields(fields, "batch", _BATCH)
+    most = limits.get("most", Serve("m").batch)
+    return Serve(reference.model, reference.alias, reference.version, most, limits.get("rows"))

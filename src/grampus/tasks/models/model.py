@@ -44,6 +44,11 @@ class Model(ABC):
     #: `Manifest.strict` of the version. `open_model` sets it.
     strict: bool = False
 
+    @property
+    def upload_inputs(self) -> Sequence[str]:
+        """The inputs that a caller can upload a file for."""
+        return sorted(self.file_inputs)
+
     def input_names(self, columns: Sequence[str]) -> Sequence[str]:
         """Returns which columns of a table are inputs of a model without signature."""
         return columns

@@ -295,8 +295,10 @@ def _action(task: Task) -> dict[str, Any]:
         case Serve() as serve:
             version = None if serve.alias else serve.version
             top = {"model": str(ModelReference(serve.model, serve.alias, version))}
-            is_usual = serve.batch == Serve("").batch
-            return top if is_usual else {**top, "batch": {"most": serve.batch}}
+            batch = {} if serve.batch == Serve("").batch else {"most": serve.batch}
+            if serve.rows is not None:
+                batch["rows"] = serve.rows
+            return {**top, "batch": batch} if batch else top
         case Score() as score:
             source = list(score.source) if len(score.source) > 1 else score.source[0]
             shown = {"model": score.model, "in": source, "out": score.target}

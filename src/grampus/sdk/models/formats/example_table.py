@@ -27,6 +27,8 @@ from grampus.tasks.scoring.values import as_input
 
 #: Number of rows that are read from a Parquet file.
 _ROWS = 65_536
+#: Of these, the rows whose files are kept for the example.
+_FILE_ROWS = 16
 _ISO_DATE = r"^\d{4}-\d\d-\d\d"
 
 
@@ -134,7 +136,7 @@ def _typed(name: str, values: Any, described: Mapping[str, Any]) -> ExampleColum
             found = ColumnType(name, Kind.CATEGORY)
         else:
             found = ColumnType(name, kind, "", tuple(order), bool(details.get("ordered")))
-    plain = values[:_ROWS].to_pylist()
+    plain = values[: _FILE_ROWS if kind is Kind.FILE else _ROWS].to_pylist()
     if kind is Kind.TIME:
         plain = [each and each.isoformat() for each in plain]
     return ExampleColumn(found, msgspec.to_builtins(plain))
@@ -151,6 +153,8 @@ def _kind(arrow: Any) -> tuple[Kind, str]:
         return Kind.NUMBER, f"float{arrow.bit_width}"
     if types.is_string(arrow) or types.is_large_string(arrow):
         return Kind.TEXT, "object"
+    if types.is_binary(arrow) or types.is_large_binary(arrow):
+        return Kind.FILE, "object"
     if types.is_timestamp(arrow):
         return Kind.TIME, f"datetime64[{', '.join(filter(None, (arrow.unit, arrow.tz)))}]"
     return (Kind.TIME, "date") if types.is_date(arrow) else (Kind.UNKNOWN, "")

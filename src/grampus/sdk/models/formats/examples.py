@@ -116,6 +116,10 @@ def _mlflow_input(spec: Spec, values: object) -> _Input | None:
 
 
 def _input(name: str, value: Any) -> _Input:
+    cells = value.tolist() if hasattr(value, "tolist") else value
+    if isinstance(cells, list | tuple) and {*map(type, cells)} == {bytes}:
+        texts = msgspec.to_builtins(list(cells))
+        return _Input(name, [len(cells)], "BYTES", texts, {"content_type": "base64"})
     kind = getattr(getattr(value, "dtype", None), "name", None)
     if kind is not None and hasattr(value, "tolist"):
         datatype = datatype_of_array(kind)

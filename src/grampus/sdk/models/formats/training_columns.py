@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 #: Number of rows of an example table that are stored, and with which replicas test the model.
 EXAMPLE_ROWS = 3
-_KINDS = (Kind.TEXT, Kind.NUMBER, Kind.BOOL, Kind.TIME, Kind.CATEGORY)
+_KINDS = (Kind.TEXT, Kind.NUMBER, Kind.BOOL, Kind.TIME, Kind.CATEGORY, Kind.FILE)
 _DATATYPES = {Kind.NUMBER: "FP64", Kind.BOOL: "BOOL"}
 
 
@@ -38,6 +38,7 @@ def with_types(model: PreparedModel, types: Mapping[str, str]) -> PreparedModel:
     InvalidInput."""
     columns = tuple(ColumnType(name, kind) for name, kind in _read_kinds(types).items())
     if model.format == ModelFormat.SKLEARN:
+        _refuse_files(columns)
         return _with_file(model, COLUMNS_PATH, ColumnTypes(columns))
     if model.format != ModelFormat.CALLABLE or model.signature is not None:
         text = "the model or its example already declares the types of the inputs"
@@ -72,9 +73,12 @@ def with_table(
         )
         model = replace(model, notes=(*model.notes, note))
     if model.format == ModelFormat.SKLEARN:
-        declared = ColumnTypes(
-            tuple(each.type for each in table.values()), is_table=True, is_exact=bool(names)
+        # An estimator may not use such a column at all, and earlier workers don't know the kind.
+        known = (
+            ColumnType(name) if each.type.kind is Kind.FILE else each.type
+            for name, each in table.items()
         )
+        declared = ColumnTypes(tuple(known), is_table=True, is_exact=bool(names))
         if model.doubts.names and not names:
             note = (
                 "it does not record the names of its columns, so it gets all columns of the"
@@ -86,6 +90,13 @@ def with_table(
         return _with_request(model, _signature(table), table)
     signature = _signature(table) if model.signature is None else _fitted(model.signature, table)
     return _with_request(replace(model, signature=signature), signature, table)
+
+
+def _refuse_files(columns: Sequence[ColumnType]) -> None:
+    for each in columns:
+        if each.kind is Kind.FILE:
+            text = "only a callable takes files: write one that decodes them for the estimator"
+            raise InvalidInput([Problem(text, field=f"types.{each.name}")])
 
 
 def _is_guess(column: ColumnType) -> bool:
@@ -143,7 +154,7 @@ def _with_request(
     rows = [row for row in found if None not in row.values()][:EXAMPLE_ROWS]
     if not rows:
         return model
-    inputs = []
+    inputs: list[dict[str, Any]] = []
     for each in signature.inputs:
         columns = each.columns or (each.name,)
         inputs.append({
@@ -151,6 +162,8 @@ def _with_request(
             "shape": [len(rows), len(columns)][: len(each.shape) or 1],
             "data": [row[name] for row in rows for name in columns],
         })  # fmt: skip
+        if table[columns[0]].type.kind is Kind.FILE:
+            inputs[-1]["parameters"] = {"content_type": "base64"}
     return replace(_with_file(model, EXAMPLE_PATH, {"inputs": inputs}), example=EXAMPLE_PATH)
 
 

@@ -7,14 +7,17 @@ incremental updates `update(data)` and `save(folder)`.
 
 from __future__ import annotations
 
+import asyncio
 import importlib
 import inspect
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from grampus.domain.model import Signature
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.file_inputs import read_file_inputs
 from grampus.tasks.models.model import Model, ModelFolder
 from grampus.tasks.models.tensors import Array, as_outputs
 from grampus.tasks.wrong_input import WrongInput
@@ -35,6 +38,12 @@ class CallableModel(Model):
                 f"{self._entry} is a method, which needs an object: register the class instead"
             )
         self.signature: Signature | None = version.manifest.signature
+        self.file_inputs = read_file_inputs(version.files)
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    @property
+    def upload_inputs(self) -> Sequence[str]:
+        return super().upload_inputs if self.signature is not None else self.input_names(())
 
     def input_names(self, columns: Sequence[str]) -> Sequence[str]:
         known = self._parameters.parameters.values() if self._parameters is not None else ()
@@ -48,7 +57,18 @@ class CallableModel(Model):
                 self._parameters.bind(**inputs)
             except TypeError as error:
                 raise WrongInput(f"{self._entry}{self._parameters}: {error}") from None
-        return as_outputs(self._predict(**inputs), self.signature)
+        result = self._predict(**inputs)
+        if inspect.iscoroutine(result):
+            result = asyncio.run_coroutine_threadsafe(result, self._own_loop()).result()
+        return as_outputs(result, self.signature)
+
+    def _own_loop(self) -> asyncio.AbstractEventLoop:
+        """Returns the loop for an `async def`. It stays the same, because clients that the function
+        keeps are bound to it, and has a thread of its own, because the caller may run a loop."""
+        if self._loop is None:
+            self._loop = asyncio.new_event_loop()
+            threading.Thread(target=self._loop.run_forever, name="model-loop", daemon=True).start()
+        return self._loop
 
     def learn(self, data: Mapping[str, Array]) -> None:
         for name in ("update", "save"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -118,6 +118,10 @@ class MlflowModel(Model):
         if any(each.size != len(each) for each in inputs.values()):
             return dict(inputs)
         return pd.DataFrame({n: tables.with_gaps(each.reshape(-1)) for n, each in inputs.items()})
+
+    @property
+    def upload_inputs(self) -> Sequence[str]:
+        return [name for name, spec in self._by_name.items() if spec.kind == "binary"]
 
     def read_cells(self, name: str, texts: Array) -> Array:
         spec = self._by_name.get(name)
