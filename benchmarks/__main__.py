@@ -37,7 +37,7 @@ NAMES = (
     "dynamic",
     "suspended",
     "repairs",
-    *("checksum", "commands", "console", "gateway", "serving", "pipeline", "workbench"),
+    *("checksum", "commands", "console", "gateway", "serving", "burst", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
     "working_copy",
@@ -53,6 +53,7 @@ NAMES = (
 )
 BRIEF = {
     "repairs": ["--runs", "5"],
+    "burst": ["--requests", "8", "--seconds", "0.2"],
     "suspended": ["--runs", "50", "--calls", "50"],
     "dynamic": ["--rounds", "1", "--replayed", "500"],
     "deploy": ["200"],
