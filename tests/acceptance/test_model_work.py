@@ -71,6 +71,19 @@ def test_the_command_says_how_to_go_on_after_a_fault(ground: Ground, delay: str)
     assert done.stderr.endswith("run the same command again: it scores only what is missing\n")
 
 
+def test_the_command_marks_bad_rows_and_renames_outputs(ground: Ground, delay: str) -> None:
+    table = ground.write("test_set.csv", "a,b,Y\n1,2,20\n1,far,30\n")
+    out = Path(ground.folder, "marked")
+    words = ("model", "score", delay, str(table), "--out", str(out), "--wait")
+    done = ground.cli(*words, "--on-error", "mark", "--rename", "Y=guess", timeout=120)
+    assert done.returncode == 0, done.stderr
+    assert "1 row could not be scored" in done.stdout + done.stderr
+    assert "scored 1 file with 2 rows (1 with an error)" in done.stderr
+    assert Path(out, "test_set.csv").read_text().startswith("a,b,Y,guess,error\n1,2,20,21,\n")
+    refused = ground.cli(*words, "--gpu", "many")
+    assert (refused.returncode, "--gpu takes" in refused.stderr) == (2, True)
+
+
 def test_a_pattern_without_a_file_starts_no_run(ground: Ground, delay: str) -> None:
     before = printed(ground, "run", "list", "-o", "json")
     done = ground.cli("model", "score", delay, "--in", "*.cvs", "--out", "scored", "--wait")

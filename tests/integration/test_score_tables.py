@@ -298,18 +298,18 @@ def test_the_tasks_of_a_run_share_the_work(folder: Path) -> None:
     from grampus.tasks.scoring import table_scoring
 
     claimed = []
-    original = table_scoring._Scorer.score
+    original = table_scoring.Scorer.score
 
     def lost(self, piece, *_):
         claimed.append(piece.result)
         raise KeyboardInterrupt
 
-    table_scoring._Scorer.score = lost
+    table_scoring.Scorer.score = lost
     try:
         with pytest.raises(KeyboardInterrupt):
             score(folder, task="part_0", parts=2)
     finally:
-        table_scoring._Scorer.score = original
+        table_scoring.Scorer.score = original
     assert score(folder, task="part_1", part=1, parts=2)["files"] == 19
     assert not (folder / "out" / claimed[0]).exists()
     assert score(folder, task="part_0", parts=2) == {"rows": 1, "files": 1, "before": 0}

@@ -153,6 +153,15 @@ def _has_model_params(workflow: Workflow) -> bool:
     return any(isinstance(task.action, Score) and task.action.params for task in workflow.tasks)
 
 
+def _renames_outputs(workflow: Workflow) -> bool:
+    return any(isinstance(task.action, Score) and task.action.rename for task in workflow.tasks)
+
+
+def _marks_bad_rows(workflow: Workflow) -> bool:
+    actions = (task.action for task in workflow.tasks)
+    return any(isinstance(action, Score) and action.on_error != "fail" for action in actions)
+
+
 def _has_connection(workflow: Workflow) -> bool:
     actions = (task.action for task in workflow.tasks)
     return any(isinstance(action, Http) and action.connection is not None for action in actions)
@@ -276,8 +285,13 @@ NEW_FEATURES: tuple[Feature, ...] = (
     Feature(8, "Notebook.report", "reports of notebooks", _has_report),
     *_kind(4, Serve, "model services", later=("rows",)),
     Feature(10, "Serve.rows", "a limit of the rows in a batch", _limits_rows),
-    *_kind(4, Score, "scoring with models", later=("params",)),
+    *_kind(4, Score, "scoring with models", later=("params", "rename", "on_error")),
     Feature(8, "Score.params", "params of models", _has_model_params),
+    Feature(10, "Score.rename", "renamed outputs of models", _renames_outputs),
+    *(
+        Feature(10, f"Score.on_error{value}", "marks for bad rows", _marks_bad_rows)
+        for value in ("", "=fail", "=mark")
+    ),
     Feature(4, "Service.update", "updates in steps", _has_steps),
     *(
         Feature(4, f"Schedule.{name}", "schedules that follow events", _follows_events)

@@ -214,6 +214,10 @@ class Score(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True,
     batch: int = 8192
     #: The params of a model of MLflow, by name. Texts are templates.
     params: dict[str, Any] = field(default_factory=dict)
+    #: New names for outputs of the model, by their old ones.
+    rename: dict[str, str] = field(default_factory=dict)
+    #: Whether a row that can't be scored fails its file, or is marked in an error column.
+    on_error: Literal["fail", "mark"] = "fail"
 
 
 class StartWorkflow(

@@ -105,6 +105,8 @@ SCORE: dict[str, field_reader.Convert] = {
     "part": field_reader.integer,
     "parts": field_reader.integer,
     "params": field_reader.json_object,
+    "rename": field_reader.texts,
+    "on_error": field_reader.one_of(("fail", "mark")),
 }
 
 
@@ -280,10 +282,12 @@ def score(
     part: int | None = None,
     parts: int | None = None,
     params: Mapping[str, Any] | None = None,
+    rename: Mapping[str, str] | None = None,
+    on_error: str | None = None,
     name: str | None = None,
     **options: Any,
 ) -> Any:
-    """Adds a task that runs batch inference over Parquet and CSV files.
+    """Adds a task that runs batch inference over Parquet and CSV files, or files such as photos.
 
         score("delay@prod", "parts/*.parquet", "scored/")
 
@@ -296,16 +300,21 @@ def score(
     `target`: the folder for the results.
     `columns`: the model's input columns, in training order. Default: from its signature.
     `keep`: the columns to copy into the results. Default: all.
-    `batch`: how many rows the model gets at once. Default: 8192.
+    `batch`: how many rows the model gets at once. Default: 8192, or 32 for Hugging Face models
+        and files.
     `part`, `parts`: splits the work among `parts` tasks, of which this is number `part`, from 0.
     `params`: values for the params in an MLflow model's signature.
+    `rename`: new names for the model's outputs, such as `{"label": "predicted_label"}`.
+    `on_error`: with "mark", a row that can't be scored gets its reason in an `error` column instead
+        of failing its file.
     `name`: defaults to "score", then "score_2", and so on.
     `options`: the options of `TaskFunction.options` except `python`, plus `map`: a list to run the
         task over. Templates see the current element as `{{ item }}`.
     """
     given = {
         "model": model, "in": source, "out": target, "columns": columns, "keep": keep,
-        "batch": batch, "part": part, "parts": parts, "params": params,
+        "batch": batch, "part": part, "parts": parts, "params": params, "rename": rename,
+        "on_error": on_error,
     }  # fmt: skip
     trace = active_trace("score")
     node = trace.claim_name(name or "score", explicit=name is not None)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -15,11 +16,17 @@ from grampus.errors import GrampusError, UsageError
 
 if TYPE_CHECKING:
     from grampus.cli.run.score_progress import ScoreProgress
+    from grampus.domain.workflow import Resources
     from grampus.sdk.answers import ModelVersion, Run, Worker
     from grampus.sdk.client import Client
 
 #: Maximum number of workers whose machines are compared with this one.
 MAX_WORKERS_ASKED = 1_000
+
+
+class OnError(StrEnum):
+    fail = "fail"
+    mark = "mark"
 
 
 def score(
@@ -39,7 +46,8 @@ def score(
         typer.Option(
             "--in",
             metavar="PATTERN",
-            help="Parquet and CSV files, such as 'parts/*.parquet', or a folder; may be repeated.",
+            help="A folder or pattern, such as 'parts/*.parquet' or 'photos/*.jpg'; may be"
+            " repeated.",
         ),
     ] = None,
     files: Annotated[
@@ -61,8 +69,22 @@ def score(
     ] = None,
     batch: Annotated[
         int | None,
-        typer.Option(min=1, metavar="N", help="Rows per batch (default: 8192)."),
+        typer.Option(
+            min=1,
+            metavar="N",
+            help="Rows per batch (default: 8192, or 32 for Hugging Face models and files).",
+        ),
     ] = None,
+    rename: Annotated[
+        list[str] | None,
+        typer.Option(metavar="OLD=NEW", help="Rename an output of the model; may be repeated."),
+    ] = None,
+    on_error: Annotated[
+        OnError,
+        typer.Option(
+            help="What a bad row does: fail its file, or get marked in an `error` column."
+        ),
+    ] = OnError.fail,
     param: Annotated[
         list[str] | None,
         typer.Option(
@@ -74,11 +96,30 @@ def score(
     parts: Annotated[
         int | None,
         typer.Option(
-            min=1, max=1000, metavar="N", help="Tasks that share the work (default: one per slot)."
+            min=1,
+            max=1000,
+            metavar="N",
+            help="Tasks that share the work (default: all that fit).",
         ),
     ] = None,
     group: Annotated[
         str | None, typer.Option(metavar="GROUP", help="Worker group to run it on.")
+    ] = None,
+    gpu: Annotated[
+        str | None, typer.Option(metavar="N", help="GPUs for each task, such as 1 or 0.5.")
+    ] = None,
+    gpu_type: Annotated[
+        list[str] | None,
+        typer.Option(metavar="TYPE", help="Use only such GPUs, such as A100; may be repeated."),
+    ] = None,
+    gpu_memory: Annotated[
+        str | None, typer.Option(metavar="SIZE", help="Least memory of each GPU, such as 24G.")
+    ] = None,
+    cpu: Annotated[
+        str | None, typer.Option(metavar="N", help="CPUs for each task, such as 8 or 0.5.")
+    ] = None,
+    memory: Annotated[
+        str | None, typer.Option(metavar="SIZE", help="Memory limit of each task, such as 16G.")
     ] = None,
     wait: Annotated[
         bool,
@@ -87,11 +128,12 @@ def score(
     timeout: WaitTimeout = None,
     output: Output = Format.text,
 ) -> None:
-    """Score Parquet and CSV files with a model (batch inference).
+    """Score Parquet and CSV files, or files such as photos, with a model (batch inference).
 
-    Each output file has the name and columns of its input, followed by the predictions. The workers
-    share the work, so they must all see the files at the same path. To resume, run the same command
-    again: it scores only what is missing or out of date.
+    Each output file has the name and columns of its input, followed by the predictions. Other files
+    become one row each in a CSV file. The workers share the work, so they must all see the files at
+    the same path. To resume, run the same command again: it scores only what is missing or out of
+    date.
 
     Exit codes with --wait: 0 all files were scored, 1 a file failed, 5 cancelled; 130 after Ctrl-C
     or --timeout (the run continues).
@@ -100,9 +142,11 @@ def score(
     Examples:
       grampus model score delay@prod --in 'parts/*.parquet' --out scored/ --wait
       grampus model score delay@prod --in flights.csv --out scored/ --keep id
+      grampus model score resnet --in photos/ --out scored/ --gpu 1 --on-error mark
     """
     from grampus.cli.run.arguments import parse_pairs
     from grampus.cli.run.score_progress import ScoreProgress
+    from grampus.cli.submit.follow import warn_if_impossible
     from grampus.sdk.models.scoring import count_parts, score_workflow
     from grampus.tasks.scoring.files import is_visible
 
@@ -110,11 +154,15 @@ def score(
     paths = [*(source or ()), *(files or ())]
     if not paths:
         raise UsageError("name the files: --in 'parts/*.parquet'")
+    renamed = parse_pairs(rename or [], "--rename")
+    resources = _read_resources(
+        gpu=gpu, gpu_type=gpu_type, gpu_memory=gpu_memory, cpu=cpu, memory=memory
+    )
     with connect() as client:
         version = client.models.resolve(model)
         warn_of_guesses(version)
         workers = [*client.workers()]
-        count, unseen = count_parts(workers, group, paths, target)
+        count, unseen = count_parts(workers, group, paths, target, version, resources)
         if unseen and all(map(is_visible, paths)) and _has_worker_here(client, workers, group):
             # A worker on this machine finds the same files. It may run under another account, so it
             # may find more in folders that cannot be listed here.
@@ -124,18 +172,39 @@ def score(
         count = parts or count
         workflow = score_workflow(
             model, paths, target, columns=_names(columns) or (), keep=_names(keep), batch=batch,
-            parts=count, group=group, params=params,
+            parts=count, group=group, params=params, rename=renamed, resources=resources,
+            on_error="mark" if on_error is OnError.mark else "fail",
         )  # fmt: skip
         started = start_own_run(client, workflow)
         if wait:
             progress = ScoreProgress(connect, started.id)
             raise typer.Exit(_follow(client, progress, started.id, version, target, output, limit))
+        if any((gpu, cpu, memory)):
+            warn_if_impossible(client, started.id)
     if output is Format.json:
         print_json(started)
     else:
         print_data(started.id)
     note(f"{version} is applied by {count} task{'' if count == 1 else 's'}")
     note(f"  follow it:  grampus run wait {started.id}")
+
+
+def _read_resources(**flags: str | list[str] | None) -> Resources:
+    """Converts flags that are named like the fields of `resources`. Raises UsageError."""
+    from grampus.cli.submit.definition import number
+    from grampus.domain.workflow import Resources
+    from grampus.sdk.tracing.field_reader import RESOURCES
+
+    fields = {}
+    for name, value in flags.items():
+        if value is not None:
+            is_number = isinstance(value, str) and name in ("cpu", "gpu")
+            try:
+                fields[name] = RESOURCES[name](number(str(value)) if is_number else value)
+            except ValueError as error:
+                flag = name.replace("_", "-")
+                raise UsageError(f"--{flag} takes {error}, not {value!r}") from None
+    return Resources(**fields)
 
 
 def _has_worker_here(client: Client, workers: list[Worker], group: str | None) -> bool:
@@ -188,6 +257,8 @@ def _follow(
     files, rows = found["files"], found["rows"]
     done = f"scored {count_text(files, 'file')} with {count_text(rows, 'row')}"
     before = f", {found['before']:,} were before" if found["before"] else ""
+    if found.get("errors"):
+        done += f" ({found['errors']:,} with an error)"
     note(f"{done}{before}: {escape(target)}")
     if code and progress.text():  # Without this text, the tasks have not even found their files.
         note("after you fix that, run the same command again: it scores only what is missing")
@@ -202,7 +273,8 @@ def _total(client: Client, run: Run) -> dict[str, int]:
         for task in client.tasks(run.id)
         if task.attempts
     ]
-    return {
+    errors = [each["errors"] for each in found if "errors" in each]
+    return ({"errors": sum(errors)} if errors else {}) | {
         "files": sum(each["files"] for each in found),
         "rows": sum(each["rows"] for each in found),
         "before": max((each["before"] for each in found), default=0),

@@ -258,6 +258,9 @@ def _check_score(score: Score) -> Iterator[Fault]:
     for name, value in score.params.items():
         if fault := json_fault(value):
             yield f"score.params.{name}", fault, None, None
+    for old, new in score.rename.items():
+        if not old or not new:
+            yield "score.rename", "has an empty name", None, "such as {label: predicted_label}"
     yield from check_range("score.batch", score.batch, 1, MAX_SCORE_BATCH)
     yield from check_range("score.parts", score.parts, 1, MAX_PARTS)
     yield from check_range("score.part", score.part, 0, score.parts - 1)

@@ -35,16 +35,19 @@ def as_files(name: str, values: Array) -> Array:
     return object_array(_as_bytes(name, each) for each in values.flat).reshape(values.shape)
 
 
+def from_base64(text: str) -> bytes:
+    """Decodes base64, which may be in a `data:` URL. Raises ValueError."""
+    prefix = _DATA_URL.match(text)
+    return base64.b64decode("".join(text[prefix.end() if prefix else 0 :].split()), validate=True)
+
+
 def _as_bytes(name: str, value: object) -> bytes:
     if isinstance(value, bytes):
         return value
     if not isinstance(value, str):
         raise WrongInput(f"the input {name!r} takes a file in each row, not {type(value).__name__}")
-    prefix = _DATA_URL.match(value)
     try:
-        return base64.b64decode(
-            "".join(value[prefix.end() if prefix else 0 :].split()), validate=True
-        )
+        return from_base64(value)
     except ValueError:
         raise WrongInput(
             f"the input {name!r} takes the content of a file, and this string isn't base64. Paths"

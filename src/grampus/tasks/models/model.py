@@ -41,6 +41,8 @@ class Model(ABC):
     #: Whether the prediction for a row is known not to depend on the other rows: the model consists
     #: of a library's code. None if that isn't known, and False if requests must not share a batch.
     is_row_wise: bool | None = None
+    #: Whether each row needs much memory, as in a transformer, so that batches have to be small.
+    is_large: bool = False
     #: `Manifest.strict` of the version. `open_model` sets it.
     strict: bool = False
 

@@ -30,6 +30,7 @@ def open_model(folder: Path, threads: int | None = None) -> Model:
         sys.path.insert(0, str(version.files))  # Its modules are there, also those of a pickle.
     model = _open(version, threads)
     model.strict = manifest.strict
+    model.is_large = manifest.format is ModelFormat.HUGGINGFACE
     return model
 
 

@@ -187,7 +187,8 @@ class CsvWriter:
     def _text(self, column: Any) -> Any:
         """Returns the values as texts; a missing value, also NaN, is an empty one."""
         if pa.types.is_list(column.type) or pa.types.is_fixed_size_list(column.type):
-            column = pa.array([str(value) for value in column.to_pylist()], pa.string())
+            lists = column.to_pylist()
+            column = pa.array([None if each is None else str(each) for each in lists], pa.string())
         if pa.types.is_floating(column.type):
             column = pc.cast(pc.if_else(pc.is_nan(column), None, column), pa.string())
             if self._comma:

@@ -26,6 +26,10 @@ class RowFault(Exception):
         self.row, self.column, self.text = row, column, text
         super().__init__(text)
 
+    def at(self, row: int) -> RowFault:
+        """Returns the same fault for another row."""
+        return RowFault(row, self.column, self.text)
+
     def moved(self, rows: int) -> RowFault:
         """Returns the fault with `rows` more rows before it."""
         return RowFault(None if self.row is None else self.row + rows, self.column, self.text)

@@ -21,6 +21,10 @@ COMPRESSIONS = {".gz": "gzip", ".bz2": "bz2", ".xz": "lzma"}
 COMPRESSED = tuple(COMPRESSIONS)
 #: Other tables. Models can be updated with them, but they cannot be scored.
 ARROW = (".arrow", ".feather")
+FILES_AS_ROWS = (
+    "To score each file as a row, use a model that takes a file, and a pattern that matches no"
+    " tables, such as 'photos/*.jpg'"
+)
 _MAGIC = re.compile(r"[*?\[]")
 
 
@@ -40,15 +44,23 @@ class DataFile(NamedTuple):
 
 
 def find_files(
-    patterns: Sequence[str], target: str, note: Callable[[str], object] = lambda _: None
+    patterns: Sequence[str],
+    target: str,
+    note: Callable[[str], object] = lambda _: None,
+    takes_files: Callable[[], bool] = lambda: False,
 ) -> list[DataFile]:
     """Returns the files that match, sorted by path. A folder stands for all tables in it.
 
     The results have the paths of the files, without the folders that all patterns share. `target`
     is the folder of the results: files in it are not scored. Raises TaskFailure if a pattern
     matches nothing, if all files are in `target`, or if one is not a table. `note` gets a message
-    if files are left out that may contain rows."""
+    if files are left out that may contain rows.
+
+    If there is no table and the model `takes_files`, it returns the other files."""
     target = os.path.abspath(target)
+    if (others := _other_files(patterns, target)) and takes_files():
+        root = os.path.commonpath([_root(pattern) for pattern in patterns])
+        return [_read(path, os.path.relpath(path, root)) for path in others]
     found: dict[str, None] = {}
     left_out: set[str] = set()
     for pattern in patterns:
@@ -61,7 +73,8 @@ def find_files(
             ):
                 left_out.add(path)
         if not matches and left_out:
-            raise TaskFailure(f"no table matches {pattern}: {_left_out(left_out)}")
+            advice = "" if any(map(is_table, left_out)) else f". {FILES_AS_ROWS}"
+            raise TaskFailure(f"no table matches {pattern}: {_left_out(left_out)}{advice}")
         if not matches:
             raise TaskFailure(
                 f"no file matches {pattern} on the machine {socket.gethostname()}: the files have"
@@ -79,11 +92,29 @@ def find_files(
     if unknown := [file.path for file in files if not is_table(file.path)]:
         raise TaskFailure(
             f"{unknown[0]} is neither Parquet nor CSV ({', '.join((*PARQUET, *TEXT))}, and"
-            f" {', '.join(COMPRESSED)} after the latter)"
+            f" {', '.join(COMPRESSED)} after the latter). {FILES_AS_ROWS}"
         )
     if left_out := {path for path in left_out - set(found) if not path.startswith(target + os.sep)}:
         note(_left_out(left_out))
     return files
+
+
+def _other_files(patterns: Sequence[str], target: str) -> list[str]:
+    """Returns the sorted matches if each pattern has some, and none of them is a table."""
+    found: set[str] = set()
+    for pattern in patterns:
+        has_match = False
+        for path, _ in _matching(os.path.abspath(os.path.expanduser(pattern))):
+            if path.startswith(target + os.sep):
+                continue
+            if is_table(path):
+                return []
+            # Cameras write names such as _DSC0001.jpg, so an underscore hides nothing here.
+            found.add(path)
+            has_match = True
+        if not has_match:
+            return []
+    return sorted(found)
 
 
 def _without_removed(paths: Sequence[str], root: str, target: str) -> list[str]:
@@ -190,3 +221,9 @@ def _read(path: str, result: str) -> DataFile:
     except OSError as error:
         raise TaskFailure(f"{path} cannot be read: {error.strerror}") from None
     return DataFile(path, result, status.st_size, status.st_mtime_ns)
+
+
+def check_unchanged(file: DataFile) -> None:
+    """Raises TaskFailure if the file isn't as it was when it was found."""
+    if _read(file.path, file.result) != file:
+        raise TaskFailure(f"{file.path} has changed while it was scored: start again")

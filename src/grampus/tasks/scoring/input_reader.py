@@ -30,6 +30,8 @@ from grampus.tasks.models.table_model import (
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.scoring.columns import InputColumns
 from grampus.tasks.scoring.faults import RowFault
+from grampus.tasks.scoring.file_cells import as_files
+from grampus.tasks.scoring.file_rows import FileRows
 from grampus.tasks.scoring.notices import notice
 from grampus.tasks.scoring.prediction import try_rows
 from grampus.tasks.scoring.rows import Rows
@@ -67,6 +69,8 @@ class InputReader:
 
     def read(self, batch: Any, inputs: Sequence[InputColumns], rows: Rows) -> dict[str, Array]:
         """Returns the inputs by name for a batch of `rows`. Raises RowFault."""
+        if isinstance(rows, FileRows):
+            return {inputs[0].name: rows.contents(batch)}
         model, names, separator = self._model, rows.columns, rows.separator
         known: Mapping[str, Column] = {}
         if isinstance(model, TableModel) and (model.names or model.signature is None):
@@ -80,6 +84,10 @@ class InputReader:
                 return as_input(batch, wanted._replace(datatype=datatype), names, separator)
 
             name, values = wanted.name, batch.column(wanted.columns[0])
+            if name in model.file_inputs:
+                title = names[wanted.columns[0]]
+                arrays[name] = as_files(values, title, name in model.optional_inputs)
+                continue
             column, other = known.get(name), None
             is_text = bool(separator) and pa.types.is_string(values.type)
             is_folder = wanted.columns[0] >= len(rows.schema)  # Its type was inferred from paths.

@@ -22,8 +22,11 @@ BATCH_ROWS = 65_536
 class ParquetRows(Rows):
     """The rows of a piece of a Parquet file."""
 
-    def __init__(self, path: str, extent: Extent, partition: Partition | None = None) -> None:
-        self._file = _open(path)
+    def __init__(
+        self, path: str, extent: Extent, partition: Partition | None = None, most: int = BATCH_ROWS
+    ) -> None:
+        """`most`: how many rows are read at once."""
+        self._file, self._most = _open(path), most
         schema = self._file.schema_arrow
         super().__init__(schema, schema.names, partition)
         end = self._file.num_row_groups if extent.end < 0 else extent.end
@@ -37,7 +40,7 @@ class ParquetRows(Rows):
         if not self._groups:
             return
         try:
-            yield from self._file.iter_batches(BATCH_ROWS, list(self._groups), use_threads=False)
+            yield from self._file.iter_batches(self._most, list(self._groups), use_threads=False)
         except (OSError, pa.ArrowException) as error:
             raise RowFault(None, "", damage(error)) from None
 

@@ -1,6 +1,7 @@
 """Divides files into pieces, each of which one task scores at once and writes to one file.
 
-A piece is a whole file, or for a large file some of its row groups or lines.
+A piece is a whole file, or for a large file some of its row groups or lines. Files that
+aren't tables, such as photos, are rows themselves, and a piece has many of them.
 """
 
 from __future__ import annotations
@@ -15,6 +16,8 @@ from grampus.tasks.scoring.files import COMPRESSED, DataFile
 
 #: Files from this size on are divided, into pieces of about this size.
 PIECE_BYTES = 64 << 20
+#: A piece has at most this many files that are rows.
+PIECE_FILES = 1_000
 
 
 class Extent(NamedTuple):
@@ -43,12 +46,15 @@ class Piece(NamedTuple):
     number: int
     #: How many pieces the file has.
     total: int
+    #: The files that are its rows. Then `file` is their folder.
+    members: tuple[DataFile, ...] = ()
 
     def key(self, settings: Sequence[object]) -> str:
         """Returns a hash that identifies the result. The result is valid as long as the file and
         `settings` are the same."""
         file = self.file
         parts = [self.result, file.size, file.changed, *self.extent, *settings]
+        parts += [(each.result, each.size, each.changed) for each in self.members]
         return hashlib.sha256(json.dumps(parts).encode()).hexdigest()
 
 
@@ -65,6 +71,23 @@ def pieces_of(file: DataFile, extents: Sequence[Extent]) -> list[Piece]:
         Piece(file, extent, numbered(file.result, number), number, len(extents))
         for number, extent in enumerate(extents)
     ]
+
+
+def pieces_of_files(files: Sequence[DataFile]) -> list[Piece]:
+    """Returns the pieces for files that are rows. The result is named after their folder."""
+    groups: list[list[DataFile]] = [[]]
+    size = 0
+    for file in files:
+        if groups[-1] and (len(groups[-1]) == PIECE_FILES or size + file.size > PIECE_BYTES):
+            groups.append([])
+            size = 0
+        groups[-1].append(file)
+        size += file.size
+    path = os.path.normpath(files[0].path.removesuffix(files[0].result))
+    # Other programs ignore names that begin with a dot or an underscore.
+    folder = DataFile(path, f"{os.path.basename(path).lstrip('._') or 'files'}.csv", 0, 0)
+    pieces = pieces_of(folder, [WHOLE] * len(groups))
+    return [piece._replace(members=tuple(groups[piece.number])) for piece in pieces]
 
 
 def numbered(result: str, number: int) -> str:

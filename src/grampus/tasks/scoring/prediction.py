@@ -14,16 +14,23 @@ from grampus.tasks.wrong_input import WrongInput
 
 
 def predict_rows(
-    model: Model, inputs: Mapping[str, Array], rows: int, most: int
+    model: Model,
+    inputs: Mapping[str, Array],
+    rows: int,
+    most: int,
+    faults: list[RowFault] | None = None,
 ) -> dict[str, Array]:
     """Returns the outputs for all rows. `rows`: their number. `most`: how many the model gets at
-    once at most. Raises RowFault if the model fails."""
+    once at most. Raises RowFault if the model fails.
+
+    With `faults`, a row for which it fails is added to that list instead, and has no outputs."""
     fixed = _fixed_rows(model)
     most = fixed or most
     parts = []
-    for start in range(0, rows, most):
-        some = {name: array[start : start + most] for name, array in inputs.items()}
-        count = min(most, rows - start)
+    todo = [(start, min(start + most, rows)) for start in reversed(range(0, rows, most))]
+    while todo:
+        start, end = todo.pop()
+        some, count = {name: array[start:end] for name, array in inputs.items()}, end - start
         if fixed and count < fixed:  # The model takes no fewer, so the last row is repeated.
             some = {
                 name: np.concatenate([array, np.repeat(array[-1:], fixed - count, axis=0)])
@@ -34,12 +41,18 @@ def predict_rows(
         except MemoryError:
             raise
         except Exception as error:
-            row = _first_wrong(model, some, count) if not fixed else None
             is_refused = isinstance(error, WrongInput)
             text = str(error) if is_refused else f"the model failed: {one_line(error)}"
-            raise RowFault(None if row is None else start + row, "", text) from error
+            if faults is None:
+                row = _first_wrong(model, some, count) if not fixed else None
+                raise RowFault(None if row is None else start + row, "", text) from error
+            if count == 1:
+                faults.append(RowFault(start, "", text))
+            else:
+                todo += [(start + count // 2, end), (start, start + count // 2)]
+            continue
         parts.append({name: array[:count] for name, array in found.items()} if fixed else found)
-    found = parts[0]
+    found = parts[0] if parts else {}
     if len(parts) > 1:
         found = {name: np.concatenate([part[name] for part in parts]) for name in found}
     return dict(with_keys_as_outputs(found)) if model.strict else found
