@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.ids import content_hash
 from grampus.ledger.models.queries import explain_rejection, run_model
 from tests.integration.api_node import Node, play, problem_of, shell
@@ -92,6 +93,36 @@ def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
                 assert answer.status_code == status, (path, answer.text)
                 assert text in answer.json()["detail"], path
         assert (await root.get("/workflows/etl_x"))["version"] == newest
+
+    play(tmp_path, scenario)
+
+
+def test_a_viewer_downloads_weights_but_no_workflow_code(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        etl = await Team("etl").create(root)
+        for name in ("etl_churn", "hr_churn"):
+            await root.add_model(name, name.encode())
+        own, other = (f"/model-files/{content_hash(name)}" for name in (b"etl_churn", b"hr_churn"))
+        viewer = await add_user(node, "vera", "viewer", "etl_*")
+        assert (await viewer.send("GET", own)).content == b"etl_churn"
+        problem_of(await viewer.send("GET", other), 404, "not-found")
+        problem_of(await viewer.send("GET", f"/model-files/{etl.bundle}"), 404, "not-found")
+        guest = await add_user(node, "gus", "guest", "etl_*")
+        problem_of(await guest.send("GET", own), 403, "forbidden")
+
+    play(tmp_path, scenario)
+
+
+def test_mlflow_learns_why_a_caller_is_refused(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        guest = await add_user(node, "gus", "guest", "etl_*")
+        for token, code in (("wrong", "UNAUTHENTICATED"), (guest.token, "PERMISSION_DENIED")):
+            path = f"{MLFLOW_PATH}/api/2.0/mlflow/experiments/search"
+            found = await node.client.get(path, headers={"Authorization": f"Bearer {token}"})
+            assert found.json()["error_code"] == code
+            assert found.json()["message"] == found.json()["detail"]
 
     play(tmp_path, scenario)
 

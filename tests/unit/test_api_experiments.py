@@ -115,7 +115,8 @@ async def test_artifacts_are_written_only_to_experiments(book, path, status):
 @pytest.mark.parametrize(
     ("who", "error", "text"),
     [
-        (caller("operator"), Forbidden, "needs the role author"),
+        (caller("guest"), NotFound, "that ada may see"),
+        (caller("viewer"), NotFound, "has no version 1"),
         (caller("author", "hr_*"), NotFound, "that ada may see"),
         (caller("author"), NotFound, "has no version 1"),
         (caller("viewer", kind="task"), NotFound, "has no version 1"),

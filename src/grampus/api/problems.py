@@ -27,6 +27,7 @@ from starlette.types import Scope
 from grampus.api.schemas.problems import FieldProblem, ProblemDocument
 from grampus.consensus.interfaces import Stopped
 from grampus.domain.scalars.suggestions import did_you_mean, few_suggestions
+from grampus.domain.tracking.mlflow_address import MLFLOW_PATH
 from grampus.errors import (
     MAX_LISTED_PROBLEMS,
     MAX_PROBLEMS,
@@ -93,6 +94,7 @@ KINDS: dict[str, tuple[int, str]] = {
     "not-ready": (503, "The server does not accept work yet"),
     "unknown-outcome": (504, "The outcome is unknown: the change may have happened"),
 }
+_MLFLOW_CODES = {"unauthorized": "UNAUTHENTICATED", "forbidden": "PERMISSION_DENIED"}
 _OF_STATUS = {400: "malformed", 404: "not-found", 405: "method-not-allowed", 413: "too-large"}
 #: Maximum number of characters of an input that an error message repeats.
 MAX_INPUT_SHOWN = 100
@@ -127,6 +129,10 @@ def problem(
     """Returns the HTTP answer with a problem document."""
     document = _document(kind, detail, instance, problems, more)
     content = document.model_dump_json(exclude_none=True)
+    if kind in _MLFLOW_CODES and instance.startswith(f"{MLFLOW_PATH}/"):
+        # Without these fields, MLflow's client reports an INTERNAL_ERROR.
+        added = {"error_code": _MLFLOW_CODES[kind], "message": detail}
+        content = json.dumps(json.loads(content) | added)
     return Response(content, status_code=document.status, media_type=MEDIA, headers=headers)
 
 
