@@ -9,12 +9,14 @@ import pickle
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
 
 from grampus.domain.model import Manifest, ModelFile, ModelFormat, Signature, Tensor
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models import gpus
 from grampus.tasks.models.onnx_file import read_onnx
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.models.tensors import check_inputs
@@ -62,6 +64,55 @@ def test_an_onnx_model_predicts(tmp_path: Path) -> None:
     )
     check_inputs(model.signature, {"X": ROWS})
     assert model.predict({"X": ROWS})["Y"].tolist() == [[21.5], [43.5], [65.5]]
+
+
+@pytest.mark.parametrize(
+    ("reserved", "has_cuda", "starts", "warning"),
+    [
+        ("", True, True, ""),
+        ("GPU-1", True, True, ""),
+        ("GPU-1,GPU-2", True, True, "2 GPUs are reserved, but the model uses 1"),
+        ("GPU-1", True, False, "onnxruntime could not start on the GPU"),
+        ("GPU-1", False, False, "lists onnxruntime-gpu"),
+    ],
+)
+def test_onnx_uses_a_reserved_gpu_or_warns(
+    tmp_path: Path, monkeypatch, reserved: str, has_cuda: bool, starts: bool, warning: str
+) -> None:
+    cuda, cpu = "CUDAExecutionProvider", "CPUExecutionProvider"
+    asked = []
+
+    def session(model, options, providers):
+        asked.extend(providers)
+        return SimpleNamespace(get_providers=lambda: providers if starts else [cpu])
+
+    monkeypatch.setenv("GRAMPUS_GPUS", reserved)
+    monkeypatch.setattr("onnxruntime.InferenceSession", session)
+    monkeypatch.setattr("onnxruntime.get_available_providers", lambda: [cuda] * has_cuda + [cpu])
+    monkeypatch.setattr("onnxruntime.preload_dlls", lambda: None, raising=False)
+    model = open_model(onnx_version(tmp_path, linear_onnx([[1], [10]], [0.5])))
+    assert asked == ([cuda, cpu] if reserved and has_cuda else [cpu])
+    found = gpus.idle_gpu_warning(model, has_predicted=False)
+    assert warning in found
+    assert bool(found) == bool(warning)
+
+
+@pytest.mark.parametrize(
+    ("opened", "children", "warns"),
+    [("/dev/null", "", True), ("/dev/nvidia0", "", False), ("/dev/null", "12 ", False)],
+)
+def test_a_function_that_opens_no_gpu_gets_a_warning(
+    tmp_path: Path, monkeypatch, opened: str, children: str, warns: bool
+) -> None:
+    for folder in ("fd", "task/1"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / "fd/3").symlink_to(opened)
+    (tmp_path / "task/1/children").write_text(children)
+    monkeypatch.setattr(gpus, "_OWN_PROCESS", tmp_path)
+    monkeypatch.setenv("GRAMPUS_GPUS", "GPU-1")
+    model = open_model(version(tmp_path, ModelFormat.CALLABLE, "numpy:negative"))
+    assert not gpus.idle_gpu_warning(model, has_predicted=False)
+    assert ("hasn't opened the GPU" in gpus.idle_gpu_warning(model, has_predicted=True)) == warns
 
 
 def test_columns_can_be_given_one_by_one(tmp_path: Path) -> None:

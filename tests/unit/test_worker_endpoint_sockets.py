@@ -163,6 +163,30 @@ def test_warns_of_a_program_that_the_network_reaches() -> None:
         assert (state.ready, state.reason) == (True, warning)
 
 
+def test_a_healthy_response_can_add_and_withdraw_a_warning() -> None:
+    async def check(headers: bytes) -> str:
+        async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\n%b\r\n\r\nGrampus-Warning: body" % headers)
+            writer.close()
+
+        results: asyncio.Queue[EndpointChecked] = asyncio.Queue()
+        async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:
+            port = server.sockets[0].getsockname()[1]
+            checks = HealthChecks(asyncio.create_task, results.put_nowait, lambda: 7)
+            checks.on_started(1, os.getppid())
+            checks.schedule(1, EndpointRecord("/ready", 1_000, None, None, "", port), 0)
+            return (await results.get()).warning
+
+    state = HealthState(EndpointRecord(None, 1_000, None, None, ""))
+    warned = b"Grampus-Warning: idle\x1b GPU\r\n"
+    changes = [
+        (state.apply_check("", 7, warning=asyncio.run(check(headers))), state.reason)
+        for headers in (b"", warned, warned, b"")
+    ]
+    assert changes == [(True, ""), (True, "idle GPU"), (False, "idle GPU"), (True, "")]
+
+
 def test_a_lack_of_descriptors_is_no_fault_of_the_endpoint(monkeypatch: pytest.MonkeyPatch) -> None:
     """The check is repeated until it can be made."""
     results: list[EndpointChecked] = []

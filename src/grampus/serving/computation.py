@@ -91,6 +91,8 @@ class Computation:
         self.counts = Counts()
         #: True while a batch is computed, or about to be.
         self.is_busy = False
+        #: Whether the model has returned a result, be it for its example.
+        self.has_predicted = False
         #: Largest number of rows of a batch that has taken less than `MAX_INLINE_S`.
         self._quick_rows = 0
         self._slow = 0
@@ -227,7 +229,9 @@ class Computation:
         return _Computed(result, time.perf_counter() - start)
 
     def _call(self, inputs: dict[str, Array]) -> Result:
-        return {name: as_output(value) for name, value in self._predict(inputs).items()}
+        outputs = self._predict(inputs)
+        self.has_predicted = True
+        return {name: as_output(value) for name, value in outputs.items()}
 
     def _call_in_pieces(self, inputs: dict[str, Array], rows: int) -> Result:
         most, pieces = self.waiting.most_rows, []

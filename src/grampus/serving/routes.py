@@ -31,6 +31,7 @@ from grampus.serving.tensors import as_output
 from grampus.serving.uploads import read_upload
 from grampus.serving.waiting import Query, Result
 from grampus.tasks.models.file_inputs import as_files
+from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.objects import has_none, has_objects
 from grampus.tasks.models.tensors import Array, with_keys_as_outputs
@@ -159,6 +160,8 @@ class Routes:
         long."""
         if self._computation.is_hanging:
             request.answer(503, _HANGING, content_type=b"text/plain; charset=utf-8")
+        elif warning := idle_gpu_warning(self._model, self._computation.has_predicted):
+            request.answer(200, b"{}", f"Grampus-Warning: {warning}\r\n".encode())
         else:
             request.answer(200, b"{}")
 

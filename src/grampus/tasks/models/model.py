@@ -43,6 +43,10 @@ class Model(ABC):
     is_row_wise: bool | None = None
     #: Whether each row needs much memory, as in a transformer, so that batches have to be small.
     is_large: bool = False
+    #: How many GPUs it runs on; None if the model's own code decides that. See `gpus.py`.
+    gpus_used: int | None = None
+    #: If `gpus_used` is 0: the cause and the fix, as "Cause. Fix" without the last period.
+    why_on_cpu: str = ""
     #: `Manifest.strict` of the version. `open_model` sets it.
     strict: bool = False
 

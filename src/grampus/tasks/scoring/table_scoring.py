@@ -13,6 +13,7 @@ from grampus.clock import SystemClock
 from grampus.domain.model import manifest_hash
 from grampus.domain.workflow import Score
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.gpus import idle_gpu_warning
 from grampus.tasks.models.opening import open_model
 from grampus.tasks.scoring.csv_format import divide_csv
 from grampus.tasks.scoring.files import DataFile, find_files, is_table
@@ -93,6 +94,8 @@ def score_tables(
             faults.append(str(error))
             print(error)
             continue
+        if found and not rows and (warning := idle_gpu_warning(model(), has_predicted=True)):
+            notice(warning, "warning: ")
         rows, done = rows + found, done + 1
         print(Done(piece.result, found))
     if scorer is not None and scorer.bad_rows:

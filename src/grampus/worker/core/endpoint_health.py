@@ -61,13 +61,13 @@ class HealthState:
     ) -> bool:
         """Adds the result of a check that ended at `ticks`, in ms since boot. `problem`: why the
         endpoint did not answer, or "". `is_foreign`: another process listens on its port.
-        `warning`: reported when the endpoint becomes ready. Returns True if its health has
-        changed."""
+        `warning`: what is wrong although it answers. Returns True if its health has changed."""
         gap = min(max(0, ticks - self.checked), MAX_COUNTED_GAP_MS)
         self.checked, self.problem = ticks, problem[:MAX_REASON_LENGTH]
         if not problem:
             self.failures = self.silence = 0
-            return not self.ready and self._change(True, warning)
+            warning = warning[:MAX_REASON_LENGTH]
+            return (not self.ready or warning != self.reason) and self._change(True, warning)
         self.failures += 1
         if self.failures > 1 or not self.has_answered:
             self.silence += gap

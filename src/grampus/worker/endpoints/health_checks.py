@@ -72,7 +72,8 @@ class HealthChecks:
             except Exception as error:
                 problem = f"its health check failed: {log_failure('a health check', error)}"
         if self._tasks.get(n) is asyncio.current_task():
-            warning = EXPOSED if listener.is_exposed and not problem else ""
+            warnings = EXPOSED if listener.is_exposed else "", listener.warning
+            warning = "" if problem else "; ".join(filter(None, warnings))
             self._on_checked(EndpointChecked(n, problem, self._ticks(), is_foreign, warning))
 
     def cancel(self, n: int) -> None:

@@ -35,6 +35,8 @@ class Listener:
         self._shim = shim
         #: Path in `/proc` of the link to the socket, and the target of this link.
         self._found: tuple[str, str] | None = None
+        #: What the program has warned of in its last healthy response, or "".
+        self.warning = ""
         #: Whether it listens at all addresses of the machine, as far as `search` has found.
         self.is_exposed = False
 

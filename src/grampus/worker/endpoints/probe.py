@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import re
 import socket
 from contextlib import suppress
 
@@ -23,6 +24,7 @@ _MAX_REST_BYTES, _REST_TIMEOUT_S = 1 << 18, 0.25
 _MAX_LINE_BYTES = 4096
 #: How much is shown of the reason that a program gives, in characters.
 _MAX_REASON = 200
+_WARNING = re.compile(rb"\r\ngrampus-warning:([^\r]*)", re.IGNORECASE)
 #: How many other ports of a program are named.
 _MAX_PORTS = 3
 #: Errors that are not those of the endpoint: no descriptor, memory or local port is left.
@@ -60,7 +62,7 @@ async def _ask(
             if not listener.is_known and not await asyncio.to_thread(listener.search, port):
                 text = f"a process that does not belong to it listens on its port {port}"
                 raise ForeignListener(text)
-            return "" if endpoint.http is None else await _get(sock, endpoint)
+            return "" if endpoint.http is None else await _get(sock, endpoint, listener)
     except ConnectionRefusedError:
         others = await asyncio.to_thread(listener.find_ports) if explain else []
         text = f"nothing listens at {LOOPBACK}:{port}, the port in PORT"
@@ -75,7 +77,7 @@ def _listed(ports: list[int]) -> str:
     return f"port{'s' if len(ports) > 1 else ''} {shown}{', …' if ports[_MAX_PORTS:] else ''}"
 
 
-async def _get(sock: socket.socket, endpoint: EndpointRecord) -> str:
+async def _get(sock: socket.socket, endpoint: EndpointRecord, listener: Listener) -> str:
     """Sends the request, and returns why the answer is not healthy, or ""."""
     loop = asyncio.get_running_loop()
     head = (
@@ -99,6 +101,7 @@ async def _get(sock: socket.socket, endpoint: EndpointRecord) -> str:
     if not version.startswith(b"HTTP/") or not code.isdigit():
         return f"its response to GET {endpoint.http} is not HTTP"
     if int(code) < 400:
+        listener.warning = _warning(answer + rest)
         return ""
     text = f"GET {endpoint.http} returned status {int(code)}"
     return f"{text}: {reason}" if (reason := _reason(answer + rest)) else text
@@ -114,6 +117,13 @@ async def _read_rest(sock: socket.socket, first: bytearray) -> None:
         if len(first) < _MAX_LINE_BYTES:
             first += data
         size += len(data)
+
+
+def _warning(answer: bytes) -> str:
+    """Returns the value of the header `Grampus-Warning`, or ""."""
+    found = _WARNING.search(answer.partition(b"\r\n\r\n")[0])
+    text = found[1].decode(errors="replace") if found else ""
+    return "".join(filter(str.isprintable, text)).strip()
 
 
 def _reason(answer: bytes) -> str:

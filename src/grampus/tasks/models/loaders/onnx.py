@@ -14,6 +14,7 @@ from onnxruntime.capi.onnxruntime_pybind11_state import InvalidArgument
 
 from grampus.system.yaml_limits import load_yaml
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.gpus import count_reserved_gpus
 from grampus.tasks.models.mlflow_signature import MLMODEL, read_specs, with_column_names
 from grampus.tasks.models.model import Model, ModelFolder
 from grampus.tasks.models.objects import has_none
@@ -24,6 +25,16 @@ from grampus.tasks.wrong_input import WrongInput
 
 #: onnxruntime writes messages from this level on to stderr: 3 is errors.
 _ERRORS = 3
+_CPU, _CUDA = "CPUExecutionProvider", "CUDAExecutionProvider"
+_GPU_PROVIDERS = (_CUDA, "MIGraphXExecutionProvider", "ROCMExecutionProvider")
+_NO_PROVIDER = (
+    "this onnxruntime has no GPU support. Add the model with --env and a requirements file that"
+    " lists onnxruntime-gpu[cuda,cudnn]"
+)
+_PROVIDER_FAILED = (
+    "onnxruntime could not start on the GPU, and the log says why. Install a build that matches the"
+    " worker's driver"
+)
 #: File, line and signature of a function in C++, before the text of an error.
 _SOURCE = re.compile(r"/onnxruntime_src/\S+:\d+ .*?\) (?=[A-Z])")
 
@@ -145,10 +156,23 @@ class OnnxModel(Model):
         options.intra_op_num_threads = self._threads
         options.inter_op_num_threads = 1
         options.log_severity_level = _ERRORS
+        on_gpu = _gpu_providers() if count_reserved_gpus() else []
         try:
-            return onnxruntime.InferenceSession(model, options, ["CPUExecutionProvider"])
+            session = onnxruntime.InferenceSession(model, options, [*on_gpu, _CPU])
         except Exception as error:  # onnxruntime has a class of its own for each error.
             raise TaskFailure(f"onnxruntime cannot open the model: {_reason(error)}") from None
+        # If a provider can't start, onnxruntime goes on without it.
+        self.gpus_used = int(any(each in on_gpu for each in session.get_providers()))
+        self.why_on_cpu = _PROVIDER_FAILED if on_gpu else _NO_PROVIDER
+        return session
+
+
+def _gpu_providers() -> list[str]:
+    """Returns the providers for GPUs that this build of onnxruntime has."""
+    found = [each for each in _GPU_PROVIDERS if each in onnxruntime.get_available_providers()]
+    if _CUDA in found and hasattr(onnxruntime, "preload_dlls"):
+        onnxruntime.preload_dlls()  # It finds the CUDA and cuDNN that pip has installed.
+    return found
 
 
 def _reason(error: Exception) -> str:
