@@ -207,3 +207,19 @@ def test_a_slow_model_asks_for_one_batch_at_a_time(signature, options, expected,
             assert got.headers["grampus-concurrency"] == str(expected)
 
     test()
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("onnx", 1024), ("callable", 8)])
+def test_a_quick_model_asks_for_more_requests_but_code_of_users_only_for_a_few(
+    kind, expected, monkeypatch
+):
+    monkeypatch.setattr("grampus.serving.computation._AHEAD_S", 1e6)
+
+    @looped
+    async def test():
+        async with replica(FunctionModel(THREE, sums), batch=1, kind=kind) as client:
+            for _ in range(40):
+                got = await client.post(INFER, json=rows([1, 2, 3]))
+            assert got.headers["grampus-concurrency"] == str(expected)
+
+    test()

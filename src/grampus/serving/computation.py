@@ -42,9 +42,10 @@ _SHOWN_FAILURES = 5
 #: A computation counts as hanging if it takes longer than this time in s, and no client waits for
 #: its result any more. While one waits, a computation may take any time.
 MAX_UNWANTED_S = 60.0
-#: A replica asks for this much work in advance, in s, so that a quick model doesn't idle while the
-#: next request is on its way. The limit in batches applies if the next ones turn out to be slow.
-_AHEAD_S, _MAX_AHEAD = 0.01, 7
+#: A replica asks for up to this much work at once, in s, so that a quick model doesn't idle while
+#: the next request is on its way. Code of users also has a limit in batches, because its next
+#: requests may be slow.
+_AHEAD_S, _MAX_BATCHES = 0.01, 8
 Predict = Callable[[dict[str, Array]], Mapping[str, Array]]
 
 
@@ -103,13 +104,16 @@ class Computation:
         self._computing: list[Query] = []
         self._began = 0.0
         self._shown_since, self._shown = 0.0, 0
+        #: How many requests gateways should send at once. The others wait there, so that they can
+        #: go to whichever replica is free first.
+        self.concurrency = 1
         #: Whether the last request could share a batch, and the recent time of a batch in s. The
         #: example doesn't count, because it may be much quicker than real requests.
         self._shares_batches = False
         self._last_rows = 1
         #: Whether a request with more than `waiting.most_rows` may be computed in pieces.
         self.may_split = True
-        self._recent_seconds = 2 * _AHEAD_S
+        self._recent_seconds = _AHEAD_S
 
     def warm_up(self, times: int = 3) -> None:
         """Computes the example, so that everything is loaded before the first request. Exceptions
@@ -126,21 +130,23 @@ class Computation:
         is_long = bool(batch) and now - self._began > MAX_UNWANTED_S
         return is_long and all(query.is_late(now) for query in batch)
 
-    @property
-    def concurrency(self) -> int:
-        """How many requests gateways should send at once. The others wait there, so that they can
-        go to whichever replica is free first."""
+    def _update_concurrency(self) -> None:
         batch = self.waiting.most if self._shares_batches else 1
         if self.waiting.most_rows:
             batch = max(min(batch, self.waiting.most_rows // self._last_rows), 1)
-        ahead = min(int(_AHEAD_S / (self._recent_seconds or 1)), _MAX_AHEAD)
-        return min(batch * (1 + ahead), MAX_WAITING)
+        # A power of two changes rarely, and gateways parse a head only when it has changed.
+        batches = 1 << max(int(_AHEAD_S / (self._recent_seconds or 1)).bit_length() - 1, 0)
+        if not self._may_block:
+            batches = min(batches, _MAX_BATCHES)
+        self.concurrency = min(batch * batches, MAX_WAITING)
 
     def submit(self, query: Query) -> None:
         """Computes the request as soon as possible. Raises Refusal if too many requests wait."""
-        self._shares_batches = not query.is_alone
         if self.waiting.most_rows:
             self._check_rows(query)
+        if self._shares_batches is query.is_alone:
+            self._shares_batches = not query.is_alone
+            self._update_concurrency()
         if self.is_busy:
             self.waiting.add(query)
             return
@@ -162,6 +168,7 @@ class Computation:
         if rows > most and (query.is_alone or not self.may_split):
             raise Refusal(413, f"the model gets at most {most} rows at once: split the request")
         self._last_rows = max(rows, 1)
+        self._update_concurrency()
 
     def _next(self) -> None:
         batch, late = self.waiting.take(self._loop.time())
@@ -254,6 +261,8 @@ class Computation:
         counts.seconds += computed.seconds
         # It rises at once, and falls gradually.
         self._recent_seconds = max(computed.seconds, 0.8 * self._recent_seconds)
+        if not counts.batches % 16 or self._recent_seconds > MAX_INLINE_S:
+            self._update_concurrency()
         if len(batch) == 1:
             counts.requests += 1
             if isinstance(result, Exception) and not isinstance(result, Refusal):
