@@ -115,7 +115,14 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 	@$(VENV)/dbt/bin/pip install -q 'dbt-core==1.10.*' 'dbt-duckdb==1.9.*'
 	@touch $@
 
-# So does Airflow. Tasks run in this environment, so it needs Grampus too.
+# PyTorch has gigabytes. The node of these tests runs in this environment, so it needs Grampus too.
+$(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
+	@echo "Installing PyTorch and transformers, for the tests of Hugging Face models (minutes, once) ..."
+	@$(BIN)/python -m venv --without-pip $(VENV)/huggingface
+	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm soundfile soxr gguf
+	@touch $@
+
+# Airflow pins many libraries too. Tasks run in this environment, so it needs Grampus too.
 AIRFLOW ?= 3.3.2
 $(VENV)/airflow-$(AIRFLOW).stamp: | $(VENV)/dev.stamp
 	@echo "Installing Airflow $(AIRFLOW), for the tests of DAGs (a minute, once) ..."
@@ -296,8 +303,8 @@ test-slow: $(VENV)/dev.stamp
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
 # One at a time, because these programs use all cores.
-test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
-	@DBT=$(abspath $(VENV))/dbt/bin/dbt $(PYTEST) --tier peers --only "$(ONLY)"
+test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
+	@DBT=$(abspath $(VENV))/dbt/bin/dbt HF_PYTHON=$(abspath $(VENV))/huggingface/bin/python $(PYTEST) --tier peers --only "$(ONLY)"
 
 # Without ONLY, it measures the files that the manifest lacks. ONLY=tests/ measures all of them.
 costs: $(VENV)/dev.stamp

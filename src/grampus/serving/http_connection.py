@@ -269,6 +269,39 @@ class HttpConnection(asyncio.Protocol):
         elif self._waiting:
             self._loop.call_soon(self._next)
 
+    def begin_stream(self, headers: bytes) -> None:
+        """Begins an answer with server-sent events, in place of `answer`."""
+        self._closes = self._closes or self._host.is_ending
+        if not self.is_lost:
+            self.transport.write(
+                b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nCache-Control: no-cache\r\n"
+                b"Transfer-Encoding: chunked\r\nGrampus-Concurrency: %d\r\n%b%b%b\r\n"
+                % (
+                    self._host.concurrency, self._host.version_line, headers,
+                    b"Connection: close\r\n" if self._closes else b"",
+                )
+            )  # fmt: skip
+
+    def send_piece(self, data: bytes, end: bytes = b"") -> None:
+        if not self.is_lost and not self.transport.is_closing():
+            self.transport.write(b"%x\r\n%b\r\n%b" % (len(data), data, end))
+
+    def end_stream(self, last: bytes) -> None:
+        """Sends the last piece together with the end, because clients leave once they have it."""
+        self.send_piece(last, b"0\r\n\r\n")
+        self.answering, self.active = None, self._loop.time()
+        if self._closes:
+            self._is_over = True
+            self.transport.close()
+        elif self._waiting:
+            self._loop.call_soon(self._next)
+
+    def break_stream(self) -> None:
+        """Closes the connection without the end of the answer, so that it counts as failed."""
+        self.answering, self._is_over = None, True
+        self._waiting.clear()
+        self.transport.close()
+
     def _next(self) -> None:
         if self._waiting and self.answering is None and not self._is_full:
             if len(self._waiting) == _MAX_READ_AHEAD:

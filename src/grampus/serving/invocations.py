@@ -29,7 +29,10 @@ def read_invocation(body: Body, model: Model) -> dict[str, Array]:
     if body.form == UNWRAPPED:
         raise Refusal(400, ONE_OF)
     if body.params:
-        raise Refusal(400, "the model takes no `params`")
+        text = (
+            "`params` has to be an object" if model.param_names else "the model takes no `params`"
+        )
+        raise Refusal(400, text)
     if isinstance(model, TableModel) and model.takes_columns:
         if (inputs := read_table_request(body, model)) is not None:
             return inputs

@@ -10,11 +10,13 @@ import socket
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 from grampus.domain.model import Manifest, ModelFormat
 from grampus.serving.computation import Computation
 from grampus.serving.http_connection import MAX_SILENCE_S, Head, HttpConnection, Request
 from grampus.serving.input_check import InputCheck
+from grampus.serving.opening import find_predict, open_for_replica
 from grampus.serving.routes import Routes
 from grampus.serving.settings import Settings, read_settings
 from grampus.serving.start_watch import StartWatch
@@ -23,7 +25,7 @@ from grampus.system import garbage_collector
 from grampus.system.event_loop import find_runner
 from grampus.tasks.failure import TaskFailure, class_names, one_line
 from grampus.tasks.models.model import Model
-from grampus.tasks.models.opening import open_model, read_folder
+from grampus.tasks.models.opening import read_folder
 from grampus.tasks.models.table_model import TableModel
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.output import report_failure
@@ -58,8 +60,9 @@ def main() -> int:
                 report_failure(reason, f"{place}{reason}\n", ())
                 os._exit(1)
 
-            with StartWatch(listener, settings.secret, files, settings.max_idle_ms, end) as watch:
-                model = open_model(settings.folder, settings.threads)
+            watch = StartWatch(listener, settings.secret, files, settings.max_idle_ms, end)
+            with watch, ExitStack() as stack:
+                model = open_for_replica(settings, manifest, stack, lambda why: end(why, ""))
                 log.info("opened %s in %.1f s", settings.name, time.monotonic() - began)
                 watch.stage = "the model computes its example"
                 find_runner()(_serve(settings, manifest, model, listener, watch))
@@ -100,6 +103,8 @@ def _may_merge(model: Model, example: dict[str, Array], settings: Settings) -> b
         return settings.repeats  # `BatchCheck` computes some requests twice.
     if not model.is_row_wise:
         return False
+    if model.tests_itself:
+        return True
     sample = example or make_zeros(model.signature, open_size=8)
     return not (sample and mixes_rows(model, sample))
 
@@ -127,10 +132,10 @@ class Replica:
         if manifest.example:
             example = read_example(settings.folder, manifest, check)
         else:
-            example = make_zeros(model.signature)
+            example = {} if model.tests_itself else make_zeros(model.signature)
         thread = ThreadPoolExecutor(1, "model")
         self._computation = Computation(
-            model.predict,
+            find_predict(manifest, model),
             example,
             settings.batch,
             thread,

@@ -32,6 +32,7 @@ from grampus.serving.uploads import read_upload
 from grampus.serving.waiting import Query, Result
 from grampus.tasks.models.file_inputs import as_files
 from grampus.tasks.models.gpus import idle_gpu_warning
+from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.objects import has_none, has_objects
 from grampus.tasks.models.tensors import Array, with_keys_as_outputs
@@ -87,6 +88,13 @@ class Routes:
         self._add("GET", f"{path}/example", lambda request: _say(sample_request(model))(request))
         self._add("GET", f"{path}/metrics", self._send_metrics)
         self._add("POST", f"{path}/invocations", self._invoke)
+        if isinstance(model, LibraryModel):
+            from grampus.serving.openai.routes import OpenAiRoutes
+
+            for route in OpenAiRoutes(
+                settings, model, self._enqueue, self._tell_batches
+            ).handlers():
+                self._add(*route)
 
     def _add(self, method: str, path: str, handler: Handler) -> None:
         self._handlers[method.encode(), path.encode()] = handler
@@ -205,9 +213,12 @@ class Routes:
             self._invoke_mlflow(request, content_type, self._mlflow)
             return
         body = read_body(request.body, content_type, strict=self._model.strict)
+        params = None
+        if self._model.param_names and isinstance(body.params, dict):
+            params, body.params = body.params, {}
         inputs = read_invocation(body, self._model)
         write = find_writer(body, self._model)
-        self._submit(request, inputs, partial(self._send_predictions, request, write))
+        self._submit(request, inputs, partial(self._send_predictions, request, write), params)
 
     def _read_upload(self, request: Request) -> dict[str, Array] | None:
         content_type = request.headers.get(b"content-type", b"")

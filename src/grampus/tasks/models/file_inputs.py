@@ -32,7 +32,7 @@ def read_file_inputs(files: Path) -> frozenset[str]:
 
 def as_files(name: str, values: Array) -> Array:
     """Returns the contents of the files. Raises WrongInput."""
-    return object_array(_as_bytes(name, each) for each in values.flat).reshape(values.shape)
+    return object_array(as_bytes(name, each) for each in values.flat).reshape(values.shape)
 
 
 def from_base64(text: str) -> bytes:
@@ -41,7 +41,7 @@ def from_base64(text: str) -> bytes:
     return base64.b64decode("".join(text[prefix.end() if prefix else 0 :].split()), validate=True)
 
 
-def _as_bytes(name: str, value: object) -> bytes:
+def as_bytes(name: str, value: object) -> bytes:
     if isinstance(value, bytes):
         return value
     if not isinstance(value, str):

@@ -47,6 +47,8 @@ class Model(ABC):
     gpus_used: int | None = None
     #: If `gpus_used` is 0: the cause and the fix, as "Cause. Fix" without the last period.
     why_on_cpu: str = ""
+    #: Whether the model has computed made-up rows while it was opened, and so needs no example.
+    tests_itself: bool = False
     #: `Manifest.strict` of the version. `open_model` sets it.
     strict: bool = False
 

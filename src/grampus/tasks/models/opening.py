@@ -54,7 +54,11 @@ def _open(version: ModelFolder, threads: int | None) -> Model:
                 from grampus.tasks.models.loaders.callable import CallableModel
 
                 return CallableModel(version)
-            case ModelFormat.HUGGINGFACE | ModelFormat.FILES:
+            case ModelFormat.HUGGINGFACE:
+                from grampus.tasks.models.loaders.huggingface.opening import open_huggingface
+
+                return open_huggingface(version)
+            case ModelFormat.FILES:
                 raise TaskFailure(NEEDS_PROGRAM)
     except ModuleNotFoundError as error:
         raise missing_library(error.name, f"this model ({manifest.format})") from error

@@ -19,6 +19,7 @@ from grampus.domain.huggingface import (
     TASKS,
     HuggingFaceModel,
     packages_for,
+    signature_for,
 )
 from grampus.domain.model import ModelFormat
 from grampus.domain.scalars.suggestions import did_you_mean
@@ -66,7 +67,8 @@ def from_huggingface(
     kept = [each for each in files if each.path in chosen and each.path != DESCRIPTION_PATH]
     return PreparedModel(
         ModelFormat.HUGGINGFACE, (*kept, SourceFile(DESCRIPTION_PATH, content, len(content))),
-        DESCRIPTION_PATH, requires=canonical_lines(packages_for(task)), notes=tuple(notes),
+        DESCRIPTION_PATH, signature_for(task), canonical_lines(packages_for(task, chosen)),
+        notes=tuple(notes),
     )  # fmt: skip
 
 

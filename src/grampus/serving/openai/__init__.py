@@ -1,0 +1,1 @@
+"""OpenAI's API for Hugging Face models: embeddings, and chat through a child process."""

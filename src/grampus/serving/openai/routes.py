@@ -1,0 +1,170 @@
+"""Answers the paths below `/v1`. The requests wait for the model like any others."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from functools import partial
+
+import msgspec
+
+from grampus.serving.blame import report_bug
+from grampus.serving.http_connection import Request
+from grampus.serving.openai.chat_answer import DONE, write_event
+from grampus.serving.openai.chat_model import ChatModel
+from grampus.serving.openai.chat_request import ChatRequest, read_chat
+from grampus.serving.openai.embeddings import KIND, read_embeddings, write_embeddings
+from grampus.serving.openai.errors import BadParam, read_fields, write_error
+from grampus.serving.refusal import Refusal
+from grampus.serving.settings import Settings
+from grampus.serving.waiting import Query, Result
+from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
+from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
+
+Handler = Callable[[Request], None]
+Outcome = Result | bytes | Exception
+
+
+class OpenAiRoutes:
+    def __init__(
+        self,
+        settings: Settings,
+        model: LibraryModel,
+        enqueue: Callable[[Request, Query], None],
+        tell_batches: Callable[[], bytes],
+    ) -> None:
+        """`tell_batches` returns the header line that reports batches to the gateway."""
+        self._settings = settings
+        self._model = model
+        self._enqueue = enqueue
+        self._tell_batches = tell_batches
+        self._loop = asyncio.get_running_loop()
+
+    def handlers(self) -> Iterator[tuple[str, str, Handler]]:
+        """Yields methods and paths with their handlers."""
+        root, name = f"{self._settings.path}/v1", self._settings.service
+        card = {"id": name, "object": "model", "created": 0, "owned_by": "grampus"}
+        listed = {"object": "list", "data": [card]}
+        yield "GET", f"{root}/models", partial(_say, listed)
+        yield "GET", f"{root}/models/{name}", partial(_say, card)
+        yield "POST", f"{root}/embeddings", partial(_guarded, self._embed)
+        yield "POST", f"{root}/chat/completions", partial(_guarded, self._chat)
+
+    def _check_name(self, name: str) -> None:
+        """Raises BadParam if the caller means another model. The name never selects one."""
+        settings = self._settings
+        model, _, which = name.partition("@")
+        is_this = model == settings.model and (which == settings.version or not which.isdigit())
+        if name and name != settings.service and not is_this:
+            text = f"the model {name[:80]!r} isn't here: send {settings.service!r} as `model`"
+            raise BadParam("model", text, "model_not_found", 404)
+
+    def _embed(self, request: Request) -> None:
+        if not isinstance(self._model, EmbeddingModel):
+            raise Refusal(404, f"this model has no embeddings: its task is {self._model.task}")
+        asked = read_embeddings(read_fields(request.body), self._model.dimensions)
+        self._check_name(asked.model)
+        inputs = asked.inputs()
+        write = partial(write_embeddings, asked, self._settings.name)
+        send = partial(self._send, request, write)
+        rows = len(inputs["text"])
+        self._enqueue(request, Query(inputs, 0, rows, KIND, None, send, request.is_wanted))
+
+    def _chat(self, request: Request) -> None:
+        model, name = self._model, self._settings.name
+        if not isinstance(model, ChatModel):
+            text = f"this model ({model.task}) has no chat template: send requests to /invocations"
+            raise Refusal(404, text)
+        asked = read_chat(read_fields(request.body))
+        self._check_name(asked.model)
+        if asked.stream:
+            self._enqueue(request, _Stream(request, model, asked, name, self._tell_batches).query)
+            return
+
+        def is_wanted() -> bool:
+            return not query.is_late(self._loop.time())
+
+        def compute() -> bytes:
+            return msgspec.json.encode(model.complete(asked, name, is_wanted))
+
+        send = partial(self._send, request, msgspec.json.encode)
+        query = Query({}, 0, 0, None, None, send, request.is_wanted, compute)
+        self._enqueue(request, query)
+
+    def _send(self, request: Request, write: Callable[[Result], bytes], outcome: Outcome) -> None:
+        if isinstance(outcome, Exception):
+            _send_error(request, outcome)
+            return
+        try:
+            body = outcome if isinstance(outcome, bytes) else write(outcome)
+        except Exception:
+            _send_error(request, report_bug())
+        else:
+            request.answer(200, body, self._tell_batches())
+
+
+class _Stream:
+    """A streamed chat. The model's thread reads it from the engine, and the event loop sends it."""
+
+    def __init__(
+        self,
+        request: Request,
+        model: ChatModel,
+        asked: ChatRequest,
+        name: str,
+        tell_batches: Callable[[], bytes],
+    ) -> None:
+        self._request = request
+        self._tell_batches = tell_batches
+        self._has_begun = False
+        send = partial(asyncio.get_running_loop().call_soon_threadsafe, self._send)
+
+        def compute() -> bytes:
+            model.stream(asked, name, request.is_wanted, send)
+            return DONE
+
+        self.query = Query({}, 0, 0, None, None, self._end, request.is_wanted, compute)
+
+    def _send(self, events: bytes) -> None:
+        connection = self._request.connection
+        if not self._has_begun:
+            self._has_begun = True
+            self.query.due = None  # A deadline is for the beginning of an answer.
+            connection.begin_stream(self._tell_batches())
+        connection.send_piece(events)
+
+    def _end(self, outcome: Outcome) -> None:
+        connection = self._request.connection
+        if not isinstance(outcome, Exception):
+            connection.end_stream(DONE)
+        elif self._has_begun:
+            # The event tells the caller why, and the broken connection tells the gateway.
+            connection.send_piece(write_event(write_error(_as_refusal(outcome))))
+            connection.break_stream()
+        else:
+            _send_error(self._request, outcome)
+
+
+def _say(value: object, request: Request) -> None:
+    request.answer(200, msgspec.json.encode(value))
+
+
+def _guarded(handler: Handler, request: Request) -> None:
+    try:
+        handler(request)
+    except Refusal as refusal:
+        _send_error(request, refusal)
+    except Exception:
+        _send_error(request, report_bug())
+
+
+def _as_refusal(error: Exception) -> Refusal:
+    if isinstance(error, Refusal):
+        return error
+    return Refusal(500, f"the model has failed: {type(error).__name__}: {error}"[:2000])
+
+
+def _send_error(request: Request, error: Exception) -> None:
+    refusal = _as_refusal(error)
+    headers = b"Retry-After: 1\r\n" if refusal.status == 429 else refusal.headers
+    request.answer(refusal.status, write_error(refusal), headers)

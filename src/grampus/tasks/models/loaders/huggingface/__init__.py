@@ -1,0 +1,1 @@
+"""Opens Hugging Face models with transformers or sentence-transformers."""

@@ -1,0 +1,41 @@
+"""What all Hugging Face models share: one input column, and params that depend on the task."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Mapping
+from typing import Any
+
+from grampus.domain.huggingface import TASKS, signature_for
+from grampus.tasks.models.loaders.huggingface.params import PARAMS, read_params
+from grampus.tasks.models.model import Model
+from grampus.tasks.models.tensors import Array, check_inputs
+
+
+class LibraryModel(Model):
+    tests_itself = True
+    why_on_cpu = (
+        "PyTorch can't use that GPU. Add the model with --env and a build of torch that matches the"
+        " worker's driver"
+    )
+
+    def __init__(self, task: str) -> None:
+        self.task = task
+        self.signature = signature_for(task)
+        self.param_names = frozenset(PARAMS[task])
+        self._input = TASKS[task].takes
+        self.file_inputs = frozenset({self._input} - {"text"})
+
+    def predict(self, inputs: Mapping[str, Array]) -> dict[str, Array]:
+        return self.predict_with(inputs, self.params)
+
+    def predict_with(
+        self, inputs: Mapping[str, Array], params: Mapping[str, object] | None
+    ) -> dict[str, Array]:
+        self.check_params(params or ())
+        check_inputs(self.signature, inputs)
+        return self._predict(inputs[self._input].ravel().tolist(), read_params(self.task, params))
+
+    @abstractmethod
+    def _predict(self, cells: list[object], params: dict[str, Any]) -> dict[str, Array]:
+        """Returns the outputs for the cells of the input, of which there may be none."""

@@ -1,0 +1,53 @@
+"""Chooses the library that opens a Hugging Face model, and keeps it away from the hub."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import msgspec
+
+from grampus.domain.huggingface import EMBEDDINGS, TASKS, HuggingFaceModel
+from grampus.domain.model import NEEDS_PROGRAM
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.model import Model, ModelFolder
+
+
+def read_description(version: ModelFolder) -> HuggingFaceModel:
+    """Raises TaskFailure if Grampus can't serve the model's task."""
+    description = msgspec.json.decode(version.entry.read_bytes(), type=HuggingFaceModel)
+    if description.task not in TASKS:
+        raise TaskFailure(NEEDS_PROGRAM)
+    return description
+
+
+def open_huggingface(version: ModelFolder) -> Model:
+    description = read_description(version)
+    with offline():
+        if description.task == EMBEDDINGS:
+            from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
+
+            return EmbeddingModel(version, description)
+        from grampus.tasks.models.loaders.huggingface.pipelines import open_pipeline
+
+        return open_pipeline(version, description)
+
+
+@contextmanager
+def offline() -> Iterator[None]:
+    """Turns on `HF_HUB_OFFLINE` and hides progress bars, but only for the block: a program that
+    calls `models.load` may download other models afterwards."""
+    os.environ.setdefault("HF_HUB_DISABLE_TELEMETRY", "1")
+    from huggingface_hub import constants
+    from transformers.utils import logging
+
+    was_offline, had_bars = constants.HF_HUB_OFFLINE, logging.is_progress_bar_enabled()
+    constants.HF_HUB_OFFLINE = True
+    logging.disable_progress_bar()
+    try:
+        yield
+    finally:
+        constants.HF_HUB_OFFLINE = was_offline
+        if had_bars:
+            logging.enable_progress_bar()

@@ -1,0 +1,367 @@
+"""Serves a model as a user would, and compares its answers with those of its own library.
+
+Usage: python huggingface_user.py CHECK, in an empty folder and the environment of a node.
+"""
+
+import base64
+import io
+import json
+import os
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import httpx
+import numpy as np
+import openai
+import psutil
+import pyarrow.parquet
+import soundfile
+import torch
+import transformers
+from PIL import Image
+from transformers import pipeline
+
+from grampus import Client
+
+TEXTS = ["A fine film.", "Dull, slow, and far too long for what it has to say.", "Schön! 😀"]
+LONG = "word " * 600
+client = Client()
+
+
+def grampus(*arguments):
+    subprocess.run([sys.executable, "-m", "grampus.cli.main", *arguments], check=True)
+
+
+class Served:
+    def __init__(self, source, *options):
+        grampus("model", "add", "m", source, "--alias", "prod", *options)
+        Path("m.yaml").write_text("service: m\nmodel: m@prod\n")
+        grampus("service", "apply", "m.yaml", "--wait")
+        self.service = client.service("m")
+        url, token = self.service.url.rstrip("/"), self.service.token()
+        headers = {"Authorization": f"Bearer {token}"}
+        self.http = httpx.Client(base_url=url, headers=headers, timeout=300)
+        self.openai = openai.OpenAI(base_url=f"{url}/v1", api_key=token, max_retries=0)
+
+    def post(self, cells, **params):
+        return self.http.post("/invocations", json={"inputs": cells, "params": params})
+
+    def invoke(self, cells, **params):
+        response = self.post(cells, **params)
+        assert response.status_code == 200, response.text
+        return response.json()["predictions"]
+
+    def refuses(self, cells, cause, **params):
+        response = self.post(cells, **params)
+        assert response.status_code == 400, response.text
+        assert cause in response.json()["error"], response.text
+
+
+def assert_same(found, wanted):
+    if isinstance(wanted, dict):
+        assert found.keys() == wanted.keys(), (found, wanted)
+        assert_same([found[key] for key in wanted], [*wanted.values()])
+    elif isinstance(wanted, list | tuple | np.ndarray):
+        for one, other in zip(found, wanted, strict=True):
+            assert_same(one, other)
+    elif isinstance(wanted, float | np.floating):
+        assert abs(found - wanted) < 1e-5, (found, wanted)
+    else:
+        assert found == wanted, (found, wanted)
+
+
+@contextmanager
+def raises(kind, cause=""):
+    try:
+        yield
+    except kind as error:
+        if cause not in str(error):
+            raise
+    else:
+        raise AssertionError(f"there was no {kind.__name__}")
+
+
+def until(condition):
+    deadline = time.monotonic() + 300
+    while not (found := condition()):
+        assert time.monotonic() < deadline
+        time.sleep(0.2)
+    return found
+
+
+def at_once(function, values):
+    with ThreadPoolExecutor(len(values)) as threads:
+        return list(threads.map(function, values))
+
+
+def as_base64(content):
+    return base64.b64encode(content).decode()
+
+
+def as_file(image, kind):
+    image.save(file := io.BytesIO(), kind)
+    return file.getvalue()
+
+
+def as_wav(seconds, rate=16_000, channels=1):
+    tone = np.sin(np.arange(int(seconds * rate)) * 1500 / rate).astype("f4") / 2
+    soundfile.write(file := io.BytesIO(), np.c_[(tone,) * channels], rate, "FLOAT", format="WAV")
+    return tone, file.getvalue()
+
+
+def embeddings():
+    from sentence_transformers import SentenceTransformer
+
+    repo = "sentence-transformers/all-MiniLM-L6-v2"
+    served, own = Served(f"hf://{repo}"), SentenceTransformer(repo)
+    wanted = own.encode(TEXTS)
+
+    def embed(texts, **options):
+        answer = served.openai.embeddings.create(model="m", input=texts, **options)
+        assert answer.model == "m@1"
+        return [each.embedding for each in answer.data]
+
+    assert [each.id for each in served.openai.models.list()] == ["m"]
+    assert_same(embed(TEXTS), wanted)
+    assert_same(embed(TEXTS, encoding_format="float"), wanted)
+    assert_same(at_once(lambda text: embed(text)[0], TEXTS * 8), [*wanted] * 8)
+    short = own.encode(TEXTS, truncate_dim=64, normalize_embeddings=True)
+    assert_same(embed(TEXTS, dimensions=64), short)
+    usage = served.openai.embeddings.create(model="m", input=TEXTS).usage
+    assert usage.prompt_tokens == sum(map(len, own.tokenizer(TEXTS)["input_ids"]))
+    with raises(openai.BadRequestError, "602 tokens, but the model takes at most 256"):
+        embed(LONG)
+    assert_same(embed(LONG, extra_body={"truncate": True}), own.encode([LONG]))
+    with raises(openai.NotFoundError, "has no chat template"):
+        served.openai.chat.completions.create(model="m", messages=[])
+    assert_same(served.invoke(TEXTS), wanted)
+    assert_same(client.models.predict("m", {"text": TEXTS})["embedding"], wanted)
+    assert_same(client.models.load("m").predict({"text": TEXTS})["embedding"], wanted)
+
+
+def sentiment():
+    repo = "distilbert/distilbert-base-uncased-finetuned-sst-2-english"
+    served, own = Served(f"hf://{repo}"), pipeline("text-classification", repo)
+    wanted = own(TEXTS)
+    assert_same(served.invoke(TEXTS), wanted)
+    assert_same(served.invoke(TEXTS, top_k=2), own(TEXTS, top_k=2))
+    assert_same(served.invoke([LONG], truncate=True), own([LONG], truncation=True))
+    assert served.invoke([]) == []
+    served.refuses(TEXTS, "'top_k' is invalid", top_k=0)
+    answers = at_once(lambda text: served.post([text]), [*TEXTS, LONG] * 4)
+    assert [each.status_code for each in answers] == [200, 200, 200, 400] * 4
+    assert_same([each.json()["predictions"][0] for each in answers if each.is_success], wanted * 4)
+    labels = [each["label"] for each in wanted]
+    assert [*client.models.predict("m", {"text": TEXTS})["label"]] == labels
+    pyarrow.parquet.write_table(pyarrow.table({"text": TEXTS}), "in.parquet")
+    grampus("model", "score", "m", "--in", "in.parquet", "--out", "out", "--wait")
+    assert_same(pyarrow.parquet.read_table("out").select(["label", "score"]).to_pylist(), wanted)
+
+
+def images():
+    repo = "microsoft/resnet-50"
+    served, own = Served(f"hf://{repo}"), pipeline("image-classification", repo)
+    files = [
+        as_file(Image.radial_gradient("L"), "JPEG"),
+        as_file(Image.effect_mandelbrot((300, 200), (-2, -1, 1, 1), 50).convert("RGBA"), "PNG"),
+    ]
+    wanted = [own(Image.open(io.BytesIO(each))) for each in files]
+    assert_same(served.invoke([*map(as_base64, files)]), wanted)
+    assert_same(client.models.predict("m", {"image": files})["predict"], wanted)
+    uploaded = served.http.post("/invocations", content=files[0])
+    assert_same(uploaded.json()["predictions"], wanted[:1])
+    Path("photo.jpg").write_bytes(files[0])
+    served.refuses([str(Path("photo.jpg").resolve())], "Paths and URLs aren't opened")
+    served.refuses([as_base64(files[1][:500])], "the image is damaged")
+    served.refuses([as_base64(b"no image")], "in none of the formats")
+    served.refuses([as_base64(as_file(Image.new("L", (1, 5000)), "PNG"))], "1 x 5000 pixels")
+    served.refuses([as_base64(as_file(Image.new("1", (9000, 9000)), "PNG"))], "pixels: shrink")
+
+
+def speech():
+    import soxr
+
+    repo = "openai/whisper-tiny"
+    served, own = Served(f"hf://{repo}"), pipeline("automatic-speech-recognition", repo)
+    samples, file = as_wav(2)
+    assert_same(served.invoke([as_base64(file)]), [own(samples)])
+    wanted = own(samples, return_timestamps=True, generate_kwargs={"language": "de"})
+    assert_same(served.invoke([as_base64(file)], return_timestamps=True, language="de"), [wanted])
+    stereo, other = as_wav(2, 44_100, channels=2)
+    assert_same(served.invoke([as_base64(other)]), [own(soxr.resample(stereo, 44_100, 16_000))])
+    long, longer_file = as_wav(31)
+    wanted = own(long, return_timestamps=True)["text"]
+    assert served.invoke([as_base64(longer_file)]) == [{"text": wanted}]
+    served.refuses([as_base64(b"RIFF and then nothing")], "the audio is damaged")
+    served.refuses([as_base64(as_wav(0)[1])], "the audio is shorter")
+    served.refuses([as_base64(file)], "knows no language", language="klingon")
+
+
+def _engines():
+    """Returns the chat servers of this node."""
+    return [
+        each
+        for each in psutil.process_iter(["cmdline", "environ"])
+        if any(part.endswith("engine_main.py") for part in each.info["cmdline"] or ())
+        and (each.info["environ"] or {}).get("TMPDIR") == os.environ["TMPDIR"]
+    ]
+
+
+def chat():
+    repo = "HuggingFaceTB/SmolLM2-135M-Instruct"
+    served, own = Served(f"hf://{repo}"), pipeline("text-generation", repo)
+    messages = [{"role": "user", "content": "What is the capital of France?"}]
+    wanted = own(messages, max_new_tokens=12, return_full_text=False)[0]["generated_text"]
+
+    def ask(**options):
+        defaults = {"model": "m", "messages": messages, "max_tokens": 12, "temperature": 0}
+        return served.openai.chat.completions.create(**defaults | options)
+
+    def join(chunks):
+        return "".join(each.choices[0].delta.content or "" for each in chunks if each.choices)
+
+    assert ask().choices[0].message.content == wanted
+    chunks = [*ask(stream=True, stream_options={"include_usage": True})]
+    assert join(chunks) == wanted
+    assert {each.model for each in chunks} == {"m@1"}
+    assert chunks[-1].usage.completion_tokens > 3
+    assert join(ask(stream=True, stop="of Fr")) == wanted.partition("of Fr")[0] != wanted
+    assert ask(temperature=2, seed=1).choices[0].message.content != wanted
+    assert served.invoke([messages[0]["content"]], max_new_tokens=12) == [
+        {"generated_text": wanted}
+    ]
+    tool = {"type": "function", "function": {"name": "look_up"}}
+    for name, value in {"n": 2, "tools": [tool], "max_tokens": 8190}.items():
+        with raises(openai.BadRequestError, f"'param': '{name}'"):
+            ask(**{name: value})
+    with raises(openai.BadRequestError, "context_length_exceeded"):
+        ask(messages=[{"role": "user", "content": LONG * 20}])
+    with raises(openai.NotFoundError, "model_not_found"):
+        ask(model="openai-community/gpt2")
+    (engine,) = _engines()
+    assert not [c for p in (engine, *engine.children()) for c in p.net_connections("inet")]
+
+    # The replica answers one chat at a time, so the next one shows that this one has stopped.
+    endless = {"logit_bias": {str(own.tokenizer.eos_token_id): -100}, "max_tokens": 8000}
+    with ask(stream=True, **endless) as stream:
+        next(stream), next(stream)
+    assert ask(timeout=120).choices[0].message.content == wanted
+
+    # The stream stays open while version 2 starts and takes over.
+    Path("m.yaml").write_text("service: m\nmodel: m@prod\nupdate: {steps: [100]}\nbatch: 8\n")
+    stream = ask(stream=True, **endless)
+    next(stream)
+    grampus("service", "apply", "m.yaml")
+    until(lambda: len(_engines()) == 2)
+    assert ask(timeout=600).choices[0].message.content == wanted
+    began, count = time.monotonic(), 0
+    for _ in stream:  # It raises if the stream is cut.
+        count += 1
+        if time.monotonic() - began > 15:  # Longer than `grace`.
+            break
+    else:
+        raise AssertionError(f"the stream ended after {count} chunks")
+    stream.close()
+    until(lambda: not engine.is_running())
+
+    # A replica ends with its engine, the caller sees an error, and a new replica takes over.
+    stream = ask(stream=True, **endless)
+    next(stream)
+    (engine,) = _engines()
+    engine.kill()
+    with raises(Exception):
+        join(stream)
+    until(lambda: served.post(["Hi"], max_new_tokens=1).is_success)
+
+
+def other_tasks():
+    """Tiny models with random weights, as `save_pretrained` writes them."""
+    torch.manual_seed(0)
+    words = [
+        "[PAD]",
+        "[UNK]",
+        "[CLS]",
+        "[SEP]",
+        "[MASK]",
+        *"a fine film dull word this is .".split(),
+    ]
+    tokenizer = transformers.BertTokenizer(vocab={word: n for n, word in enumerate(words)})
+    small = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    bert = transformers.BertConfig(
+        vocab_size=len(words), max_position_embeddings=32, initializer_range=1.0, **small,
+        id2label={0: "contradiction", 1: "entailment"},
+        label2id={"contradiction": 0, "entailment": 1},
+    )  # fmt: skip
+
+    def check(task, model, processors, cells, own_cells=None, **params):
+        for each in (model, *processors):
+            each.save_pretrained(task)
+        client.models.add(task, task, task=task)
+        own, loaded = pipeline(task, task), client.models.load(task)
+        name = loaded.signature.inputs[0].name
+        for rows in (1, len(cells)):
+            found = loaded.predict({name: cells[:rows]}, params=params)
+            wanted = [own(each, **params) for each in (own_cells or cells)[:rows]]
+            records = [
+                dict(zip(found, row, strict=True)) for row in zip(*found.values(), strict=True)
+            ]
+            assert_same(found["predict"] if "predict" in found else records, wanted)
+        return lambda cell, **params: loaded.predict({name: [cell]}, params=params)
+
+    texts, model = ["this is a fine film .", "dull"], transformers.BertForTokenClassification(bert)
+    predict = check("token-classification", model, [tokenizer], texts)
+    with raises(ValueError, "at most 32"):
+        predict(LONG)
+    assert len(predict(LONG, truncate=True)["predict"][0]) == 30
+    masked = ["a [MASK] film .", "[MASK]", "[MASK] is [MASK]"]
+    predict = check("fill-mask", transformers.BertForMaskedLM(bert), [tokenizer], masked, top_k=2)
+    with raises(ValueError, "needs [MASK]"):
+        predict("a film")
+    model = transformers.BertForSequenceClassification(bert)
+    predict = check(
+        "zero-shot-classification", model, [tokenizer], texts, candidate_labels=["fine", "dull"]
+    )
+    with raises(ValueError, "candidate_labels"):
+        predict("a film")
+    with raises(ValueError, "at most 26"):
+        predict("word " * 28, candidate_labels=["fine"])
+
+    config = transformers.YolosConfig(**small, image_size=[64, 64], num_detection_tokens=3)
+    processor = transformers.YolosImageProcessor(size={"shortest_edge": 64, "longest_edge": 96})
+    pictures = [Image.radial_gradient("L"), Image.linear_gradient("L").resize((90, 60))]
+    files = [as_file(each, "PNG") for each in pictures]
+    model = transformers.YolosForObjectDetection(config)
+    check("object-detection", model, [processor], files, pictures, threshold=0.0)
+
+    config = transformers.Wav2Vec2Config(**small, conv_dim=[8] * 7, vocab_size=4)
+    extractor = transformers.Wav2Vec2FeatureExtractor()
+    sounds, files = zip(as_wav(1), as_wav(0.5), strict=True)
+    model = transformers.Wav2Vec2ForSequenceClassification(config)
+    predict = check("audio-classification", model, [extractor], [*files], sounds)
+    with raises(ValueError, "longer than 120 seconds"):
+        predict(as_wav(121, 8000)[1])
+    Path("vocab.json").write_text(json.dumps({"<pad>": 0, "<unk>": 1, "|": 2, "a": 3}))
+    parts = [extractor, transformers.Wav2Vec2CTCTokenizer("vocab.json")]
+    model = transformers.Wav2Vec2ForCTC(config)
+    predict = check("automatic-speech-recognition", model, parts, [*files], sounds)
+    assert predict(as_wav(40)[1], return_timestamps=True).keys() == {"text", "chunks"}
+
+    # A model without a chat template continues the text, within its context.
+    config = transformers.GPT2Config(
+        vocab_size=len(words), n_positions=32, n_embd=16, n_layer=1, n_head=2
+    )
+    for each in (transformers.GPT2LMHeadModel(config), tokenizer):
+        each.save_pretrained("gpt")
+    served, own = Served("gpt"), pipeline("text-generation", "gpt")
+    wanted = own("a film", max_new_tokens=5, do_sample=False, return_full_text=False)
+    assert served.invoke(["a film"], max_new_tokens=5, temperature=0) == wanted
+    assert served.invoke(["word " * 29])
+    served.refuses(["word " * 29], "lower max_new_tokens", max_new_tokens=5)
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()
