@@ -2,9 +2,10 @@
 
     python -m benchmarks.repairs [--runs 365] [--tasks 50] [--dependents]
 
-It plans `--runs` daily runs and ten times as many. To save time, the runs are cancelled while their
-first task waits for a worker group that doesn't exist. With `--dependents`, a second workflow of
-the same size follows each run, and is planned too.
+It first checks how much a rerun stores when it reuses a large result. Then it plans `--runs` daily
+runs and ten times as many. To save time, the runs are cancelled while their first task waits for a
+worker group that doesn't exist. With `--dependents`, a second workflow of the same size follows
+each run, and is planned too.
 """
 
 from __future__ import annotations
@@ -19,6 +20,19 @@ from datetime import date, timedelta
 from benchmarks.node import Running, running
 
 FIRST = date(2000, 1, 1)
+LARGE = """
+import os
+from grampus import task, workflow
+
+@task
+def make(): return os.urandom(100_000_000)
+
+@task
+def size(data): return len(data)
+
+@workflow
+def large(): return size(make())
+"""
 
 
 def add_runs(node: Running, workflow: str, days: range) -> None:
@@ -46,6 +60,20 @@ def measure(node: Running, runs: int) -> None:
     )
 
 
+def measure_reuse(node: Running) -> None:
+    def stored() -> int:
+        return sum(each.stat().st_size for each in (node.data / "blobs").glob("??/*"))
+
+    path = node.data.with_name("large") / "large.py"
+    path.parent.mkdir()
+    path.write_text(LARGE)
+    run = node.client.start(path, wait=True)
+    before = stored()
+    again = node.client.wait(node.client.rerun(run, "size").id)
+    size = node.client.result(again, "size")
+    print(f"a rerun that reuses {size:,} bytes stores {stored() - before:,} more", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=365)
@@ -60,6 +88,7 @@ def main() -> None:
     if args.dependents:
         schedules["following"] = {"after": ["daily"]}
     with running() as node:
+        measure_reuse(node)
         for name, schedule in schedules.items():
             path = node.data.with_name(f"{name}.yaml")
             path.write_text(json.dumps({"workflow": name, "schedule": schedule, "tasks": tasks}))

@@ -183,6 +183,7 @@ def FLOW():
     return report(load.map(["a", "bad", "c"]))
 """)
     project.fix()
+    assert any("was edited" in step.reason for step in project.client.plan_rerun(run).steps)
     expected = ["load:a", "load:bad", "load:c"]
     fixed = project.rerun(run)
     assert (project.report(fixed), project.calls()) == (expected, ["load:bad", "report"])
@@ -250,6 +251,13 @@ def FLOW():
 """)
     assert project.report(project.client.start(project.name, wait=True)) == project.report(run)
     assert project.report(project.rerun(run, "draw")) != project.report(run)
+
+
+def test_a_dynamic_run_takes_changed_params(project):
+    run = project.start("@workflow(dynamic=True)\ndef FLOW(x: int = 1): fetch(0); return report(x)")
+    again = project.client.start_like(run, "report", {"x": 2}, wait=True)
+    assert (project.report(again), project.calls()) == (2, ["report"])
+    assert "results of fetch" in again.warnings[0].text
 
 
 def test_calls_after_a_new_selected_task_run_again(project):

@@ -34,7 +34,7 @@ class Line(NamedTuple):
     """A step whose name is the path from the top run."""
 
     step: Step
-    #: For a reused result: its task, and the bundles of the earlier and the new version.
+    #: For reused results: its task, and the bundles of the earlier and the new version.
     task: Task | None = None
     bundles: tuple[str | None, str | None] = (None, None)
 
@@ -158,7 +158,8 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
     bundles = rerun.before.workflow.bundle, graph.workflow.bundle
     for step in plan.steps:
         index = graph.index.get(step.name.partition(".")[0])
-        task = graph.tasks[index] if index is not None and step.action == "reuse" else None
+        is_kept = step.action in ("reuse", "continue")
+        task = graph.tasks[index] if index is not None and is_kept else None
         preview.lines.append(Line(step._replace(name=path + step.name), task, bundles))
         if step.action != "continue" or step.earlier is None:
             continue

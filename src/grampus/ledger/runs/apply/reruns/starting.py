@@ -5,8 +5,13 @@ from __future__ import annotations
 from grampus.domain.reruns.selection import Selection
 from grampus.ledger.apply_versions import RERUN_VERSION
 from grampus.ledger.runs.apply.reruns.offers import offer_calls
-from grampus.ledger.runs.apply.reruns.planning import Rerun, plan_rerun, refusal_for
-from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks
+from grampus.ledger.runs.apply.reruns.planning import (
+    Rerun,
+    plan_rerun,
+    read_changed_params,
+    refusal_for,
+)
+from grampus.ledger.runs.apply.reruns.reused_tasks import reuse_tasks, warn_of_params
 from grampus.ledger.runs.apply.rows.rerun_rows import path_of
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.runs import Part
@@ -41,6 +46,9 @@ def prepare_rerun(
         tx.db.execute("INSERT INTO rerun VALUES (?, ?, ?)", (run, source, selection.text()))
         if graph.is_dynamic:
             offer_calls(tx.db, run, rerun, plan)
+            calls = (step for step in plan.steps if step.action == "reuse" and step.earlier)
+            tasks = list(dict.fromkeys(step.name.partition(".")[0] for step in calls))
+            warn_of_params(tx, run, source, tasks, read_changed_params(tx.db, rerun))
         else:
             reuse_tasks(tx, at, run, rerun, plan)
 
