@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from grampus.api.reruns import dependent_backfills
+from grampus.api.reruns import dependent_backfills, dependents
 from grampus.api.reruns.dependents import Repaired, find_dependents
 from grampus.api.rights.rights import Rights
 from grampus.domain.access.caller import Caller, CallerKind
@@ -206,6 +206,21 @@ def test_now_shows_the_newest_date_again_when_an_older_one_took_two_repairs():
     assert failing(world) == second
     world.end_run(continued(world, second, "last"))
     assert failing(world) is None
+
+
+def test_dependents_are_found_across_several_queries(monkeypatch):
+    monkeypatch.setattr(dependents, "_CHUNK", 2)
+    world, repaired = Waiting(), []
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    world.add("mail", at(6), *waiting("report"))
+    for date in ("11-09", "11-10", "11-11"):
+        world.end_run(run := world.run_for("load", f"{date} 02:00"))
+        world.end_run(world.run_for("report", f"{date} 04:00"))
+        world.end_run(world.run_for("mail", f"{date} 06:00"))
+        repaired.append(Repaired(run, ms(f"2026-{date} 02:00"), None))
+    found = find_dependents(world.queries(), "load", repaired, ALL_NAMES)
+    assert [each.run for each in found] == [run.id for run in world.of("report") + world.of("mail")]
 
 
 def test_a_repair_keeps_the_params_of_a_run_unless_it_has_its_own():

@@ -23,6 +23,8 @@ from grampus.sdk.tracing.param_values import param_json
 Only = Literal["missing", "failed", "all"]
 #: Time between two requests of `wait`, in seconds.
 INTERVAL_S = 1.0
+#: How long the server may need to plan the repair of 100,000 ticks, in seconds.
+_PLANNING_S = 300
 _REVERSE = "this backfill runs the newest tick first"
 
 
@@ -89,7 +91,7 @@ class Backfills:
         }
         body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
-            return self.show(self._api.post("/backfills", _Started, body).id)
+            return self.show(self._api.post("/backfills", _Started, body, work=_work(body)).id)
 
     def preview(
         self,
@@ -110,7 +112,7 @@ class Backfills:
         body = _body(workflow, first, last, params, only, version, reverse)
         body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
-            return self._api.post("/backfills:preview", BackfillPreview, body)
+            return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
 
     def show(self, id: str) -> Backfill:
         """Returns a backfill with its first failed ticks. Raises NotFound."""
@@ -154,7 +156,7 @@ class Backfills:
         return view
 
     def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
-        if "tasks" in body or "from_failure" in body:
+        if _is_repair(body):
             return needing(self._api, 10, "a backfill of selected tasks needs apply version 10")
         return needing(self._api, 8, _REVERSE if "reverse" in body else "")
 
@@ -199,6 +201,14 @@ def _repair_fields(
         "dependents": dependents,
     }
     return {name: value for name, value in fields.items() if value}
+
+
+def _is_repair(body: Mapping[str, Any]) -> bool:
+    return "tasks" in body or "from_failure" in body
+
+
+def _work(body: Mapping[str, Any]) -> int:
+    return _PLANNING_S if _is_repair(body) else 0
 
 
 def _text(when: str | date) -> str:

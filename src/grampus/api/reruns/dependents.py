@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from functools import cache, partial
 from typing import NamedTuple
 
+from grampus.api.backend import Backend
 from grampus.api.reruns.preview import Preview, preview_repair
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.calls import DRIVER
@@ -29,6 +30,8 @@ from grampus.storage.sqlite import Database
 
 #: The search stops when it has found more.
 MAX_DEPENDENTS = 5_000
+#: One query follows this many repairs.
+_CHUNK = 200
 #: A wait in another state hasn't let anything through, and will see the repaired data by itself.
 _HAS_WAITED = ("SUCCEEDED", "FAILED", "TIMED_OUT")
 
@@ -92,18 +95,49 @@ def find_dependents(
     queries: RunQueries, workflow: str, repaired: Sequence[Repaired], visible: Visible
 ) -> list[Dependent]:
     """Returns direct and indirect dependents, each once. Some may be hidden from the caller."""
-    search, found = _Search(queries), dict[str, Dependent]()
-    left = deque([(workflow, repaired)] if repaired else [])
-    while left:
-        upstream, changes = left.popleft()
-        grown = {}
+    walk = _Walk(workflow, repaired, visible)
+    while not walk.is_over:
+        walk.step(queries)
+    return list(walk.found.values())
+
+
+async def dependents_of_range(
+    backend: Backend, workflow: str, repaired: Sequence[Repaired], visible: Visible
+) -> list[Dependent]:
+    """Like `find_dependents`, in many short queries, so that other requests get their turn."""
+    walk = _Walk(workflow, repaired, visible)
+    while not walk.is_over:
+        await backend.reads.query(walk.step)
+    return list(walk.found.values())
+
+
+class _Walk:
+    """Follows repairs from one workflow to the next."""
+
+    def __init__(self, workflow: str, repaired: Sequence[Repaired], visible: Visible) -> None:
+        self._workflow, self._visible = workflow, visible
+        self._left = deque[tuple[str, Sequence[Repaired]]]()
+        self.found: dict[str, Dependent] = {}
+        self._add(workflow, repaired)
+
+    @property
+    def is_over(self) -> bool:
+        return not self._left or len(self.found) > MAX_DEPENDENTS
+
+    def _add(self, workflow: str, changes: Sequence[Repaired]) -> None:
+        for begin in range(0, len(changes), _CHUNK):
+            self._left.append((workflow, changes[begin : begin + _CHUNK]))
+
+    def step(self, queries: RunQueries) -> None:
+        upstream, changes = self._left.popleft()
+        search, grown = _Search(queries), {}
         for use in search.uses_of(upstream, changes):
             new = search.describe(use, upstream)
-            if new is None or new.workflow in (workflow, upstream):
+            if new is None or new.workflow in (self._workflow, upstream):
                 continue
-            each = found.setdefault(new.run, new)
-            if len(found) > MAX_DEPENDENTS:
-                return list(found.values())
+            each = self.found.setdefault(new.run, new)
+            if len(self.found) > MAX_DEPENDENTS:
+                return
             each.needs.add((use.change.schedule, use.change.tick))
             each.is_started |= use.is_started
             if not each.tasks.issuperset(use.tasks):
@@ -111,14 +145,14 @@ def find_dependents(
                 grown[each.run] = each
         following = defaultdict[str, list[Repaired]](list)
         for each in grown.values():
-            preview = _preview(queries, each, visible)
+            preview = _preview(queries, each, self._visible)
             each.obstacle = preview.obstacle.text if preview.obstacle else ""
             is_planned = _is_planned(queries.database, each.run)
             following[each.workflow].append(
                 Repaired(each.run, each.tick, preview.running(), each.schedule, is_planned)
             )
-        left.extend(following.items())
-    return list(found.values())
+        for workflow, repaired in following.items():
+            self._add(workflow, repaired)
 
 
 def _preview(queries: RunQueries, each: Dependent, visible: Visible) -> Preview:

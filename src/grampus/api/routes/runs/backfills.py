@@ -26,7 +26,7 @@ from grampus.api.reruns.dependent_backfills import (
     describe_dependents,
     with_dependents,
 )
-from grampus.api.reruns.dependents import find_dependents
+from grampus.api.reruns.dependents import dependents_of_range
 from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.rights import Rights, TheRights
@@ -233,7 +233,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     if not body.is_repair:
         return answer
     plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
-    found = await backend.reads.query(find_dependents, view.name, plan.repaired, rights.visible)
+    found = await dependents_of_range(backend, view.name, plan.repaired, rights.visible)
     of_dependents = check_dependents(found, rights) if body.dependents else None
     return answer.model_copy(
         update={
@@ -287,9 +287,7 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
             if obstacle := plan.obstacle(schedule.tz):
                 raise Refused(obstacle)
             if body.dependents:
-                found = await backend.reads.query(
-                    find_dependents, view.name, plan.repaired, rights.visible
-                )
+                found = await dependents_of_range(backend, view.name, plan.repaired, rights.visible)
                 command = with_dependents(backend, rights, repair, found)
     needs = f"reverse {_NEWER}" if body.reverse else _NEWER
     answer = await propose_newer(backend, command, lambda known: needs)
