@@ -79,7 +79,7 @@ def raises(kind, cause=""):
     try:
         yield
     except kind as error:
-        if cause not in str(error):
+        if cause not in f"{error} {getattr(error, 'body', '')}":
             raise
     else:
         raise AssertionError(f"there was no {kind.__name__}")

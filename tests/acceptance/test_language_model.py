@@ -10,14 +10,15 @@ from pathlib import Path
 import pytest
 
 from tests.acceptance.node import Ground
+from tests.waiting import until
 
 GUIDE = (Path(__file__).parents[2] / "docs/serving/language-model.md").read_text()
 #: A Python with the packages gguf and openai.
-PYTHON = os.environ.get("LLAMA_PYTHON", sys.executable)
+PYTHON = os.environ.get("HF_PYTHON", sys.executable)
 MODEL = """
 import gguf, numpy, sys
 tokens = ["<unk>", "<s>", "</s>", *(f"<0x{n:02X}>" for n in range(256))]
-tokens += [f"▁w{n}" for n in range(61)]
+tokens += [f"▁{sys.argv[2]}{n}" for n in range(61)]
 file = gguf.GGUFWriter(sys.argv[1], "llama")
 for name, value in dict(
     context_length=512, embedding_length=64, block_count=1, feed_forward_length=64, head_count=2,
@@ -40,24 +41,38 @@ ONLY_WORDS = "stream=True, max_tokens=50, logit_bias={str(n): -100 for n in rang
 
 
 @pytest.mark.peers
-def test_an_openai_client_streams_from_llama_cpp(tmp_path):
+def test_llama_cpp_follows_an_alias_and_streams_to_an_openai_client(tmp_path):
     if not shutil.which("llama-server"):
         pytest.skip("needs llama-server on PATH: conda install -c conda-forge llama.cpp")
     if subprocess.run([PYTHON, "-c", "import gguf, openai"], capture_output=True).returncode:
-        pytest.skip("needs a Python after `pip install gguf openai`, named by LLAMA_PYTHON")
+        pytest.skip("needs a Python after `pip install gguf openai`, named by HF_PYTHON")
     ground = Ground(tmp_path)
-    subprocess.run([PYTHON, "-c", MODEL, tmp_path / "chat.gguf"], check=True)
-    service, program = re.findall(r"```(?:yaml|python)\n(.*?)```", GUIDE, re.DOTALL)[:2]
-    file = ground.write(
-        "chat.yaml", service.replace("/models/chat.gguf", f"{tmp_path}/chat.gguf -t 1")
-    )
+    (service,) = re.findall(r"```yaml\n([^`]*llama-server[^`]*)```", GUIDE)
+    (program,) = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+    file = ground.write("chat.yaml", service.replace("--alias", "-t 1 --alias"))
+
+    def add(letter):
+        """Adds a version whose words begin with this letter."""
+        subprocess.run([PYTHON, "-c", MODEL, tmp_path / "chat.gguf", letter], check=True)
+        done = ground.cli("model", "add", "quantized", f"{tmp_path}/chat.gguf", "--alias", "prod")
+        assert done.returncode == 0, done.stderr
+
     with ground.up(), ground.client() as client:
+        add("a")
         done = ground.cli("service", "apply", str(file), "--wait", timeout=120)
         assert done.returncode == 0, done.stderr
         chat = client.service("chat")
         program = program.replace("http://127.0.0.1:8472/services/chat", chat.url.rstrip("/"))
         argv = [PYTHON, "-c", program.replace("stream=True", ONLY_WORDS)]
-        said = subprocess.check_output(argv, env={"OPENAI_API_KEY": chat.token()}, timeout=120)
-        assert len(said.split()) == 50
+
+        def letters():
+            env = {"OPENAI_API_KEY": chat.token()}
+            words = subprocess.check_output(argv, env=env, timeout=120, text=True).split()
+            assert len(words) == 50
+            return {word[0] for word in words}
+
+        assert letters() == {"a"}
+        add("b")
+        until(lambda: letters() == {"b"}, 240)
         refused = subprocess.run(argv, env={"OPENAI_API_KEY": "x"}, capture_output=True, text=True)
         assert "AuthenticationError" in refused.stderr

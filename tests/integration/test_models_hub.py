@@ -45,6 +45,7 @@ def test_one_copy_of_the_weights_is_kept_for_each_module(tmp_path):
     assert (stored(model), described(model)) == (set(kept), {"task": "embeddings"})
     assert "left out other weights and checkpoints: checkpoint-50" in model.notes[0]
     assert "sentence-transformers>=5" in model.requires
+    assert [(each.name, each.datatype) for each in model.signature.inputs] == [("text", "BYTES")]
 
 
 @pytest.mark.parametrize(

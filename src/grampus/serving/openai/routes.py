@@ -117,7 +117,10 @@ class _Stream:
         self._request = request
         self._tell_batches = tell_batches
         self._has_begun = False
-        send = partial(asyncio.get_running_loop().call_soon_threadsafe, self._send)
+        loop = asyncio.get_running_loop()
+
+        def send(events: bytes) -> None:
+            loop.call_soon_threadsafe(self._send, events)
 
         def compute() -> bytes:
             model.stream(asked, name, request.is_wanted, send)

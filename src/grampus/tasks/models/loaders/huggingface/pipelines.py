@@ -36,7 +36,13 @@ def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Pipeli
     )
     if task == "text-generation":
         return _Generation(task, pipeline)
-    return {"text": _Texts, "image": _Images, "audio": _Audio}[TASKS[task].takes](task, pipeline)
+    match TASKS[task].takes:
+        case "text":
+            return _Texts(task, pipeline)
+        case "image":
+            return _Images(task, pipeline)
+        case "audio":
+            return _Audio(task, pipeline)
 
 
 class PipelineModel(LibraryModel):
