@@ -1,0 +1,240 @@
+"""Measures what serving adds to real Hugging Face models. Everything computes with one thread.
+
+    python -m benchmarks.huggingface embeddings [--peers-python PYTHON] [--rounds 3] [--seconds 5]
+    python -m benchmarks.huggingface chat [--requests 100]
+
+`embeddings` sends single sentences to MiniLM from 16 clients, and compares that with the library's
+own rate for batches of 16. PYTHON has mlflow, bentoml and sentence-transformers. `chat` compares
+the time to the first token through the gateway with that from `transformers serve` directly.
+
+Run it with the Python that `make test-peers` installs into `.venv/huggingface`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import http.client
+import itertools
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+from benchmarks.model_peers import APPS
+from benchmarks.node import running
+
+MINILM, SMOL = "sentence-transformers/all-MiniLM-L6-v2", "HuggingFaceTB/SmolLM2-135M-Instruct"
+CLIENTS = 16
+START_TIMEOUT_S = 600
+SENTENCES = [
+    f"{who} {what} {when}."
+    for who in ("The ferry", "A colleague of mine", "Our oldest customer", "The night train")
+    for what in ("arrived", "was delayed by a storm", "never turned up", "left without us")
+    for when in ("today", "last Tuesday", "twice in the same week", "shortly before midnight")
+]
+_SAVE_FOR_MLFLOW = """
+import sys, mlflow
+from sentence_transformers import SentenceTransformer
+mlflow.sentence_transformers.save_model(
+    SentenceTransformer(sys.argv[1]), sys.argv[2], pip_requirements=["sentence-transformers"]
+)
+"""
+
+
+class Target(NamedTuple):
+    url: str
+    headers: dict[str, str]
+    #: The field of the request that has the sentences.
+    field: str = "inputs"
+
+    def connect(self) -> http.client.HTTPConnection:
+        return http.client.HTTPConnection(urlsplit(self.url).netloc, timeout=START_TIMEOUT_S)
+
+    def post(
+        self, connection: http.client.HTTPConnection, body: object
+    ) -> http.client.HTTPResponse:
+        headers = {**self.headers, "Content-Type": "application/json"}
+        connection.request("POST", urlsplit(self.url).path, json.dumps(body).encode(), headers)
+        response = connection.getresponse()
+        if response.status != 200:
+            raise OSError(f"{self.url}: {response.status} {response.read()[:300]!r}")
+        return response
+
+
+def download(repository: str) -> str:
+    from huggingface_hub import snapshot_download
+
+    return str(snapshot_download(repository, allow_patterns=["*.json", "*.txt", "*.safetensors"]))
+
+
+@contextmanager
+def served(model: str, route: str, field: str = "inputs") -> Iterator[Target]:
+    with tempfile.TemporaryDirectory() as folder, running() as node:
+        node.client.models.add("bench", model)
+        Path(folder, "bench.yaml").write_text("service: bench\nmodel: bench\n")
+        node.client.apply(f"{folder}/bench.yaml")
+        service = node.client.service("bench")
+        yield Target(f"{service.wait(START_TIMEOUT_S).url}{route}", service.headers(), field)
+
+
+@contextmanager
+def started(command: Sequence[str], target: Target, body: object, **env: str) -> Iterator[Target]:
+    """Runs another server, and waits until it answers."""
+    with tempfile.TemporaryDirectory() as folder, Path(folder, "log").open("w+") as log:
+        env |= {
+            "PATH": f"{Path(command[0]).parent}:{os.environ['PATH']}", "PYTHONPATH": str(APPS),
+            "BENTOML_HOME": folder, "BENTOML_DO_NOT_TRACK": "True", "HF_HUB_OFFLINE": "1",
+            "MLFLOW_TRACKING_URI": f"sqlite:///{folder}/runs.db", "UVICORN_ACCESS_LOG": "false",
+        }  # fmt: skip
+        process = subprocess.Popen(
+            command, cwd=folder, env=os.environ | env, stdout=log, stderr=log,
+            start_new_session=True,
+        )  # fmt: skip
+        try:
+            deadline = time.monotonic() + START_TIMEOUT_S
+            while True:
+                with suppress(OSError), closing(target.connect()) as connection:
+                    target.post(connection, body).read()
+                    break
+                if process.poll() is not None or time.monotonic() > deadline:
+                    log.seek(0)
+                    raise SystemExit(f"{command[0]} doesn't answer:\n{log.read()[-3000:]}")
+                time.sleep(0.5)
+            yield target
+        finally:
+            process.terminate()
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(15)
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+
+def load(target: Target, seconds: float) -> float:
+    """Returns the sentences per second if each client waits for its answer before it asks again."""
+    sentences, began = itertools.cycle(SENTENCES), time.monotonic()
+
+    def ask(_: int) -> int:
+        count = 0
+        with closing(target.connect()) as connection:
+            while time.monotonic() - began < seconds:
+                target.post(connection, {target.field: [next(sentences)]}).read()
+                count += 1
+        return count
+
+    with ThreadPoolExecutor(CLIENTS) as clients:
+        return sum(clients.map(ask, range(CLIENTS))) / (time.monotonic() - began)
+
+
+def encode_batches(encode: Callable[[list[str]], object], seconds: float) -> float:
+    sentences, began, count = itertools.cycle(SENTENCES), time.monotonic(), 0
+    while time.monotonic() - began < seconds:
+        encode([*itertools.islice(sentences, CLIENTS)])
+        count += CLIENTS
+    return count / (time.monotonic() - began)
+
+
+def start_peers(stack: ExitStack, python: str, model: str, port: int) -> dict[str, Target]:
+    programs, body = Path(python).absolute().parent, {"inputs": SENTENCES[:1]}
+    saved = f"{stack.enter_context(tempfile.TemporaryDirectory())}/model"
+    subprocess.run([python, "-c", _SAVE_FOR_MLFLOW, model, saved], check=True, capture_output=True)
+    mlflow = [f"{programs}/mlflow", "models", "serve", "-m", saved, "--env-manager", "local"]
+    bentoml = [f"{programs}/bentoml", "serve", "bentoml_embeddings:Bench"]
+    peers = {
+        "mlflow models serve": (mlflow, "invocations"),
+        "BentoML, batching": (bentoml, "embed"),
+    }
+    found = {}
+    for number, (name, (command, route)) in enumerate(peers.items(), port):
+        command += ["--host", "127.0.0.1", "--port", str(number)]
+        target = Target(f"http://127.0.0.1:{number}/{route}", {})
+        found[name] = stack.enter_context(started(command, target, body, MODEL=model))
+    return found
+
+
+def embeddings(options: argparse.Namespace) -> None:
+    from sentence_transformers import SentenceTransformer
+
+    model, own = download(MINILM), "the library, batches of 16"
+    with ExitStack() as stack:
+        targets = {"Grampus": stack.enter_context(served(model, "v1/embeddings", "input"))}
+        if options.peers_python:
+            targets |= start_peers(stack, options.peers_python, model, options.port)
+        works = {own: partial(encode_batches, SentenceTransformer(model).encode)}
+        works |= {name: partial(load, target) for name, target in targets.items()}
+        rates: dict[str, list[float]] = {name: [] for name in works}
+        for work in works.values():
+            work(options.seconds / 2)
+        for _ in range(options.rounds):
+            for name, work in works.items():
+                rates[name].append(work(options.seconds))
+    for name, found in rates.items():
+        rate, share = (
+            statistics.median(found),
+            statistics.median(found) / statistics.median(rates[own]),
+        )
+        spread = f"{min(found):.0f} to {max(found):.0f}"
+        print(f"{name:28} {rate:5.0f} sentences/s ({spread}), {share:.2f} of the library")
+
+
+def first_token(target: Target, connection: http.client.HTTPConnection, body: object) -> float:
+    """Returns the time in ms until the first text of a streamed answer, and reads the rest."""
+    began = time.perf_counter()
+    response = target.post(connection, body)
+    for line in response:
+        if line.startswith(b"data: {") and json.loads(line[6:])["choices"][0]["delta"].get(
+            "content"
+        ):
+            took = time.perf_counter() - began
+            response.read()
+            return took * 1000
+    raise SystemExit(f"{target.url} answered without any text")
+
+
+def chat(options: argparse.Namespace) -> None:
+    model = download(SMOL)
+    messages = [{"role": "user", "content": "Why do whales sing?"}]
+    body = {"messages": messages, "stream": True, "max_tokens": 2, "temperature": 0}
+    command = [f"{Path(sys.executable).parent}/transformers", "serve", model]
+    command += ["--host", "127.0.0.1", "--port", str(options.port)]
+    direct = Target(f"http://127.0.0.1:{options.port}/v1/chat/completions", {})
+    with served(model, "v1/chat/completions") as gateway, started(command, direct, body):
+        targets = {"transformers serve": direct, "Grampus": gateway}
+        times: dict[str, list[float]] = {name: [] for name in targets}
+        for _ in range(options.requests):
+            for name, target in targets.items():
+                with closing(target.connect()) as connection:
+                    connection.connect()
+                    times[name].append(first_token(target, connection, body))
+    for name, found in times.items():
+        print(f"{name:20} first token: {statistics.median(found):.1f} ms, best {min(found):.1f}")
+    later = [ours - theirs for theirs, ours in zip(*times.values(), strict=True)]
+    print(f"Grampus adds {statistics.median(later):.1f} ms (median of {len(later)} pairs)")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("work", choices=["embeddings", "chat"])
+    parser.add_argument("--peers-python")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=5)
+    parser.add_argument("--requests", type=int, default=100)
+    parser.add_argument("--port", type=int, default=18_741, help="the first of two, for peers")
+    options = parser.parse_args()
+    os.environ |= {"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1", "DO_NOT_TRACK": "1"}
+    {"embeddings": embeddings, "chat": chat}[options.work](options)
+
+
+if __name__ == "__main__":
+    main()
