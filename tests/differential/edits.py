@@ -61,5 +61,9 @@ def generated_edit(seed: int) -> tuple[Version, Version]:
         case "argument":
             new[at] = new[at]._replace(number=7)
         case "reorder":
-            new = [s for s in reversed(new) if not s.inputs] + [s for s in new if s.inputs]
+            # Identical calls match in order, so swapping two would change their users' arguments.
+            calls = [(s.function, s.number) for s in old if not s.inputs]
+            roots = [s for s in old if not s.inputs]
+            roots.sort(key=lambda s: -calls.index((s.function, s.number)))
+            new = roots + [s for s in old if s.inputs]
     return Version(old), Version(new)
