@@ -57,6 +57,7 @@ EXPECTED = {
     "DELETE /api/v1/services/{name}", "GET /api/v1/services/{name}/story",
     "GET /api/v1/services/{name}/traffic", "POST /api/v1/services/{name}/update",
     "POST /api/v1/services/{name}/link", "GET /api/v1/services/{name}/address",
+    "POST /api/v1/services/{name}/try",
     *(f"POST /api/v1/services/{{name}}/{verb}"
       for verb in ("scale", "restart", "rollback", "stop", "token")),
     "GET /api/v1/schedules/{name}/ticks", "POST /api/v1/schedules/{name}/pause",

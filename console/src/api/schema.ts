@@ -2240,12 +2240,21 @@ export interface components {
             /** @default null */
             keep: string[] | null;
             model: string;
+            /**
+             * @default fail
+             * @enum {unknown}
+             */
+            on_error: "fail" | "mark";
             /** @default {} */
             params: Record<string, never>;
             /** @default 0 */
             part: number;
             /** @default 1 */
             parts: number;
+            /** @default {} */
+            rename: {
+                [key: string]: string;
+            };
             source: string[];
             target: string;
             /** @enum {unknown} */
@@ -2418,6 +2427,18 @@ export interface components {
             seconds: number;
             step: components["schemas"]["VersionTrafficAnswer"][];
             versions: components["schemas"]["VersionTrafficAnswer"][];
+        };
+        ServiceTryAnswer: {
+            body: string;
+            duration_ms: number;
+            is_cut: boolean;
+            status: number;
+            version: string;
+        };
+        ServiceTryRequest: {
+            body: string;
+            /** @enum {string} */
+            endpoint: "infer" | "invocations" | "chat";
         };
         SessionAnswer: {
             session: number;

@@ -9,21 +9,27 @@ export interface Input {
   shape: number[]
   datatype: string
   data: unknown[]
+  parameters?: { content_type?: string } | null
 }
+
+export const isFile = ({ parameters }: Input): boolean => parameters?.content_type === "base64"
 
 /** Up to this many values are written out. Nobody reads or edits more. */
 export const MAX_VALUES = 400
 
-const sizeOf = (shape: number[]): number => shape.reduce((all, one) => all * one, 1)
+export const sizeOf = (shape: number[]): number => shape.reduce((all, one) => all * one, 1)
 
 export const countValues = (inputs: Input[]): number =>
   inputs.reduce((all, { shape }) => all + sizeOf(shape), 0)
 
-/** The hash of the example of a version, which has one part, or null. */
-export function exampleHash(manifest: Record<string, unknown>): string | null {
+/** The hash of a small file of a version, which has one part, or null. */
+export function fileHash(manifest: Record<string, unknown>, wanted: unknown): string | null {
   const files = manifest.files as { path: string; parts: string[] }[]
-  return files.find(({ path }) => path === manifest.example)?.parts[0] ?? null
+  return files.find(({ path }) => path === wanted)?.parts[0] ?? null
 }
+
+export const exampleHash = (manifest: Record<string, unknown>): string | null =>
+  fileHash(manifest, manifest.example)
 
 /** The example of a version. A long one is cut to its first row, if all inputs have rows. */
 export function fromExample(given: Input[], manifest: Record<string, unknown>): Input[] {
@@ -59,8 +65,13 @@ export function curl(service: string, url: string, inputs: Input[]): string {
   const lines = [
     `curl ${address.protocol === "https:" ? "--cacert ca.pem " : ""}${quoted(address.href)}`,
     `-H "Authorization: Bearer $(grampus service token ${service})"`,
-    "-H 'Content-Type: application/json'",
-    `-d ${quoted(writeJson({ inputs }))}`,
+    ...(inputs.some(isFile)
+      ? inputs.map((each) =>
+          isFile(each)
+            ? `-F ${quoted(`${each.name}=@FILE`)}`
+            : `--form-string ${quoted(`${each.name}=${each.data[0]}`)}`,
+        )
+      : ["-H 'Content-Type: application/json'", `-d ${quoted(writeJson({ inputs }))}`]),
   ]
   return lines.join(" \\\n  ")
 }
@@ -86,6 +97,7 @@ export function python(service: string, inputs: Input[]): string {
   const isLong = ({ shape, datatype }: Input) => sizeOf(shape) > MAX_VALUES && datatype !== "BYTES"
   const lines = inputs.map((each) => {
     const { name, shape, datatype, data } = each
+    if (isFile(each)) return `    ${writeJson(name)}: [open("FILE", "rb").read()],`
     const values = isLong(each)
       ? `np.zeros(${writeJson(shape)}, "${datatype.toLowerCase().replace("fp", "float")}")`
       : nested(

@@ -1,46 +1,15 @@
-import { address } from "../api/http"
-import { useRead } from "../api/queries"
-import type { ModelVersionDetail, Service } from "../api/types"
+import type { Service } from "../api/types"
 import { Command } from "../parts/command"
 import { ProblemText } from "../parts/problem_text"
-import {
-  countValues,
-  curl,
-  exampleHash,
-  fromExample,
-  fromSignature,
-  type Input,
-  MAX_VALUES,
-  python,
-} from "./example"
-import { tensorsOf } from "./present"
+import { countValues, curl, MAX_VALUES, python } from "./example"
+import { useModelInputs } from "./model_inputs"
 import "./example_request.css"
 
 /** A request to the model that a service serves, for `curl` and Python. */
-export function ExampleRequest({
-  service: { name, url, live_model, ready },
-}: {
-  service: Service
-}) {
-  const [model = "", version = ""] = live_model.split("@")
-  const path = live_model ? address(["models", model, "versions", version]) : null
-  const manifest = useRead<ModelVersionDetail>(path, { isFixed: true }).data?.manifest
-  const hash = manifest && exampleHash(manifest)
-  const example = useRead<{ inputs: Input[] }>(hash ? address(["model-files", hash]) : null, {
-    isFixed: true,
-  })
-  // Only a replica knows the inputs of a pickle.
-  const isAsked = manifest && !hash && ready > 0
-  const asked = useRead<{ inputs: Input[] }>(
-    isAsked ? address(["services", name, "example"]) : null,
-    { every: false },
-  )
-  if (!manifest || !url || example.isLoading || asked.isLoading) return null
-  const inputs = example.data
-    ? fromExample(example.data.inputs, manifest)
-    : asked.data?.inputs.length
-      ? asked.data.inputs
-      : fromSignature(tensorsOf(manifest, "inputs"))
+export function ExampleRequest({ service }: { service: Service }) {
+  const { name, url, live_model } = service
+  const { manifest, inputs, example, isLoading } = useModelInputs(service)
+  if (!manifest || !url || isLoading) return null
   const addExample = <code>grampus model add --example FILE</code>
   return (
     <section className="example-request" aria-label="Example request">

@@ -2,6 +2,7 @@ import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Service } from "../api/types"
 import { ExampleRequest } from "../models/example_request"
+import { TryModel } from "../models/try_model"
 import { Ago } from "../parts/live"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
@@ -101,6 +102,7 @@ export function ServicePage({ name }: { name: string }) {
         <div>
           <Replicas service={service} />
           <Traffic service={service} />
+          <TryModel service={service} />
           <ExampleRequest key={live_model} service={service} />
         </div>
         <ServiceStory name={name} />

@@ -83,6 +83,7 @@ from grampus.api.routes.services import (
     models,
     services,
     traffic,
+    trying,
 )
 from grampus.api.routes.workbench import interpreters, note_lists, note_sync, notebook_server, notes
 from grampus.api.routes.workflows import (
@@ -157,7 +158,7 @@ MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
     publishing, explore, schedules, deliveries, hooks, backfills,
     source_code, deployments, rollback,
-    services, traffic, streams, workers, cluster, kv_txn, kv, kv_sessions, overview,
+    services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, overview,
     grid, elements, calls, metrics, files, inputs, visits, reruns,
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,

@@ -15,12 +15,13 @@ from msgspec import Struct
 
 from grampus.api.opened_ports import OpenedPorts, Visit, no_visits
 from grampus.api.run_counts import RunCounts
+from grampus.api.service_calls import ServiceCall, ServiceReply
 from grampus.clock import Clock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
-from grampus.errors import NotFound, Refused
+from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.ledger.bucket.queries import StorageView
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.proposer import AnyCommand
@@ -158,8 +159,8 @@ async def _no_invocation(run: str, task: str) -> Invocation:
     raise NotFound(f"run {run} has no task {task}")
 
 
-async def _no_answer(path: str, token: str) -> bytes | None:
-    return None
+async def _no_answer(call: ServiceCall) -> ServiceReply:
+    raise ServerUnreachable("this server has no gateway")
 
 
 async def _no_room(wishes: Sequence[Wish]) -> Room:
@@ -410,9 +411,8 @@ class Backend:
     #: Time in ms since this server last heard from the leader; 0 on the leader.
     unheard: Callable[[], int] = lambda: 0
     gateway: Callable[[], GatewayStatus] = GatewayStatus
-    #: Sends GET with a path and the token of a service to that gateway. Returns the body of a
-    #: successful response, or None.
-    ask_service: Callable[[str, str], Awaitable[bytes | None]] = _no_answer
+    #: Sends a request to a service through that gateway. Raises ServerUnreachable.
+    ask_service: Callable[[ServiceCall], Awaitable[ServiceReply]] = _no_answer
     #: Counts and latencies of the requests to services at the gateway of this server; None if there
     #: were none.
     traffic: Callable[[], Traffic | None] = lambda: None

@@ -50,6 +50,8 @@ class AppState:
     #: The deliveries that wait for a read barrier before they are refused.
     doubted: set[int] = field(default_factory=set)
     refusals: RefusedDeliveries = field(default_factory=RefusedDeliveries)
+    #: The `id` of each request from the console that waits for a model.
+    open_tries: set[int] = field(default_factory=set)
     #: The bytes received so far of each event that is being received, by the `id` of its request.
     receiving: dict[int, int] = field(default_factory=dict)
     #: The encoded answer of `GET /overview` for each set of patterns, the last used one last.

@@ -14,13 +14,14 @@ from msgspec.structs import replace
 
 from grampus.api.backend import GatewayStatus
 from grampus.api.opened_ports import OpenedPorts
+from grampus.api.service_calls import ServiceCall, ServiceReply
 from grampus.auth.node_token import NodeToken
 from grampus.clock import Clock
 from grampus.config import Config
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.table import AccessTable
 from grampus.domain.service import OPENED_PORT
-from grampus.errors import Unauthorized
+from grampus.errors import ServerUnreachable, Unauthorized
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.runs.events import AttemptFinished, EndpointChanged, ServiceChanged
 from grampus.ledger.services.queries.views import (
@@ -130,16 +131,16 @@ class ServerGateway:
             public_url=self._config.gateway_url,
         )
 
-    async def ask(self, path: str, token: str) -> bytes | None:
-        """Returns the body of a service's successful response to GET, or None."""
+    async def ask(self, call: ServiceCall) -> ServiceReply:
+        """Returns a service's response. Raises ServerUnreachable."""
         from grampus.rpc.tls_folder import TlsFolder
-        from grampus.server.gateway.own_requests import get_from_gateway
+        from grampus.server.gateway.own_requests import call_gateway
 
         if self._feed is None or self.status().problem:
-            return None
+            why = self.status().problem or "it hasn't started yet"
+            raise ServerUnreachable(f"this server's gateway can't be reached: {why}")
         authority = TlsFolder(self._config.data).authority_certificate() if self.tls else None
-        host, port = self._config.listen.host, self.status().port
-        return await get_from_gateway(host, port, authority, path, token)
+        return await call_gateway(self._config.listen.host, self.status().port, authority, call)
 
     def leave_behind(self) -> None:
         """Lets the gateway continue for the next start of this node when `run` is cancelled."""

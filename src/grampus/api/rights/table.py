@@ -113,7 +113,7 @@ RULES: dict[str, Rule] = {
     **_rows(OPERATOR, On.SERVICE, "rollBackService", "updateService"),
     **_rows(AUTHOR, On.SERVICE, "deleteService", "getServiceToken"),
     **_rows(AUTHOR, On.BODY, "applyService"),
-    **_rows(GUEST, On.ROUTE, "createServiceLink", "getServiceAddress"),
+    **_rows(GUEST, On.ROUTE, "createServiceLink", "getServiceAddress", "tryService"),
     # Models
     **_rows(VIEWER, On.LIST, "listModels"),
     **_rows(VIEWER, On.MODEL, "getModel", "getModelVersion"),

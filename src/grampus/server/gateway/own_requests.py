@@ -7,34 +7,47 @@ import ssl
 
 import httpx
 
-#: Longest time for a response, in seconds, and its maximum size in bytes.
-TIMEOUT_S, MAX_BYTES = 5.0, 1 << 20
+from grampus.api.service_calls import ServiceCall, ServiceReply
+from grampus.errors import ServerUnreachable
+
 #: Where a process of this machine reaches a listener at all addresses.
 _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 
 
-async def get_from_gateway(
-    host: str, port: int, authority: bytes | None, path: str, token: str
-) -> bytes | None:
-    """Returns the body of a successful response, or None. `authority` is the certificate of the
-    cluster as PEM, or None without TLS."""
+async def call_gateway(
+    host: str, port: int, authority: bytes | None, call: ServiceCall
+) -> ServiceReply:
+    """Returns the service's response, whatever its status. `authority` is the certificate of the
+    cluster as PEM, or None without TLS. Raises ServerUnreachable."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False  # Only servers of this cluster have its certificates for pages.
     if authority is not None:
         context.load_verify_locations(cadata=authority.decode("ascii"))
     scheme = "http" if authority is None else "https"
-    url = httpx.URL(scheme=scheme, host=_LOOPBACK.get(host, host), port=port, path=path)
-    body = bytearray()
+    url = httpx.URL(scheme=scheme, host=_LOOPBACK.get(host, host), port=port, path=call.path)
+    headers = {**call.credentials, "Accept-Encoding": "identity"}
+    if call.json is not None:
+        # With a cookie, the gateway takes such a request only from its own origin.
+        origin = f"{scheme}://{url.netloc.decode()}"
+        headers |= {"Content-Type": "application/json", "Origin": origin}
+    method, body = "GET" if call.json is None else "POST", bytearray()
     try:
         async with (
-            asyncio.timeout(TIMEOUT_S),
-            httpx.AsyncClient(verify=context, trust_env=False) as client,
-            client.stream("GET", url, headers={"Authorization": f"Bearer {token}"}) as response,
+            asyncio.timeout(call.timeout_s),
+            httpx.AsyncClient(verify=context, trust_env=False, timeout=None) as client,
+            client.stream(method, url, headers=headers, content=call.json) as response,
         ):
             async for piece in response.aiter_raw():
                 body += piece
-                if len(body) > MAX_BYTES:
-                    return None
-    except (httpx.HTTPError, TimeoutError):
-        return None
-    return bytes(body) if response.status_code == httpx.codes.OK else None
+                if len(body) > call.max_bytes:
+                    break
+    except TimeoutError:
+        raise ServerUnreachable(f"the service didn't respond within {call.timeout_s:g} s") from None
+    except httpx.HTTPError as error:
+        raise ServerUnreachable(f"the connection to the service broke: {error!r}") from None
+    return ServiceReply(
+        response.status_code,
+        bytes(body[: call.max_bytes]),
+        is_cut=len(body) > call.max_bytes,
+        version=response.headers.get("Grampus-Version", ""),
+    )

@@ -20,10 +20,11 @@ from grampus.api.schemas.services.services import (
     TrafficPointAnswer,
     VersionTrafficAnswer,
 )
+from grampus.api.service_calls import ServiceCall
 from grampus.auth.endpoints import service_token
 from grampus.domain.cluster.latency import quantile
 from grampus.domain.service import service_path
-from grampus.errors import NoQuorum
+from grampus.errors import NoQuorum, ServerUnreachable
 from grampus.ledger.services.queries.services import read_service
 from grampus.ledger.services.queries.wording import model_names
 from grampus.protocol import VersionTraffic
@@ -82,9 +83,10 @@ async def get_example(state: TheState, name: Name) -> ServiceExampleAnswer:
     answer = ServiceExampleAnswer(inputs=[])
     if view.live_model and view.ready:
         token = service_token(state.endpoint_key, name, view.token_number)
-        if body := await state.backend.ask_service(f"{service_path(name)}/example", token):
-            with suppress(ValidationError):
-                answer = ServiceExampleAnswer.model_validate_json(body)
+        call = ServiceCall(f"{service_path(name)}/example", {"Authorization": f"Bearer {token}"})
+        with suppress(ServerUnreachable, ValidationError):
+            if (reply := await state.backend.ask_service(call)).status == 200:
+                answer = ServiceExampleAnswer.model_validate_json(reply.body)
     return answer
 
 

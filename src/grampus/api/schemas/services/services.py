@@ -274,6 +274,21 @@ class ServiceExampleAnswer(Answer):
     )
 
 
+class ServiceTryRequest(Request):
+    endpoint: Literal["infer", "invocations", "chat"] = Field(
+        description="`/v2/models/NAME/infer`, `/invocations` or `/v1/chat/completions`."
+    )
+    body: str = Field(description="The JSON text that the service gets.")
+
+
+class ServiceTryAnswer(Answer):
+    status: int = Field(description="The HTTP status of the service's response.")
+    body: str
+    is_cut: bool = Field(description="True if `body` is only the first MiB of the response.")
+    version: str = Field(description="The version that responded, such as `delay@3`, or empty.")
+    duration_ms: int
+
+
 class ServiceAddressAnswer(Answer):
     url: str = Field(examples=["http://127.0.0.1:8472/services/dashboard/"])
     repeat: bool = Field(description="True if any request to it may be sent again.")
