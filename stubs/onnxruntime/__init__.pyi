@@ -1,6 +1,8 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+def get_available_providers() -> list[str]: ...
+
 class SessionOptions:
     intra_op_num_threads: int
     inter_op_num_threads: int
@@ -12,6 +14,7 @@ class NodeArg:
 
 class InferenceSession:
     def get_inputs(self) -> list[NodeArg]: ...
+    def get_providers(self) -> list[str]: ...
     def __init__(
         self, model: str | bytes, options: SessionOptions, providers: Sequence[str]
     ) -> None: ...
