@@ -204,3 +204,14 @@ def test_the_dashboard_is_a_service_of_one_file():
     assert loaded.replicas == 2
     assert loaded.workflow.service is not None
     assert files(loaded) == {"dashboard.py"}
+
+
+def test_the_fine_tuned_model_is_served_under_the_name_that_its_script_gives_it():
+    script = (EXAMPLES / "finetune/train.py").read_text()
+    compile(script, "train.py", "exec")
+    (service,) = load(EXAMPLES / "finetune/tickets.yaml")
+    served = service.workflow.tasks[0].action
+    name, alias = served.model, served.alias
+    assert f'client.models.add("{name}", ' in script
+    assert f"grampus model alias {name} {alias} 2" in script
+    assert service.workflow.service.update.steps == (25, 100)
