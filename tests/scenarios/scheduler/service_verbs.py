@@ -6,7 +6,8 @@
     answers web-1/1 | mute web-1/1 connection refused  reports of the worker
     busy w1 cpu=50 free=4                              the load of its machine
 
-Replicas are named `web-1`, `web-2` in the order in which they were created.
+Replicas are named `web-1`, `web-2` in the order in which they were created. They have no open
+requests, so one that retires ends within the same line.
 """
 
 from __future__ import annotations
@@ -17,12 +18,16 @@ from typing import TYPE_CHECKING
 from grampus.domain.workflow import Endpoint, Resources, Service, Shell, Task, Workflow
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.runs.commands import OpenWorkerSession2, pack_definition
+from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import (
     ApplyService,
     ReportHealth,
     RestartService,
+    RetireReplica,
     ScaleService,
 )
+from grampus.ledger.services.queries.requests import list_retiring
 from grampus.ledger.versions import newest
 from grampus.scheduler.core.inputs import LoadMeasured, WorkerConnected
 
@@ -65,6 +70,11 @@ class ServiceVerbs:
                 stage.pending.append(LoadMeasured(stage.session_of(name), cpu, free))
             case _:
                 raise AssertionError(f"no such verb: {verb}")
+
+    def end_retiring(self) -> None:
+        stage = self._stage
+        for each in list_retiring(RunQueries(stage.ledger.database, GraphCache())):
+            stage.propose(RetireReplica(stage.now, each.service, each.run, each.since))
 
     def _open(self, name: str, options: dict[str, str]) -> None:
         stage = self._stage

@@ -266,6 +266,7 @@ class Stage(World):
                 self.take_office()
             case _:
                 self.services.do(verb, words, options)
+        self.services.end_retiring()
 
     def set_clock(self, by: int) -> None:
         self.now, self.skew = self.now + by, self.skew - by
