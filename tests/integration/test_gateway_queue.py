@@ -8,7 +8,7 @@ import pytest
 from grampus.auth.endpoints import attempt_secret
 from grampus.domain.cluster.latency import quantile
 from grampus.domain.workflow import Scaling
-from grampus.gateway.connections import exchange
+from grampus.gateway.connections import exchange, kept_body
 from grampus.gateway.core import answers, request_queue
 from grampus.ledger.services.queries.views import ScaledService
 from tests.integration.gateway_ground import (
@@ -137,7 +137,7 @@ async def test_websockets_and_slow_uploads_take_no_place():
 
 @looped
 async def test_a_body_that_is_too_long_to_keep_still_arrives_whole(monkeypatch):
-    monkeypatch.setattr(exchange, "MAX_ALL_KEPT_BYTES", 1 << 20)
+    monkeypatch.setattr(kept_body, "MAX_ALL_KEPT_BYTES", 1 << 20)
     body = bytes(range(256)) * 20_000
     async with gateway() as ground:
         await ground.add(one := Held("one"), concurrency=1)

@@ -19,10 +19,19 @@ from msgspec.structs import replace
 from grampus.gateway.connections.carrier import Carrier, EndpointReplica
 from grampus.gateway.connections.endpoint_connection import EndpointConnection
 from grampus.gateway.connections.interfaces import Client
+from grampus.gateway.connections.kept_body import (
+    LAST_CHUNK,
+    MAX_KEPT_BODY_BYTES,
+    NO_BODY,
+    SHORT_BODY_BYTES,
+    KeptBody,
+    chunk,
+)
 from grampus.gateway.connections.queue_entry import QueueEntry
 from grampus.gateway.core.answers import (
     Answer,
     encode,
+    no_response,
     no_room,
     too_late,
     too_many_waiting,
@@ -37,10 +46,6 @@ from grampus.gateway.core.request_queue import MAX_WAIT_S
 from grampus.gateway.core.silence import MIN_LEFT_S, MIN_OVERDUE_S, is_overdue
 from grampus.gateway.core.tally import Tally
 
-#: A body of up to `MAX_KEPT_BODY_BYTES` is kept for a repeat. The first `SHORT_BODY_BYTES` of each
-#: are always kept; of the rest, all requests together keep at most `MAX_ALL_KEPT_BYTES`.
-SHORT_BODY_BYTES, MAX_KEPT_BODY_BYTES = 1 << 20, 16 << 20
-MAX_ALL_KEPT_BYTES = 64 << 20
 #: Interval in s at which a request that waits for a replica tries again.
 LOOK_INTERVAL_S = 0.2
 #: Limit of the bytes of a body that wait for a connection to the endpoint. If it is exceeded,
@@ -64,11 +69,11 @@ GIVEN_UP_S = 10.0
 
 class Exchange:
     __slots__ = (
-        "_arrived", "_awaits_body", "_body", "_body_bytes", "_carrier", "_deadline", "_entry",
-        "_failures", "_is_body_long", "_is_continued", "_is_for_next", "_is_over", "_kept_bytes",
-        "_may_repeat", "_on_done", "_place", "_plan", "_sends", "_sent_at", "_status", "_tally",
-        "_timer", "_waits_until", "client", "closes_client", "connection", "has_begun",
-        "is_own_fault", "is_received", "may_be_sent_back", "now", "request",
+        "_arrived", "_awaits_body", "_body", "_carrier", "_deadline", "_entry", "_failures",
+        "_is_body_long", "_is_continued", "_is_for_next", "_is_over", "_may_repeat", "_on_done",
+        "_place", "_plan", "_sends", "_sent_at", "_status", "_tally", "_timer", "_waits_until",
+        "client", "closes_client", "connection", "has_begun", "is_own_fault", "is_received",
+        "may_be_sent_back", "now", "request",
     )  # fmt: skip
 
     def __init__(
@@ -94,10 +99,8 @@ class Exchange:
         self.connection: EndpointConnection | None = None
         self._carrier = carrier
         self._plan: Plan[EndpointConnection] | None = None
-        #: Parts of the body, kept for the first connection and for a repeat. None if the request
-        #: can no longer be sent again.
-        self._body: list[bytes] | None = []
-        self._body_bytes = self._kept_bytes = 0
+        #: None if the request can no longer be sent again.
+        self._body: KeptBody | None = NO_BODY if self.is_received else KeptBody()
         self._sends = 0
         self._sent_at = 0.0
         self._may_repeat = False
@@ -201,40 +204,34 @@ class Exchange:
     def on_body(self, data: bytes) -> None:
         if self._is_over:
             return
-        if self._body is not None:
-            self._body.append(data)
-            self._body_bytes += len(data)
+        body = self._body
+        if body is not None:
+            body.add(data)
         if self.connection is not None:
-            self.connection.transport.write(self._frame(data))
-            is_long = self._body_bytes > SHORT_BODY_BYTES and self._body is not None
-            if is_long and not self._keep(len(data)):
+            self.connection.transport.write(
+                chunk(data) if self.request.headers.is_chunked else data
+            )
+            if body is not None and not body.reserve(self._carrier, len(data)):
                 self._forget_body()
-        elif not self._awaits_body:
-            if self._body_bytes > MAX_WAITING_BYTES:
+            return
+        assert body is not None
+        if not self._awaits_body:
+            if body.size > MAX_WAITING_BYTES:
                 self.client.block(True)
-        elif self._body_bytes > SHORT_BODY_BYTES and not self._keep(len(data)):
+        elif not body.reserve(self._carrier, len(data)):
             self._awaits_body, self._is_body_long = False, True
             self.client.block(True)
             self.begin()
 
-    def _keep(self, more: int) -> bool:
-        """Counts `more` bytes of a long body as kept. Returns False if that exceeds a limit."""
-        carrier = self._carrier
-        if self._body_bytes > MAX_KEPT_BODY_BYTES or carrier.kept_bytes + more > MAX_ALL_KEPT_BYTES:
-            return False
-        carrier.kept_bytes += more
-        self._kept_bytes += more
-        return True
-
     def _forget_body(self) -> None:
-        self._body = None
-        self._carrier.kept_bytes -= self._kept_bytes
-        self._kept_bytes = 0
+        body, self._body = self._body, None
+        if body is not None and body.reserved:
+            body.release(self._carrier)
 
     def on_body_end(self) -> None:
         self.is_received = True
         if self.connection is not None and self.request.headers.is_chunked:
-            self.connection.transport.write(b"0\r\n\r\n")
+            self.connection.transport.write(LAST_CHUNK)
         if self._awaits_body:
             self._awaits_body = False
             self.begin()
@@ -268,9 +265,7 @@ class Exchange:
         replica.heard = now
         self._status = status
         self.has_begun = True
-        self._body = None
-        if self._kept_bytes:
-            self._forget_body()
+        self._forget_body()
         if not self.is_received:
             # The rest of the body would have to be read before the next request.
             self.closes_client = True
@@ -339,18 +334,7 @@ class Exchange:
             replica.tally.repeated += 1
             self._move(self.begin)
         else:
-            self.answer(
-                Answer(
-                    502,
-                    "The service did not respond",
-                    (
-                        f"It received the request, then {reason}.",
-                        "The request may have had an effect, so it was not retried."
-                        if not self._is_repeatable
-                        else f"The request was sent {self._sends} times.",
-                    ),
-                )
-            )
+            self.answer(no_response(reason, self._sends if self._is_repeatable else None))
 
     def on_look(self) -> None:
         """Sends the request to the live version if the next one does not answer it."""
@@ -572,9 +556,7 @@ class Exchange:
         self.may_be_sent_back = limit is not None and self.is_received
         data = self._plan.make_head(request, replica, left, limit)
         if request.has_body:
-            data += b"".join(map(self._frame, self._body))
-            if self.is_received and request.headers.is_chunked:
-                data += b"0\r\n\r\n"
+            data += self._body.encode(request.headers.is_chunked, self.is_received)
             self._ask_for_body()
         connection.transport.write(data)
         if self.client.is_full:
@@ -588,12 +570,10 @@ class Exchange:
     def _limit_at(self, replica: EndpointReplica, now: float) -> Limit:
         """Returns the limit for a relay. A request first tries the replicas that may be free, and
         then waits briefly at a busy one. A long one stays, because resending it costs too much."""
-        if not self.is_received or self._body_bytes > SHORT_BODY_BYTES:
+        assert self._body is not None
+        if not self.is_received or self._body.size > SHORT_BODY_BYTES:
             return Limit(replica.limit, MAX_WAIT_S)
         return Limit(replica.limit, BUSY_FOR_S if replica.busy_until > now else 0)
-
-    def _frame(self, data: bytes) -> bytes:
-        return b"%x\r\n%b\r\n" % (len(data), data) if self.request.headers.is_chunked else data
 
     def _detach(self) -> EndpointConnection:
         """Detaches the request from its connection, and returns the connection."""
@@ -648,7 +628,7 @@ class Exchange:
             self._entry = None
         if self._place is not None:
             self._move()
-        if self._kept_bytes:
+        if self._body is not None:
             self._forget_body()
         if self._timer is not None:
             self._timer.cancel()

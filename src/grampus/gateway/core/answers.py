@@ -109,6 +109,17 @@ def no_room(queue: RequestQueue) -> Answer:
     return replace(answer, queue=queue, patience=MAX_WAIT_S)
 
 
+def no_response(reason: str, sends: int | None) -> Answer:
+    """`sends` is how often the request was sent, or None if it may not be repeated."""
+    outcome = (
+        "The request may have had an effect, so it was not retried."
+        if sends is None
+        else f"The request was sent {sends} times."
+    )
+    lines = f"It received the request, then {reason}.", outcome
+    return Answer(502, "The service did not respond", lines)
+
+
 def too_late(ms: int) -> Answer:
     """Returns the answer to a request whose deadline has passed. `ms` is the deadline that the
     client has sent."""
