@@ -129,6 +129,8 @@ def test_an_update_cuts_no_stream_and_a_revision_that_fails_later_is_rolled_back
                 assert ground.cli("service", "rollout", "held", "finish").returncode == 0
                 until(lambda: service.info().probation)
                 assert "finishing its open requests" in service.info().members[-1].reason
+                why = ground.cli("service", "explain", "held").stdout
+                assert "is finishing its open requests" in why
                 end.touch()
                 assert stream.read() == b"done"
             until(lambda: len(service.info().members) == 1)

@@ -257,7 +257,7 @@ def test_a_service_without_a_model_is_held_until_its_file_changes() -> None:
     roll_back(book)
     assert book.service().rolled_back.change == "revision 4 → revision 2"
     assert book.apply(text="serve 3") == (5, False)
-    assert "service update web retry" in explain_unchanged(
+    assert "service rollout web retry" in explain_unchanged(
         book.queries, definition("web", "serve 3")
     )
     assert command_of(book) == "serve 2"

@@ -260,6 +260,8 @@ def _print_explanation(
         print(f"{member.run} of {revision} is {member.state}{where}")
         explanation = found[member.run]
         reasons = [*explanation.reasons, *(r for t in explanation.tasks for r in t.reasons)]
+        if member.state == "STOPPING" and member.reason:
+            reasons = []  # The run of a replica doesn't know that it is retiring.
         if not reasons and member.reason:
             print(f"  {escape(member.reason)}")
         for reason in reasons:

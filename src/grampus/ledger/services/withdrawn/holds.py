@@ -36,7 +36,7 @@ def find_hold(ledger: Definitions, workflow: Workflow) -> str:
     version, live, rejected = row
     newest, file = ledger.workflow(name, version), fingerprint(workflow)
     assert newest is not None
-    retry = f"grampus service update {name} retry"
+    retry = f"grampus service rollout {name} retry"
     if file != fingerprint(newest):
         found = ledger.db.one(
             "SELECT author, change FROM service_withdrawn WHERE service = ? AND file = ?"
