@@ -10,6 +10,7 @@ from grampus.domain.cluster.latency import quantile
 from grampus.domain.workflow import Scaling
 from grampus.gateway.connections import exchange, kept_body
 from grampus.gateway.core import answers, request_queue
+from grampus.gateway.core.replica_selection import COUNTS_KEPT_S
 from grampus.ledger.services.queries.views import ScaledService
 from tests.integration.gateway_ground import (
     KEY,
@@ -274,6 +275,7 @@ def test_a_caller_who_gives_up_on_a_model_or_in_the_queue_is_a_failure(model, fa
             first[1].close()
             await until(lambda: counts(ground)[1].requests)
             assert (counts(ground)[0].failed, counts(ground)[1].failed) == (1, failed)
+            assert counts(ground)[1].left == 1 - failed
 
     test()
 
@@ -286,3 +288,49 @@ async def test_a_service_without_replicas_fails_its_callers_unless_it_is_stopped
             assert (await ground.ask(POST)).status == 503
             assert (await ground.ask("POST /services/web/")).status == 401
             assert {key: each.failed for key, each in counts(ground).items()} == expected
+
+
+@looped
+async def test_an_answer_that_announces_nothing_does_not_lift_the_limit_of_a_model():
+    async with gateway() as ground:
+        await ground.add(one := Held("one", announces=1), model=1)
+        clients = await send(ground, b"a", b"b", b"c", b"d")
+        await until(lambda: one.open)
+        one.finish()
+        await until(lambda: one.bodies == [b"b"])
+        # A relay writes some answers itself, such as that for a deadline.
+        one.open.pop()[1].write(b"HTTP/1.1 504 Gateway Timeout\r\nContent-Length: 0\r\n\r\n")
+        assert (await read_message(clients[1][0])).status == 504
+        assert waiting(ground) == 1
+
+
+@looped
+async def test_a_replica_that_leaves_before_its_connection_is_opened_is_not_idle(monkeypatch):
+    async with gateway() as ground:
+        await ground.add(one := Held("one"))
+        start, idle = ground.proxy.start, []
+
+        def leave_in_the_same_turn(work):
+            start(work)
+            ground.router.replace([])
+            idle.append(ground.router.endpoints.count_websockets("one"))
+
+        monkeypatch.setattr(ground.proxy, "start", leave_in_the_same_turn)
+        _, writer = await ground.connect()
+        writer.write(raw(POST, "Content-Length: 1") + b"a")
+        await until(lambda: one.open)
+        assert idle == [None]
+
+
+@looped
+async def test_the_requests_of_a_retiring_replica_count_however_long_they_take():
+    async with gateway() as ground:
+        await ground.add(one := Held("one"), concurrency=1)
+        ((reader, _),) = await send(ground, b"a")
+        await until(lambda: one.open)
+        for now in (0, 2 * COUNTS_KEPT_S):
+            ground.router.endpoints.replace([], now)
+            assert counts(ground)[1].waiting == 1
+        one.finish()
+        await read_message(reader)
+        assert (counts(ground)[1].requests, counts(ground)[1].waiting) == (1, 0)

@@ -123,6 +123,7 @@ def test_counts_outlast_a_replica_by_ten_minutes() -> None:
         service="dashboard", version=1, requests=4, refused=1, failed=2, repeated=1, waiting=3,
         latency={bucket_of(1): 4}, latency_ms=4,
     )  # fmt: skip
+    two.open = 0
     table.replace([], now=10)
     table.replace([], now=600)
     assert table.counts()[0].requests == 4

@@ -34,6 +34,8 @@ class VersionTraffic(Struct, frozen=True, array_like=True):
     #: Batches that a model has computed, and requests in them; 0 for other services.
     batches: Count = 0
     batched: Count = 0
+    #: Requests whose caller left before the answer began, and that don't count as failed.
+    left: Count = 0
 
 
 class ServiceLoad(Struct, frozen=True, array_like=True):

@@ -151,6 +151,7 @@ class EndpointConnection(asyncio.Protocol):
         self._plain_batches = read_batches(self._plain_head)
         if self.replica.is_model_server:
             self._announced = read_concurrency(self._plain_head)
+            self.replica.has_announced |= self._announced > 0
         return True
 
     @staticmethod

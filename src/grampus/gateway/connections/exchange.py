@@ -457,6 +457,8 @@ class Exchange:
                     self._send(connection, now)
                     return
                 connection.transport.close()
+        # The task starts later, and by then the replica may have left the table as an idle one.
+        replica.connecting += 1
         self._carrier.start(self._connect(replica))
 
     def _take_place(
@@ -510,7 +512,6 @@ class Exchange:
 
     async def _connect(self, replica: EndpointReplica) -> None:
         slow = self._carrier.call_at(self.now() + PROBE_AFTER_S, lambda: self._probe(replica))
-        replica.connecting += 1
         try:
             if self._failures is not None and self._failures.lost and replica.is_model_server:
                 # Several replicas can end for the same reason, and they accept connections until

@@ -40,9 +40,9 @@ class Replica(Generic[Connection]):
     replaced."""
 
     __slots__ = (
-        "added", "avoided_until", "busy_until", "connecting", "heard", "idle", "is_cut_off",
-        "is_gone", "is_model_server", "is_silent", "leaving_limit", "limit", "needs_watch", "open",
-        "queue", "taken", "tally", "tunnels", "used", "view",
+        "added", "avoided_until", "busy_until", "connecting", "has_announced", "heard", "idle",
+        "is_cut_off", "is_gone", "is_model_server", "is_silent", "leaving_limit", "limit",
+        "needs_watch", "open", "queue", "taken", "tally", "tunnels", "used", "view",
     )  # fmt: skip
 
     def __init__(self, view: EndpointView) -> None:
@@ -61,6 +61,7 @@ class Replica(Generic[Connection]):
         #: gets one request at a time until it has announced its concurrency.
         self.limit = view.concurrency or int(view.is_model_server)
         self.taken = 0
+        self.has_announced = False
         #: Until this time in s, requests of other gateways probably fill its places.
         self.busy_until = 0.0
         #: Where the requests of its service wait. All replicas of a service share it.
@@ -95,7 +96,12 @@ class Replica(Generic[Connection]):
             self.queue.wake(self.has_room)
 
     def on_announced(self, concurrency: int) -> None:
-        """Adopts the concurrency that a model server has announced, unless the user has set one."""
+        """Adopts the concurrency that a model server has announced, unless the user has set one.
+        0 means no limit only if it has never announced one, because a relay may have answered."""
+        if concurrency:
+            self.has_announced = True
+        elif self.has_announced:
+            return
         view = self.view
         if concurrency != self.limit and view.is_model_server and not view.concurrency:
             self.limit = concurrency
@@ -277,7 +283,7 @@ class EndpointTable(Generic[Connection]):
         return self._tallies.setdefault((view.workflow, view.version), Tally())
 
     def _forget_counts(self, now: float) -> None:
-        present = {(each.view.workflow, each.view.version) for each in self}
+        present = {(each.view.workflow, each.view.version) for each in (*self, *self._gone)}
         for key, tally in list(self._tallies.items()):
             if key in present:
                 tally.gone_since = None
@@ -290,8 +296,9 @@ class EndpointTable(Generic[Connection]):
         """Returns the counts of the requests to each version, also before its first one: metrics
         have to begin at 0. Requests that have reached no replica count for `NO_VERSION`."""
         waiting = dict.fromkeys(self._tallies, 0)
-        for replica in self:
-            waiting[replica.view.workflow, replica.view.version] += replica.open
+        for replica in (*self, *self._gone):
+            if (key := (replica.view.workflow, replica.view.version)) in waiting:
+                waiting[key] += replica.open
         counts = [tally.read(*key, waiting[key]) for key, tally in self._tallies.items()]
         for name, queue in self.queues.items():
             if queue.waiting or queue.tally.requests:

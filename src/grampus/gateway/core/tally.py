@@ -32,16 +32,17 @@ class Counts(NamedTuple):
     latency_ms: int
     batches: int
     batched: int
+    left: int
 
 
 class Tally:
     __slots__ = (
-        "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "refused",
-        "repeat_limit", "repeated", "requests",
+        "_beginnings", "_buckets", "_ms", "batched", "batches", "failed", "gone_since", "left",
+        "refused", "repeat_limit", "repeated", "requests",
     )  # fmt: skip
 
     def __init__(self) -> None:
-        self.requests = self.refused = self.failed = 0
+        self.requests = self.refused = self.failed = self.left = 0
         #: Requests that were sent again, to another replica.
         self.repeated = 0
         #: Batches that a model has computed, and requests in them.
@@ -61,6 +62,8 @@ class Tally:
             self.failed += 1
         elif status >= 400:
             self.refused += 1
+        elif not status:
+            self.left += 1
         ms = seconds * 1000
         self._ms += ms
         self._buckets[bisect_left(_LIMITS, ms)] += 1
@@ -83,5 +86,5 @@ class Tally:
         latency = {bucket: count for bucket, count in enumerate(self._buckets) if count}
         return Counts(
             service, version, self.requests, self.refused, self.failed, self.repeated, waiting,
-            latency, round(self._ms), self.batches, self.batched,
+            latency, round(self._ms), self.batches, self.batched, self.left,
         )  # fmt: skip
