@@ -273,6 +273,13 @@ def test_errors_end_with_new_replicas_and_a_late_report_changes_nothing(failing)
     assert (failing.service().errors, alerts(failing)[1:]) == ("", [("recovered", "")])
 
 
+def test_newer_numbers_replace_those_of_lasting_errors_without_another_alert(failing):
+    story = read_service_story(failing.queries, "web", 99)
+    failing.do(ReportErrors(failing.at, "web", 1, "90 of 90 requests failed"))
+    assert (failing.service().errors, len(alerts(failing))) == ("90 of 90 requests failed", 1)
+    assert read_service_story(failing.queries, "web", 99) == story
+
+
 def test_a_stopped_service_has_no_errors(failing):
     failing.do(StopService(failing.at, "web", "ann"))
     assert (failing.service().errors, list_watched(failing.queries)) == ("", [])

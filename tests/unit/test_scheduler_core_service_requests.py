@@ -8,7 +8,7 @@ from grampus.ledger.services.queries.views import Probation, RetiringReplica, Wa
 from grampus.protocol.traffic import IdleReplica, Traffic, VersionTraffic
 from grampus.scheduler.core.retiring import SILENT_MS, Retirements
 from grampus.scheduler.core.service_errors import OLDEST_MS, ErrorWatch
-from grampus.scheduler.core.service_update import judge_probation
+from grampus.scheduler.core.service_update import judge_probation, judge_probations
 from grampus.scheduler.core.traffic import TrafficCounts
 
 OLD = RetiringReplica("web", "x", since=7, deadline=1_000_000)
@@ -69,8 +69,9 @@ def watch(service, now, *reports):
         (counted(1000, 50), []),
         (counted(50, refused=50), []),
         (counted(100, 50, repeated=50), []),
+        (counted(1000, 20, left=980), ["20 of 20 requests failed"]),
     ],
-    ids=["all", "a tenth", "too few", "the limit", "bad requests", "sent again"],
+    ids=["all", "a tenth", "too few", "the limit", "bad requests", "sent again", "callers left"],
 )
 def test_when_callers_get_errors(traffic, expected):
     assert watch(WEB, 2_000, (1_000, traffic)) == expected
@@ -87,6 +88,20 @@ def test_errors_end_with_good_requests_or_after_an_hour_without_any():
     assert watch(FAILING, 30_000, (0, counted(50, 50)), (29_000, counted(50))) == []
     assert watch(FAILING, 70_000, (0, counted(50, 50)), (69_000, counted(50))) == [""]
     assert watch(FAILING, 2_000, (0, counted(1000, 40))) == []
+    assert watch(FAILING, 2_000, (0, counted(50, left=50))) == []
+
+
+def test_the_numbers_of_lasting_errors_are_renewed_once_a_minute_if_they_change():
+    errors = ErrorWatch()
+    errors.decide(0, 0, [WEB])
+    errors.add(0, counted(6, 6))
+    assert errors.decide(1, 0, [WEB])
+    errors.add(30_000, counted(94, 94))
+    texts = [
+        [each.errors for each in errors.decide(now, 0, [FAILING])]
+        for now in (59_000, 61_000, 62_000, 200_000)
+    ]
+    assert texts == [[], ["94 of 94 requests failed"], [], []]
 
 
 @pytest.mark.parametrize("after", [WEB, replace(WEB, live=2)])
@@ -107,6 +122,7 @@ NONE, QUICK, SLOW = counted(0), {10: 500}, {40: 200}
         (PROBATION, NONE, counted(199), None),
         (PROBATION, NONE, counted(200), True),
         (PROBATION, NONE, counted(300, refused=101), None),
+        (PROBATION, NONE, counted(300, left=101), None),
         (PROBATION, NONE, counted(4, 4), False),
         (PROBATION, NONE, counted(200, 30), False),
         (PROBATION, counted(1000, 150), counted(200, 30), True),
@@ -133,3 +149,31 @@ def test_totals_outlast_the_recent_minutes():
     for now, requests in enumerate([0, *range(1, 21)]):
         counts.add(now * 50_000, Traffic("g", [counted(requests, requests // 2)]))
     assert (counts.total("web", 1).requests, counts.total("web", 1).failed) == (20, 10)
+
+
+def judge_after(earlier, predecessor, its):
+    """Returns how a probation ends. The predecessor had `earlier` requests before it began, and
+    `predecessor` since. Both are (requests, failed), like `its`."""
+    counts = TrafficCounts()
+    counts.add(0, Traffic("g", []))
+    counts.add(1, Traffic("g", [counted(*earlier)]))
+    assert judge_probations([PROBATION], counts, 0) == []
+    total = counted(earlier[0] + predecessor[0], earlier[1] + predecessor[1])
+    counts.add(2, Traffic("g", [total, replace(counted(*its), version=2)]))
+    return [each.has_passed for each in judge_probations([PROBATION], counts, 0)]
+
+
+def test_an_outage_that_hits_both_revisions_fails_no_probation():
+    assert judge_after((1_000_000, 0), (2000, 1000), (200, 100)) == [True]
+    assert judge_after((1_000_000, 0), (2000, 0), (200, 100)) == [False]
+
+
+def test_a_predecessor_with_few_requests_meanwhile_is_judged_by_its_earlier_ones():
+    assert judge_after((1000, 150), (3, 0), (200, 30)) == [True]
+
+
+def test_a_probation_ignores_the_requests_to_a_deleted_service_of_the_same_name():
+    counts = TrafficCounts()
+    counts.add(0, Traffic("g", []))
+    counts.add(1, Traffic("g", [replace(counted(500, 500), version=2)]))
+    assert judge_probations([PROBATION], counts, 0) == []

@@ -20,7 +20,7 @@ from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.services.queries.requests import list_probations, list_watched
 from grampus.ledger.services.queries.services import list_updates
 from grampus.ledger.services.queries.views import Probation, UpdateInStep, WatchedService
-from grampus.scheduler.core.service_update import decide_all, judge_probation
+from grampus.scheduler.core.service_update import decide_all, judge_probations
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.proposing import propose_or_refuse
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -84,9 +84,5 @@ class ServiceUpdateDriver:
         commands: list[ServiceCommand] = []
         commands += decide_all(judged.updates, counts, at, self._clock.is_trusted())
         commands += counts.errors.decide(self._clock.ticks(), at, judged.services)
-        for each in judged.probations:
-            before = counts.total(each.service, each.previous)
-            command = judge_probation(each, at, before, counts.total(each.service, each.version))
-            if command is not None:
-                commands.append(command)
+        commands += judge_probations(judged.probations, counts, at)
         return commands

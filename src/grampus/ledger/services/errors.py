@@ -16,10 +16,9 @@ def report_errors(tx: RunTransaction, command: ReportErrors) -> str | Refusal:
         return Refusal("conflict", f"{command.name} has changed meanwhile")
     if not command.errors:
         end_errors(tx, command.at, command.name)
-    elif row[2] is None:
-        tx.db.execute(
-            "UPDATE service SET errors = ? WHERE name = ?", (command.errors, command.name)
-        )
+        return "done"
+    tx.db.execute("UPDATE service SET errors = ? WHERE name = ?", (command.errors, command.name))
+    if row[2] is None:
         record_change(tx, command.at, command.name, "errors", reason=command.errors)
     return "done"
 

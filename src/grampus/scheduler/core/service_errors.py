@@ -1,7 +1,8 @@
 """Decides whether the callers of a service get errors. This module does no I/O.
 
 It looks at the requests of the last minute, or further back for a quiet service. A request that the
-gateway has sent again counts once, with the answer that its caller got.
+gateway has sent again counts once, with the answer that its caller got. One whose caller left
+early doesn't count, because nobody knows how it would have ended.
 """
 
 from __future__ import annotations
@@ -38,6 +39,9 @@ class _Watch:
     service: WatchedService
     began: int
     slices: deque[_Slice] = field(default_factory=deque)
+    #: The numbers that were last reported, and when.
+    reported: str = ""
+    reported_at: int = 0
 
     def count(self, now: int) -> tuple[int, int]:
         """Returns the recent requests and their failures, and forgets the older ones."""
@@ -50,6 +54,23 @@ class _Watch:
         while len(self.slices) > kept:
             self.slices.popleft()
         return requests, max(failed, 0)
+
+    def decide(self, now: int) -> str | None:
+        """Returns the errors to report, "" if they have ended, or None. While they last, their
+        numbers are renewed once a minute."""
+        requests, failed = self.count(now)
+        text = f"{failed} of {requests} requests failed"
+        if self.service.has_errors:
+            is_known = requests >= LEAST_FAILED or now - self.began > OLDEST_MS
+            if is_known and failed <= requests * SHARE / 2:
+                return ""
+            is_due = now - max(self.began, self.reported_at) >= RECENT_MS and text != self.reported
+        else:
+            is_due = is_above(failed, requests, SHARE, CHANCE)
+        if not is_due or failed < LEAST_FAILED:
+            return None
+        self.reported, self.reported_at = text, now
+        return text
 
 
 class ErrorWatch:
@@ -67,7 +88,7 @@ class ErrorWatch:
             return
         if not watch.slices or now - watch.slices[-1].began >= SLICE_MS:
             watch.slices.append(_Slice(now))
-        watch.slices[-1].requests += new.requests - new.repeated
+        watch.slices[-1].requests += new.requests - new.repeated - new.left
         watch.slices[-1].failed += max(new.failed - new.repeated, 0)
 
     def decide(self, now: int, at: int, services: Sequence[WatchedService]) -> list[ReportErrors]:
@@ -75,13 +96,8 @@ class ErrorWatch:
         self._watches = {each.name: self._watch_of(now, each) for each in services}
         commands = []
         for name, watch in self._watches.items():
-            requests, failed = watch.count(now)
-            if watch.service.has_errors:
-                is_known = requests >= LEAST_FAILED or now - watch.began > OLDEST_MS
-                if is_known and failed <= requests * SHARE / 2:
-                    commands.append(ReportErrors(at, name, watch.service.live, ""))
-            elif failed >= LEAST_FAILED and is_above(failed, requests, SHARE, CHANCE):
-                text = f"{failed} of {requests} requests failed"
+            text = watch.decide(now)
+            if text is not None:
                 commands.append(ReportErrors(at, name, watch.service.live, text))
         return commands
 

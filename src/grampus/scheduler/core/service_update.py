@@ -5,8 +5,8 @@ The next version is compared with the live one over the same period. A differenc
 is statistically significant. So after few requests, a version is rejected only for a large
 difference.
 
-A version that goes live on too few requests stays on probation. It is then compared with the
-earlier requests to its predecessor.
+A version that goes live on too few requests stays on probation. If its predecessor has had too few
+meanwhile, it is compared with that version's earlier requests.
 """
 
 from __future__ import annotations
@@ -81,19 +81,39 @@ def decide(
     return None if update.paused else command("continue", describe_errors(live, following))
 
 
+def judge_probations(
+    probations: Sequence[Probation], counts: TrafficCounts, now: int
+) -> list[EndProbation]:
+    """Returns the commands that end probations."""
+    counts.follow_probations((each.service, each.version) for each in probations)
+    commands = []
+    for each in probations:
+        its, before = (
+            counts.in_probation(each.service, each.version, version)
+            for version in (each.version, each.previous)
+        )
+        # The same period is the fairer comparison, because an outage hits both versions.
+        if _count_telling(before) < each.rules.least / 2:
+            before = counts.total(each.service, each.previous)
+        command = judge_probation(each, now, before, its)
+        if command is not None:
+            commands.append(command)
+    return commands
+
+
 def judge_probation(
     probation: Probation, now: int, before: VersionTraffic, its: VersionTraffic
 ) -> EndProbation | None:
-    """Returns the command that ends a probation, or None. `before` and `its` have all requests to
-    the predecessor and to the version. Refused requests prove nothing either way."""
+    """Returns the command that ends a probation, or None. `before` and `its` have the requests to
+    the predecessor and to the version."""
     rules = probation.rules
-    answered = its.requests - its.refused
+    answered = _count_telling(its)
     has_enough = answered >= rules.least
     reason = describe_errors(before, its, "before")
     has_failed = False
     if rules.errors is not None and its.failed >= MIN_FAILED:
         # A predecessor without requests counts as failing 5 % of them.
-        allowed = rules.errors + (before.failed + 1) / (before.requests - before.refused + 20)
+        allowed = rules.errors + (before.failed + 1) / (_count_telling(before) + 20)
         chance = FINAL_CHANCE if has_enough else EARLY_CHANCE
         has_failed = is_above(its.failed, answered, allowed, chance)
     # The latency of a service that sleeps depends on how often it had to wake up.
@@ -103,6 +123,11 @@ def judge_probation(
     if not is_due:
         return None
     return EndProbation(now, probation.service, probation.version, not has_failed, reason)
+
+
+def _count_telling(traffic: VersionTraffic) -> int:
+    """Leaves out refused requests and callers who left, because they prove nothing either way."""
+    return traffic.requests - traffic.refused - traffic.left
 
 
 def _has_only_refused(live: VersionTraffic, following: VersionTraffic) -> bool:

@@ -46,6 +46,8 @@ class TrafficCounts:
         self._series = TrafficSeries()
         #: The requests to each version during this leadership. The last one was used last.
         self._totals: Counts = {}
+        #: The requests to a service since a probation began, by service and probationary version.
+        self._probations: dict[str, dict[int, Counts]] = {}
         self.scaler = Scaler()
         self.retirements = Retirements()
         self.errors = ErrorWatch()
@@ -56,6 +58,7 @@ class TrafficCounts:
         self._slices.clear()
         self._steps.clear()
         self._totals.clear()
+        self._probations.clear()
         self.errors.clear()
         self._series = TrafficSeries()
 
@@ -81,6 +84,8 @@ class TrafficCounts:
             self._series.add(now, new)
             self.errors.add(now, new)
             self._add_to_total(new)
+            for counts in self._probations.get(each.service, {}).values():
+                _count(counts, new)
             if each.service in self._steps:
                 _count(self._steps[each.service][1], new)
 
@@ -93,6 +98,18 @@ class TrafficCounts:
     def total(self, service: str, version: int) -> VersionTraffic:
         """Returns all requests to a version that this leader has counted."""
         return self._totals.get((service, version), VersionTraffic(service, version))
+
+    def follow_probations(self, probations: Iterable[tuple[str, int]]) -> None:
+        """Counts from 0 for each new (service, version), and forgets those that aren't named."""
+        before, self._probations = self._probations, {}
+        for service, version in probations:
+            counts = before.get(service, {}).get(version, {})
+            self._probations.setdefault(service, {})[version] = counts
+
+    def in_probation(self, service: str, probation: int, version: int) -> VersionTraffic:
+        """Returns the requests to `version` since the probation of version `probation` began."""
+        counts = self._probations[service][probation]
+        return counts.get((service, version), VersionTraffic(service, version))
 
     def _forget(self, now: int) -> None:
         for gateway, (at, _) in list(self._reports.items()):

@@ -157,7 +157,7 @@ class ServiceView(Struct, frozen=True):
     rolled_back: RolledBackView | None = None
     #: If it follows its load: its bounds, and why it has this many replicas. Otherwise "".
     scaling: str = ""
-    #: If its callers get errors: how many requests had failed when that was noticed. Otherwise "".
+    #: If its callers get errors: how many of their recent requests have failed. Otherwise "".
     errors: str = ""
     #: If `live` is on probation: the version to which the service would return. Otherwise 0.
     probation: int = 0
