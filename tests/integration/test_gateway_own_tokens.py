@@ -105,6 +105,26 @@ async def test_a_revocation_ends_open_responses_and_kept_connections(monkeypatch
 
 
 @looped
+async def test_losing_the_role_ends_an_open_response_although_the_token_is_valid(monkeypatch):
+    monkeypatch.setattr(token_holders, "REFRESH_MS", 0)
+    moved = Holder("", "anna", (Grant(Role.GUEST, "hr"),), "/data")
+
+    async def stream(got, reader, writer):
+        writer.write(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
+
+    async with gateway() as ground:
+        await ground.add(Service("etl_stream", stream))
+        ground.holders[PERSONAL] = ANNA
+        reader, writer = await ground.connect()
+        writer.write(raw(get("/services/etl_stream/")))
+        assert (await read_message(reader, has_body=False)).status == 200
+        ground.holders[PERSONAL] = moved
+        await until(lambda: ground.router.tokens.find(PERSONAL) == moved)
+        ground.proxy.end_forbidden()
+        await until(lambda: not ground.proxy.clients)
+
+
+@looped
 async def test_without_its_server_a_gateway_accepts_no_new_token():
     async with gateway() as ground:
         await ground.add(Service("etl_a"))

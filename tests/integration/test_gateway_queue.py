@@ -334,3 +334,17 @@ async def test_the_requests_of_a_retiring_replica_count_however_long_they_take()
         one.finish()
         await read_message(reader)
         assert (counts(ground)[1].requests, counts(ground)[1].waiting) == (1, 0)
+
+
+@looped
+async def test_a_request_that_is_sent_again_frees_its_first_place():
+    async with gateway() as ground:
+        await ground.add(one := Held("one"), two := Held("two"), concurrency=1, repeat=True)
+        ((reader, _),) = await send(ground, b"a")
+        await until(lambda: one.open or two.open)
+        first, second = (one, two) if one.open else (two, one)
+        first.open.pop()[1].transport.abort()
+        await until(lambda: second.open)
+        second.finish()
+        assert (await read_message(reader)).status == 200
+        assert [each.taken for each in ground.router.endpoints] == [0, 0]

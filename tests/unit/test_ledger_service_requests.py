@@ -110,6 +110,16 @@ def test_a_rollback_takes_back_the_replica_that_is_still_retiring():
     assert list(book.live.values()) == [old]
 
 
+def test_a_late_decision_does_not_end_a_replica_that_is_retiring_for_the_second_time():
+    book, run = busy_service()
+    book.do(ScaleService(book.at, "web", 0, "ann"))
+    (late,) = list_retiring(book.queries)
+    for replicas in (1, 0):
+        book.do(ScaleService(book.at, "web", replicas, "ann"))
+    assert book.do(RetireReplica(book.at, "web", run, late.since)) == "stale"
+    assert [each.run for each in list_retiring(book.queries)] == [run]
+
+
 def test_a_restart_takes_back_no_replica():
     book, old = busy_service()
     book.do(StopService(book.at, "web", "ann"))

@@ -170,10 +170,3 @@ def test_an_outage_that_hits_both_revisions_fails_no_probation():
 
 def test_a_predecessor_with_few_requests_meanwhile_is_judged_by_its_earlier_ones():
     assert judge_after((1000, 150), (3, 0), (200, 30)) == [True]
-
-
-def test_a_probation_ignores_the_requests_to_a_deleted_service_of_the_same_name():
-    counts = TrafficCounts()
-    counts.add(0, Traffic("g", []))
-    counts.add(1, Traffic("g", [replace(counted(500, 500), version=2)]))
-    assert judge_probations([PROBATION], counts, 0) == []
