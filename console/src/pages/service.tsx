@@ -91,6 +91,12 @@ export function ServicePage({ name }: { name: string }) {
       <ProblemText error={error} />
       {url_problem && <p className="alert">It cannot be opened: {url_problem}</p>}
       {needsPerson(service, now) && <Why service={service} why={why} />}
+      {service.probation > 0 && (
+        <p className="quiet">
+          Revision {service.live} is on probation, because it went live after too few requests. If
+          it fails its gates, the service returns to revision {service.probation}.
+        </p>
+      )}
       {(rejected || service.alias_rejected) && (
         <div className="buttons service-next">
           <AfterRejection service={service} />

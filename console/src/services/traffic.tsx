@@ -46,7 +46,11 @@ function Row({ traffic, isLive }: { traffic: VersionTraffic; isLive: boolean }) 
       </b>
       <span>
         {number(requests)} {requests === 1 ? "request" : "requests"}
-        {waiting > 0 && <span className="quiet">, {number(waiting)} in flight</span>}
+        {waiting > 0 && (
+          <span className="quiet">
+            , {number(waiting)} {version === 0 ? "queued" : "in flight"}
+          </span>
+        )}
       </span>
       <span className={traffic.failed > 0 ? "traffic-bad" : "quiet"}>
         {describeErrors(traffic)}
