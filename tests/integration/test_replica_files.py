@@ -15,6 +15,8 @@ from grampus.sdk.models.prediction import JSON_LENGTH, encode_request
 from grampus.sdk.models.prepare import prepare
 from grampus.sdk.models.upload import hash_files
 from grampus.serving.waiting import WaitingQueries
+from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
+from grampus.tasks.models.objects import object_array
 from grampus.tasks.models.opening import open_model
 from tests.integration.replica_ground import INFER, THREE, FunctionModel, Gate, replica, rows, sums
 from tests.looped import looped
@@ -57,6 +59,13 @@ def add(tmp_path, monkeypatch):
     sys.modules.pop("hexes", None)
 
 
+class Repeater(LibraryModel):
+    """Answers with the cell and the params that its library would get."""
+
+    def _predict(self, cells, params):
+        return {"predict": object_array(f"{cell!r} {params}" for cell in cells)}
+
+
 def answered(response):
     assert response.status_code == 200, response.text
     found = response.json()
@@ -82,6 +91,8 @@ def test_a_file_arrives_as_the_same_bytes_however_it_is_sent(add, declared, file
                 )
             ]
             requests += [
+                client.post(INVOKE, json={"inputs": text}),
+                client.post(INVOKE, files={"image": (None, text)}),
                 client.post(INVOKE, json={"inputs": [text]}),
                 client.post(INVOKE, json={"instances": [{"image": f"data:a/b;base64,{text}"}]}),
                 client.post(INVOKE, content=f"image\n{text}", headers={"Content-Type": "text/csv"}),
@@ -116,6 +127,15 @@ def test_a_form_has_rows_and_other_inputs(add):
     [
         ({"json": {"inputs": ["/etc/hostname.jpg"]}}, "aren't opened"),
         ({"json": {"inputs": ["http://127.0.0.1:1/cat.jpg"]}}, "aren't opened"),
+        ({"files": {"image": (None, "photos/cat.jpg")}}, "aren't opened"),
+        ({"files": [("image", PHOTO), ("größe", (None, "1"))]}, "no input 'größe'"),
+        (
+            {
+                "content": b"x",
+                "headers": {"Content-Type": "multipart/form-data;boundary*=utf-8''%E2%82%AC"},
+            },
+            "no boundary",
+        ),
         ({"json": {"inputs": [None]}}, "takes a file in each row"),
         ({"headers": {"Content-Type": "image/png"}}, "the body is empty"),
         ({"content": b"x", "headers": {"Content-Type": "multipart/form-data"}}, "no boundary"),
@@ -136,6 +156,37 @@ def test_bad_files_get_400(add, how, text):
             assert (got.status_code, text in got.text) == (400, True), got.text
 
     test()
+
+
+@pytest.mark.parametrize("path", [INVOKE, INFER])
+@looped
+async def test_a_form_has_params(path):
+    async with replica(Repeater("automatic-speech-recognition")) as client:
+        files, data = {"file": TEXT}, {"language": "de", "return_timestamps": "true"}
+        got = await client.post(path, files=files, data=data)
+        assert answered(got) == ["b'abcd' {'language': 'de', 'return_timestamps': True}"]
+        for data, text in (
+            ({"return_timestamps": "often"}, "is invalid"),
+            ({"language": ["de", "en"]}, "more than once"),
+            ({"lang": "de"}, "its params are language, return_timestamps"),
+        ):
+            got = await client.post(path, files=files, data=data)
+            assert (got.status_code, text in got.text) == (400, True), got.text
+
+
+@looped
+async def test_params_for_a_library_are_used_or_refused_wherever_they_stand():
+    async with replica(Repeater("text-classification")) as client:
+        for more in ({"params": {"top_k": 2}}, {"parameters": {"top_k": 2}}, {"top_k": 2}):
+            got = await client.post(INVOKE, json={"inputs": "Fine.", **more})
+            assert answered(got) == ["'Fine.' {'top_k': 2}"]
+        for more, text in (
+            ({"topk": 2}, "no param 'topk'"),
+            ({"parameters": [2]}, "`parameters` has to be an object"),
+            ({"top_k": 1, "params": {"top_k": 2}}, "more than once"),
+        ):
+            got = await client.post(INVOKE, json={"inputs": ["Fine."], **more})
+            assert (got.status_code, text in got.text) == (400, True), got.text
 
 
 def test_a_callable_without_a_signature_takes_uploads_and_keeps_its_strings(add):

@@ -332,7 +332,8 @@ class HttpConnection(asyncio.Protocol):
     def _refuse_size(self) -> None:
         self._refuse(
             413,
-            f"a request may have {MAX_BODY_BYTES >> 20} MiB: split its rows over several requests",
+            f"a request may have {MAX_BODY_BYTES >> 20} MiB: split its rows over several requests,"
+            " or make its file smaller",
         )
 
     def pause_writing(self) -> None:

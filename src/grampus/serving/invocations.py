@@ -24,15 +24,27 @@ _MAX_SHOWN = 20
 _PIECE_ROWS = 2048
 
 
+def take_params(body: Body) -> dict[str, Any]:
+    """Removes the params from a body and returns them. They stand in `params` as for MLflow, in
+    `parameters` as for Hugging Face's API, or beside the inputs. Raises Refusal."""
+    params, body.params = body.params, {}
+    nested = {"params": params, "parameters": body.others.pop("parameters", None) or {}}
+    found, body.others = body.others, {}
+    for key, values in nested.items():
+        if not isinstance(values, dict):
+            raise Refusal(400, f"`{key}` has to be an object")
+        if twice := sorted(found.keys() & values.keys()):
+            raise Refusal(400, f"the param {twice[0][:80]!r} is given more than once")
+        found |= values
+    return found
+
+
 def read_invocation(body: Body, model: Model) -> dict[str, Array]:
     """Returns the inputs. Raises Refusal."""
     if body.form == UNWRAPPED:
         raise Refusal(400, ONE_OF)
     if body.params:
-        text = (
-            "`params` has to be an object" if model.param_names else "the model takes no `params`"
-        )
-        raise Refusal(400, text)
+        raise Refusal(400, "the model takes no `params`")
     if isinstance(model, TableModel) and model.takes_columns:
         if (inputs := read_table_request(body, model)) is not None:
             return inputs

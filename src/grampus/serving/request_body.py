@@ -39,6 +39,8 @@ class Body:
         #: The value of the form's key, or the bytes of CSV.
         self.given = given
         self.params = params or {}
+        #: The keys of the JSON object besides those two.
+        self.others: dict[str, Any] = {}
         self.is_csv = form == CSV
         self.size = size
         self._strict = strict
@@ -172,7 +174,9 @@ def read_body(
         return Body(UNWRAPPED, asked, None, len(data), strict)
     if len(forms) != 1:
         raise Refusal(400, ONE_OF)
-    return Body(forms[0], asked[forms[0]], asked.get("params"), len(data), strict)
+    body = Body(forms[0], asked.pop(forms[0]), asked.pop("params", None), len(data), strict)
+    body.others = asked
+    return body
 
 
 def decode_json(data: bytes, wanted: str, *, keep_nan: bool = False) -> Any:

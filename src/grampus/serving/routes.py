@@ -21,14 +21,14 @@ from grampus.serving.computation import Computation
 from grampus.serving.http_connection import Request
 from grampus.serving.inference import Wish, check_outputs, find_params, read_request, write_answer
 from grampus.serving.input_check import InputCheck
-from grampus.serving.invocations import find_writer, read_invocation, write_predictions
+from grampus.serving.invocations import find_writer, read_invocation, take_params, write_predictions
 from grampus.serving.metrics import write_metrics
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import read_body
 from grampus.serving.sample_request import sample_request
 from grampus.serving.settings import Settings
 from grampus.serving.tensors import as_output
-from grampus.serving.uploads import read_upload
+from grampus.serving.uploads import Upload, read_upload
 from grampus.serving.waiting import Query, Result
 from grampus.tasks.models.file_inputs import as_files
 from grampus.tasks.models.gpus import idle_gpu_warning
@@ -182,7 +182,8 @@ class Routes:
     def _infer(self, request: Request) -> None:
         length = request.headers.get(b"inference-header-content-length")
         if length is None and (upload := self._read_upload(request)) is not None:
-            self._submit(request, upload, partial(self._send_outputs, request, _ALL_AS_JSON))
+            send = partial(self._send_outputs, request, _ALL_AS_JSON)
+            self._submit(request, upload.inputs, send, upload.params)
             return
         json_bytes = None if length is None else _integer(length)
         model = self._model
@@ -205,22 +206,21 @@ class Routes:
     def _invoke(self, request: Request) -> None:
         content_type = request.headers.get(b"content-type", b"")
         if (upload := self._read_upload(request)) is not None:
-            self._submit(
-                request, upload, partial(self._send_predictions, request, write_predictions)
-            )
+            send = partial(self._send_predictions, request, write_predictions)
+            self._submit(request, upload.inputs, send, upload.params)
             return
         if self._mlflow is not None:
             self._invoke_mlflow(request, content_type, self._mlflow)
             return
         body = read_body(request.body, content_type, strict=self._model.strict)
-        params = None
-        if self._model.param_names and isinstance(body.params, dict):
-            params, body.params = body.params, {}
+        params = take_params(body) if self._model.param_names else None
+        if body.form == "inputs" and isinstance(body.given, str) and len(self._texts) == 1:
+            body.given = [body.given]  # One text or file is one row.
         inputs = read_invocation(body, self._model)
         write = find_writer(body, self._model)
         self._submit(request, inputs, partial(self._send_predictions, request, write), params)
 
-    def _read_upload(self, request: Request) -> dict[str, Array] | None:
+    def _read_upload(self, request: Request) -> Upload | None:
         content_type = request.headers.get(b"content-type", b"")
         if content_type == b"application/json":
             return None
