@@ -15,6 +15,8 @@ SCHEME = "hf://"
 _NAME = r"[A-Za-z0-9][\w.-]*"
 _ADDRESS = re.compile(rf"hf://({_NAME}/{_NAME})(?:@(refs/pr/\d+|[^/]+))?(?:/(.*?))?/?", re.ASCII)
 _SHARD = re.compile(r"-\d{5}-of-\d{5}(?=\.gguf\Z)")
+#: Hidden files, and paths that would leave the folder, on Windows too.
+_SKIPPED = re.compile(r"(\A|/)(\.|/|\Z|.:)|\\")
 _MAX_NAMES_SHOWN = 8
 
 
@@ -41,7 +43,7 @@ def read_address(text: str) -> HubAddress:
 
 def select_files(address: HubAddress, listed: Collection[str]) -> list[str]:
     """Returns which files of the repository make up the model. Raises InvalidInput."""
-    paths = [each for each in listed if not any(part[:1] in ("", ".") for part in each.split("/"))]
+    paths = [each for each in listed if not _SKIPPED.search(each)]
     if address.path in paths:
         return _with_its_parts(address.path, paths)
     prefix = f"{address.path}/" if address.path else ""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import os
 import re
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
@@ -189,13 +190,14 @@ def _is_whole(file: HubFile, path: Path) -> bool:
 
 
 def find_token(environ: Mapping[str, str]) -> str:
-    if token := environ.get("HF_TOKEN") or environ.get("HUGGING_FACE_HUB_TOKEN"):
-        return token.strip()
-    home = environ.get("HF_HOME") or cache_folder(environ) / "huggingface"
-    try:
-        return Path(environ.get("HF_TOKEN_PATH") or Path(home, "token")).read_text().strip()
-    except OSError:
-        return ""
+    token = environ.get("HF_TOKEN") or environ.get("HUGGING_FACE_HUB_TOKEN") or ""
+    if not token:
+        home = environ.get("HF_HOME") or cache_folder(environ) / "huggingface"
+        path = environ.get("HF_TOKEN_PATH") or Path(home, "token")
+        with contextlib.suppress(OSError):
+            token = Path(os.path.expandvars(os.path.expanduser(path))).read_text()
+    # With a line break in it, the error of httpx would show the token.
+    return "".join(token.split())
 
 
 def cache_folder(environ: Mapping[str, str]) -> Path:

@@ -15,6 +15,7 @@ from grampus.errors import InvalidInput, Problem, Refused
 from grampus.sdk.models.hub.address import HubAddress, read_address, select_files
 from grampus.sdk.models.hub.client import Commit, Hub, cache_folder
 from grampus.sdk.models.transfer import OnProgress, TransferProgress
+from grampus.system.portable import IS_WINDOWS, lock_file
 
 
 class Downloaded(NamedTuple):
@@ -30,23 +31,44 @@ class Downloaded(NamedTuple):
 def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]:
     """Yields the model at an `hf://` address. Its files are deleted only if the block succeeds, so
     that the same command resumes. Raises InvalidInput, Refused and ServerUnreachable."""
-    with Hub(os.environ) as hub:
+    with Hub(os.environ) as hub, contextlib.ExitStack() as held:
         commit = hub.resolve(read_address(source))
         paths = select_files(commit.address, commit.files)
         name = hashlib.sha256(str(commit.address).encode()).hexdigest()[:16]
         folder = cache_folder(os.environ) / "grampus" / "hub" / name
         try:
+            folder.mkdir(parents=True, exist_ok=True)
+            held.enter_context(_locked(folder, source))
             _download(hub, commit, paths, folder, on_progress)
         except OSError as error:
             raise Refused(
                 f"the model can't be saved in {folder}: {error.strerror}. To use another disk, set"
                 " XDG_CACHE_HOME"
             ) from error
-    path = folder / commit.address.path
-    # A file with parts beside it is added as a folder.
-    is_split = path.suffix == ".gguf" and len(paths) > 1
-    yield Downloaded(path.parent if is_split else path, commit.address, commit.task)
-    shutil.rmtree(folder, ignore_errors=True)
+        path = folder / commit.address.path
+        # A file with parts beside it is added as a folder.
+        is_split = path.suffix == ".gguf" and len(paths) > 1
+        yield Downloaded(path.parent if is_split else path, commit.address, commit.task)
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def _locked(folder: Path, source: str) -> Iterator[None]:
+    """Keeps other commands from appending to the same files, and from deleting them."""
+    if IS_WINDOWS:
+        yield
+        return
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        try:
+            lock_file(descriptor, is_shared=False)
+        except BlockingIOError:
+            raise Refused(f"another command is adding {source}: wait for it, then retry") from None
+        except OSError:
+            pass  # Some network file systems have no locks.
+        yield
+    finally:
+        os.close(descriptor)
 
 
 def _download(
