@@ -11,6 +11,7 @@ import pytest
 from grampus.errors import InvalidInput, Refused, ServerUnreachable
 from grampus.sdk.models.hub.download import download_model
 from grampus.sdk.models.prepare import LibraryOptions, prepare
+from tests.onnx_models import linear_onnx
 
 COMMIT = "ab" * 20
 WEIGHTS = bytes(range(256)) * 400
@@ -55,6 +56,7 @@ def test_one_copy_of_the_weights_is_kept_for_each_module(tmp_path):
         ("WhisperForConditionalGeneration", LibraryOptions(), "automatic-speech-recognition"),
         ("BertModel", LibraryOptions(), ""),
         ("BertModel", LibraryOptions(task="embeddings"), "embeddings"),
+        ("BertForSequenceClassification", LibraryOptions(hub_task="text-ranking"), ""),
         (
             "BartForSequenceClassification",
             LibraryOptions(hub_task="zero-shot-classification"),
@@ -67,6 +69,25 @@ def test_the_task_of_a_model(tmp_path, architecture, options, task):
     model = prepare(save(tmp_path, BERT | {"config.json": config}), library=options)
     assert described(model) == {"task": task}
     assert any("--task" in each for each in model.notes) == (not task)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"config_sentence_transformers.json": {"model_type": "CrossEncoder"}, "modules.json": []},
+        {"config_sentence_transformers.json": {"model_type": "SparseEncoder"}, "modules.json": []},
+    ],
+)
+def test_other_models_of_sentence_transformers_are_not_taken_for_classifiers(tmp_path, files):
+    assert described(prepare(save(tmp_path, BERT | files))) == {"task": ""}
+
+
+def test_a_folder_with_one_onnx_file_stays_an_onnx_model(tmp_path):
+    save(tmp_path, BERT | {"model.onnx": linear_onnx([[1]], [0])})
+    model = prepare(tmp_path)
+    assert (model.format, "--task" in model.notes[0]) == ("onnx", True)
+    chosen = prepare(tmp_path, library=LibraryOptions(task="text-classification"))
+    assert stored(chosen) == set(BERT)
 
 
 def test_a_models_code_is_stored_only_if_it_is_trusted(tmp_path):
@@ -110,6 +131,8 @@ def test_a_snapshot_in_the_cache_is_read_through_its_links_and_no_others(tmp_pat
     for name in BERT:
         (snapshot / name).symlink_to(f"../../blobs/{name}")
     assert stored(prepare(snapshot)) == set(BERT)
+    (snapshot / "model.onnx").symlink_to("../../blobs/vocab.txt")
+    assert prepare(snapshot).format == "huggingface"
     (snapshot / "other").symlink_to(save(tmp_path / "blobs", BERT) / "vocab.txt")
     with pytest.raises(InvalidInput, match="other: is a link"):
         prepare(snapshot)
@@ -182,6 +205,30 @@ def test_a_download_pins_the_commit_skips_other_weights_and_resumes(hub, tmp_pat
     assert hub.asked == [("model.safetensors", 70_000), ("vocab.txt", 0)]
     assert progress.done == progress.total == sum(map(len, BERT.values()))
     assert not list((tmp_path / "grampus" / "hub").iterdir())
+
+
+def test_two_commands_never_share_a_download(hub):
+    with download_model("hf://o/r", lambda progress: None) as first:
+        with pytest.raises(Refused, match="another command is adding"):
+            fetch()
+        assert stored(prepare(first.path)) == set(BERT)
+    assert fetch()[1].format == "huggingface"
+
+
+def test_no_file_is_written_outside_the_folder_on_any_system(hub):
+    hub.files |= dict.fromkeys(["a\\..\\..\\x", "C:/x", "/x"], b"x")
+    assert stored(fetch()[1]) == set(BERT)
+
+
+@pytest.mark.parametrize(
+    "variables", [{"HF_HOME": "~/hf"}, {"HF_TOKEN_PATH": "$HOME/hf/token"}, {"HF_TOKEN": "rig\nht"}]
+)
+def test_the_token_is_found_as_huggingface_hub_finds_it(hub, tmp_path, monkeypatch, variables):
+    hub.is_gated = True
+    save(tmp_path, {"hf/token": b"right\n"})
+    for name, value in (variables | {"HOME": str(tmp_path)}).items():
+        monkeypatch.setenv(name, value)
+    assert fetch()[1].format == "huggingface"
 
 
 def test_a_damaged_file_is_downloaded_again(hub):

@@ -234,9 +234,15 @@ def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedM
     if (path / MLMODEL).is_file():
         return from_mlflow(path, folder)
     files = list_model_files(path)
-    if is_huggingface([each.path for each in files]):
-        return from_huggingface(path, files, **library._asdict())
     models = [each.path for each in files if is_onnx(Path(each.path)) or is_pickle(Path(each.path))]
+    if is_huggingface([each.path for each in files]):
+        # An export beside the library's files is added as in releases that knew only ONNX. They
+        # refused the links in the library's cache.
+        is_export = len(models) == 1 and is_onnx(Path(models[0]))
+        if is_export and library == LibraryOptions() and not (path / models[0]).is_symlink():
+            note = f"added {models[0]}. To serve the Hugging Face model instead, pass --task"
+            return replace(from_onnx(path, models[0], files), notes=(note,))
+        return from_huggingface(path, files, **library._asdict())
     if len(models) > 1:
         text = f"it has several models ({', '.join(models[:5])}). To serve one as it is, add that"
         return _as_files(files, f"{text} file instead")

@@ -60,8 +60,8 @@ def from_huggingface(
     task = task or _find_task(folder, hub_task)
     if not task:
         notes.append(
-            "Grampus can't tell what this model does. Add it with --task, or serve it with your own"
-            " program: a service with both `model` and `shell`"
+            "this model has none of the tasks that Grampus knows. Name one with --task, or serve it"
+            " with your own program: a service with both `model` and `shell`"
         )
     content = msgspec.json.encode(HuggingFaceModel(task, trust_remote_code))
     kept = [each for each in files if each.path in chosen and each.path != DESCRIPTION_PATH]
@@ -78,6 +78,8 @@ def _find_task(folder: Path, hub_task: str) -> str:
         return EMBEDDINGS
     if hub_task in TASKS:
         return hub_task
+    if hub_task or kind:
+        return ""  # A reranker has the class of a classifier, but would score single texts.
     classes = [str(each) for each in _read(folder / "config.json", dict).get("architectures") or ()]
     for name, task in TASKS.items():
         if any(each.endswith(task.classes) for each in classes):
