@@ -204,6 +204,7 @@ async def test_the_engine_gets_only_what_it_honors(tmp_path):
             assert error_of(await client.post(CHAT, json=saying(content))) == (400, "messages")
         assert error_of(await client.post(CHAT, json=saying("hi", model="a/b"))) == (404, "model")
         assert error_of(await client.post(CHAT, content=b"[")) == (400, None)
+        assert error_of(await client.post(f"{ROOT}/v1/responses", json={})) == (404, None)
         asked = saying(
             [{"type": "text", "text": "a b"}], n=1, user="ada", seed=0, top_logprobs=None
         )

@@ -18,11 +18,18 @@ from grampus.serving.openai.errors import BadParam, read_fields, write_error
 from grampus.serving.refusal import Refusal
 from grampus.serving.settings import Settings
 from grampus.serving.waiting import Query, Result
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
 
 Handler = Callable[[Request], None]
 Outcome = Result | bytes | Exception
+#: Other paths that OpenAI's clients try, and what to use instead.
+_NOT_OFFERED = {
+    "responses": "/v1/chat/completions",
+    "completions": "/v1/chat/completions or /invocations",
+    "audio/transcriptions": "/invocations",
+}
 
 
 class OpenAiRoutes:
@@ -49,6 +56,9 @@ class OpenAiRoutes:
         yield "GET", f"{root}/models/{name}", partial(_say, card)
         yield "POST", f"{root}/embeddings", partial(_guarded, self._embed)
         yield "POST", f"{root}/chat/completions", partial(_guarded, self._chat)
+        for other, instead in _NOT_OFFERED.items():
+            refusal = Refusal(404, f"this service has no /v1/{other}: use {instead}")
+            yield "POST", f"{root}/{other}", partial(_send_error, error=refusal)
 
     def _check_name(self, name: str) -> None:
         """Raises BadParam if the caller means another model. The name never selects one."""
@@ -164,6 +174,8 @@ def _guarded(handler: Handler, request: Request) -> None:
 def _as_refusal(error: Exception) -> Refusal:
     if isinstance(error, Refusal):
         return error
+    if isinstance(error, TaskFailure):
+        return Refusal(500, str(error)[:2000])
     return Refusal(500, f"the model has failed: {type(error).__name__}: {error}"[:2000])
 
 
