@@ -188,39 +188,38 @@ def embeddings(options: argparse.Namespace) -> None:
         print(f"{name:28} {rate:5.0f} sentences/s ({spread}), {share:.2f} of the library")
 
 
-def first_token(target: Target, connection: http.client.HTTPConnection, body: object) -> float:
-    """Returns the time in ms until the first text of a streamed answer, and reads the rest."""
-    began = time.perf_counter()
-    response = target.post(connection, body)
-    for line in response:
-        if line.startswith(b"data: {") and json.loads(line[6:])["choices"][0]["delta"].get(
-            "content"
-        ):
-            took = time.perf_counter() - began
-            response.read()
-            return took * 1000
-    raise SystemExit(f"{target.url} answered without any text")
+def time_stream(target: Target, body: object) -> tuple[float, float]:
+    """Returns the times in ms until the first event of an answer, and until its first token."""
+    with closing(target.connect()) as connection:
+        connection.connect()
+        began = time.perf_counter()
+        events = [
+            (json.loads(line[6:]), (time.perf_counter() - began) * 1000)
+            for line in target.post(connection, body)
+            if line.startswith(b"data: {")
+        ]
+    return events[0][1], next(at for e, at in events if e["choices"][0]["delta"].get("content"))
 
 
 def chat(options: argparse.Namespace) -> None:
     model = download(SMOL)
     messages = [{"role": "user", "content": "Why do whales sing?"}]
-    body = {"messages": messages, "stream": True, "max_tokens": 2, "temperature": 0}
+    body = {"messages": messages, "stream": True, "max_tokens": 1, "temperature": 0}
     command = [f"{Path(sys.executable).parent}/transformers", "serve", model]
     command += ["--host", "127.0.0.1", "--port", str(options.port)]
     direct = Target(f"http://127.0.0.1:{options.port}/v1/chat/completions", {})
     with served(model, "v1/chat/completions") as gateway, started(command, direct, body):
-        targets = {"transformers serve": direct, "Grampus": gateway}
-        times: dict[str, list[float]] = {name: [] for name in targets}
-        for _ in range(options.requests):
-            for name, target in targets.items():
-                with closing(target.connect()) as connection:
-                    connection.connect()
-                    times[name].append(first_token(target, connection, body))
-    for name, found in times.items():
-        print(f"{name:20} first token: {statistics.median(found):.1f} ms, best {min(found):.1f}")
-    later = [ours - theirs for theirs, ours in zip(*times.values(), strict=True)]
-    print(f"Grampus adds {statistics.median(later):.1f} ms (median of {len(later)} pairs)")
+        pairs = [
+            (time_stream(direct, body), time_stream(gateway, body)) for _ in range(options.requests)
+        ]
+    # The first event comes before the model computes, whose time varies by more than Grampus adds.
+    for at, what in enumerate(("first event", "first token")):
+        theirs, ours = ([times[at] for times in side] for side in zip(*pairs, strict=True))
+        added = statistics.median(own - other for own, other in zip(ours, theirs, strict=True))
+        print(
+            f"{what}: transformers serve {statistics.median(theirs):.1f} ms, Grampus"
+            f" {statistics.median(ours):.1f} ms, median difference {added:.1f} ms"
+        )
 
 
 def main() -> None:
