@@ -39,6 +39,13 @@ test("the page selects the task that failed first, not the first in the list", (
   expect(chooseTask([], failure)).toBeUndefined()
 })
 
+test.each(["SUCCEEDED", "RUNNING"])("the page doesn't select stored arguments: %s", (state) => {
+  const tasks = rows("SUCCEEDED", "SUCCEEDED", state).map((row) =>
+    row.index === 2 ? { ...row, name: "argument", rules: ["called"] } : row,
+  )
+  expect(chooseTask(tasks, null)?.index).toBe(1)
+})
+
 test("failed tasks are first only in a long table", () => {
   expect(tableOrder(rows("SUCCEEDED", "FAILED")).map((row) => row.index)).toEqual([0, 1])
   const many = rows(...Array<string>(300).fill("SUCCEEDED"), "FAILED")

@@ -108,6 +108,10 @@ const URGENCY: ((state: string) => boolean)[] = [
   (state) => tone(state) === "wait",
 ]
 
+/** True for the task that Grampus adds to a dynamic workflow, to pass arguments to other ones. */
+const storesArguments = ({ name, rules }: TaskRow) =>
+  rules.includes("called") && /^argument(_\d+)?$/.test(name)
+
 /**
  * Returns the task that matters most: the first that failed, else one that runs, else one that
  * waits, else the last that has run.
@@ -115,11 +119,12 @@ const URGENCY: ((state: string) => boolean)[] = [
 export function chooseTask(tasks: TaskRow[], failure: Run["failure"]): TaskRow | undefined {
   const failed = failure && tasks.find((task) => task.name === failure.task)
   if (failed) return failed
+  const own = tasks.filter((task) => !storesArguments(task))
   for (const isUrgent of URGENCY) {
-    const found = tasks.find((task) => isUrgent(task.state))
+    const found = own.find((task) => isUrgent(task.state))
     if (found) return found
   }
-  return tasks.findLast((task) => task.started !== null) ?? tasks[0]
+  return own.findLast((task) => task.started !== null) ?? tasks[0]
 }
 
 /** A run with more tasks shows the failed ones first, and its table can be searched. */
