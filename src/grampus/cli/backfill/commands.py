@@ -165,7 +165,7 @@ def start(
         for group in plan.groups:
             print_group(group)
         print_dependents(plan.dependents, dependents)
-        if dry_run and dependents and not plan.dependents:
+        if dry_run and dependents and plan.runs and not plan.dependents:
             note(NO_DEPENDENTS)
         if dry_run and output is Format.json:
             print_json(plan)
@@ -188,20 +188,18 @@ def start(
         )
         if view.reason == f"workflow {view.workflow} is paused":
             note(f"note: {view.reason}. To resume it: grampus workflow resume {view.workflow}")
+        if output is Format.text:
+            print_data(view.id)
+        elif not wait:
+            print_json(view)
         following = name_dependents(client, view.id) if dependents else []
         if wait:
             from grampus.cli.backfill.progress import follow_backfill
 
-            if output is Format.text:
-                print_data(view.id)
             code = follow_backfill(client, view.id, output, limit)
             for each in following:  # Only the first one is printed as JSON.
                 code = code or follow_backfill(client, each.id, output, limit, as_json=False)
             raise typer.Exit(code)
-    if output is Format.json:
-        print_json(view)
-    else:
-        print_data(view.id)
     note(f"  follow it:  grampus backfill show {view.id} --watch")
     note(f"  its runs:   grampus run list --backfill {view.id}")
     note(f"  cancel it:  grampus backfill cancel {view.id}")
