@@ -140,7 +140,7 @@ class _StrictWait:
             return Awaited("fail", f"{what} never comes: run {run.id} has succeeded without it")
         text = f"for {what}, which is {run.found or 'missing'} in run {run.id}"
         if run.state == RunState.FAILED:
-            text += f" (to run it again: grampus run retry {run.id})"
+            text += f" (to run it again: {self._history.retry_command(run.id)})"
         elif run.state == RunState.CANCELLED:
             text += f" {self._advice(schedule, tick)}"
         return Awaited("later", text, run.id)

@@ -16,6 +16,7 @@ from grampus.domain.schedules.window import tick_sources
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.runs.replacements import has_repairs
 from grampus.ledger.succeeded_ticks.apply import last_deletion, name_in_data
 from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 
@@ -61,6 +62,17 @@ class TickHistory:
             for run, schedule, state, version, seq in list(rows)
             if seq >= since.get(schedule, 0)
         ]
+
+    def retry_command(self, run: str) -> str:
+        """Returns the command that continues a failed run, with newer code if there is any."""
+        is_outdated = self._db.value(
+            "SELECT w.version > r.version FROM run r JOIN workflow w ON w.name = r.workflow"
+            " WHERE r.id = ?",
+            (run,),
+        )
+        if is_outdated and has_repairs(self._db):
+            return f"grampus run retry {run} --latest"
+        return f"grampus run retry {run}"
 
     def _task_state(self, run: str, version: int) -> str | None:
         graph = self._queries.graph(self._name, version)
