@@ -17,6 +17,7 @@ from grampus.domain.workflow import Param
 from grampus.errors import Forbidden
 from grampus.ledger.backfills.commands import StartRepair, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills, read_results
+from grampus.ledger.backfills.repairs import Repair, decide_tick
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.commands import SubmitRun
@@ -83,6 +84,18 @@ def test_a_date_counts_only_once_its_repair_has_succeeded():
     assert seen() == (DONE, True)
 
 
+def test_a_wait_advises_the_newest_version_for_a_failed_run():
+    world = Waiting()
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    world.fail(failed := world.run_for("load", "11-10 02:00"))
+    report = world.run_for("report", "11-10 04:00")
+    assert f"grampus run retry {failed})" in world.ready(report)[1]
+    world.add("load", at(2), params=(Param("x", "int", 0),))
+    world.work()
+    assert f"grampus run retry {failed} --latest)" in world.ready(report)[1]
+
+
 def test_a_date_still_counts_beside_a_run_that_only_starts_like_it():
     world, tick = Waiting(), ms("2026-11-10 02:00")
     world.add("load", at(2))
@@ -143,6 +156,37 @@ def test_dependents_need_rights_and_a_successful_repair(monkeypatch):
     world.end_run(rerun)
     world.work()
     assert [run.tick for run in world.of("report")[3:]] == [found[0].tick]
+
+
+def test_repeating_a_cancelled_repair_covers_the_dates_whose_dependents_are_stale(monkeypatch):
+    monkeypatch.setattr(dependent_backfills, "author_name", lambda: "ann")
+    world, repaired, numbers = Waiting(), [], count()
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    world.add("mail", at(6), *waiting("report"))
+    for date in ("11-08", "11-09", "11-10", "11-11"):
+        world.end_run(run := world.run_for("load", f"{date} 02:00"))
+        world.end_run(world.run_for("report", f"{date} 04:00"))
+        world.end_run(world.run_for("mail", f"{date} 06:00"))
+        repaired.append(Repaired(run, ms(f"2026-{date} 02:00"), None))
+    found = find_dependents(world.queries(), "load", repaired, ALL_NAMES)
+    backend = SimpleNamespace(entropy=lambda size: bytes([next(numbers)] * size))
+    cause = replace(repair(world.now, repaired[0].tick, 4, "load"), dependents=True)
+    world.do(dependent_backfills.with_dependents(backend, operator_of("*"), cause, found))
+    for name, finished in (("load", 4), ("report", 2), ("mail", 1)):
+        for number in range(finished):
+            world.end_run(world.of(name)[4 + number].id)
+            world.work()
+    for each in list_backfills(world.queries(), 9):
+        if each.state == "RUNNING":
+            world.do(SteerBackfill(world.now, each.id, "cancel", "ann"))
+
+    def actions(with_dependents):
+        again = Repair("load", 1, b"{}", "missing", "load", "stop", dependents=with_dependents)
+        return [decide_tick(world.queries().database, again, x.tick).action for x in repaired]
+
+    assert actions(True) == ["skip", "repair", "repair", "repair"]
+    assert actions(False) == ["skip"] * 4
 
 
 def failed_on(*dates):

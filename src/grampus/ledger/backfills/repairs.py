@@ -31,6 +31,18 @@ SELECT r.state, r.version, r.params, coalesce(e.selection, b.tasks) FROM run r
 LEFT JOIN rerun e ON e.run = r.id LEFT JOIN run_tick t ON t.run = r.id
 LEFT JOIN backfill b ON b.id = t.backfill WHERE r.id = ?
 """
+#: Finds a cancelled rerun that depends on the repair `?1` of the tick `?2`, even indirectly.
+_CANCELLED_DEPENDENT = f"""
+WITH RECURSIVE unfinished (backfill, tick) AS (
+    SELECT b.id, d.tick FROM backfill b CROSS JOIN backfill_dependent d ON d.backfill = b.id
+    LEFT JOIN backfill_tick t ON t.backfill = b.id AND t.tick = d.tick
+    WHERE b.cause IN (?1, (SELECT backfill FROM run_tick WHERE run = ?1))
+    AND b.state = '{CANCELLED}' AND coalesce(t.state != '{SUCCEEDED}', d.tick >= b.next_tick)
+    UNION SELECT json_extract(need.value, '$[0]'), json_extract(need.value, '$[1]')
+    FROM unfinished CROSS JOIN backfill_dependent d USING (backfill, tick)
+    CROSS JOIN json_each(CAST(d.needs AS TEXT)) need
+) SELECT 1 FROM unfinished WHERE backfill = '' AND tick = ?2 LIMIT 1
+"""
 _NO_RUN = "there is no run to reuse results from"
 
 
@@ -45,6 +57,7 @@ class Repair(NamedTuple):
     without_run: str
     id: str = ""
     cause: str = ""
+    dependents: bool = False
 
 
 class TickRepair(NamedTuple):
@@ -107,7 +120,11 @@ def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
         values: dict[str, Any] = msgspec.json.decode(params)
         is_covered = set(selection.names) <= set(Selection.parse(earlier or "").names)
         if is_covered and values | msgspec.json.decode(repair.params) == values:
-            return TickRepair("skip", f"already repaired with version {version}")
+            reason = f"already repaired with version {version}"
+            if not (repair.dependents and db.one(_CANCELLED_DEPENDENT, (source, tick))):
+                return TickRepair("skip", reason)
+            reason += ", but the rerun of a dependent was cancelled"
+            return TickRepair("repair", reason, source, selection)
     return TickRepair("repair", "", source, selection)
 
 

@@ -195,6 +195,7 @@ async def _plan_repair(
 ) -> RangePlan:
     params = msgspec.json.encode(given)
     repair = Repair(body.workflow, version, params, body.only, _tasks_text(body), body.without_run)
+    repair = repair._replace(dependents=body.dependents)
     return await plan_range(backend, repair, ticks, rights.visible)
 
 
