@@ -97,19 +97,18 @@ def test_every_route_refuses_every_forbidden_definition(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_a_viewer_downloads_weights_but_no_workflow_code(tmp_path: Path) -> None:
+def test_only_its_authors_download_a_model(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         root = await upgrade(node)
-        etl = await Team("etl").create(root)
         for name in ("etl_churn", "hr_churn"):
             await root.add_model(name, name.encode())
         own, other = (f"/model-files/{content_hash(name)}" for name in (b"etl_churn", b"hr_churn"))
-        viewer = await add_user(node, "vera", "viewer", "etl_*")
-        assert (await viewer.send("GET", own)).content == b"etl_churn"
-        problem_of(await viewer.send("GET", other), 404, "not-found")
-        problem_of(await viewer.send("GET", f"/model-files/{etl.bundle}"), 404, "not-found")
-        guest = await add_user(node, "gus", "guest", "etl_*")
-        problem_of(await guest.send("GET", own), 403, "forbidden")
+        author = await add_user(node, "anna", "author", "etl_*")
+        assert (await author.send("GET", own)).content == b"etl_churn"
+        problem_of(await author.send("GET", other), 404, "not-found")
+        for name, role in (("otto", "operator"), ("vera", "viewer"), ("gus", "guest")):
+            user = await add_user(node, name, role, "etl_*")
+            problem_of(await user.send("GET", own), 403, "forbidden")
 
     play(tmp_path, scenario)
 

@@ -115,8 +115,7 @@ async def test_artifacts_are_written_only_to_experiments(book, path, status):
 @pytest.mark.parametrize(
     ("who", "error", "text"),
     [
-        (caller("guest"), NotFound, "that ada may see"),
-        (caller("viewer"), NotFound, "has no version 1"),
+        (caller("operator"), Forbidden, "needs the role author"),
         (caller("author", "hr_*"), NotFound, "that ada may see"),
         (caller("author"), NotFound, "has no version 1"),
         (caller("viewer", kind="task"), NotFound, "has no version 1"),

@@ -13,7 +13,7 @@ from grampus.api.experiments.journal import Journal, read_blob, write_blob
 from grampus.api.notes.note_room import require_spare
 from grampus.api.problems import unwrap_answer
 from grampus.api.rights.rights import Rights
-from grampus.domain.access.caller import Caller
+from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Role
 from grampus.domain.model import PART_BYTES, ModelFile, read_manifest
 from grampus.domain.validation.model import MAX_NAME_BYTES, MAX_PATH_BYTES
@@ -72,7 +72,9 @@ class Artifact:
 
     async def _model_files(self) -> list[ModelFile]:
         name, which = self._names[1:3]
-        Rights(self._caller, Role.VIEWER).require_visible("model", name)
+        is_task = self._caller.kind is CallerKind.TASK
+        # The same roles as for the registry's own files.
+        Rights(self._caller, Role.VIEWER if is_task else Role.AUTHOR).require_visible("model", name)
         await self._backend.barrier()
         number = int(which) if which.isdecimal() and len(which) < 16 else 0
         version = await self._backend.reads.query(read_version, name, number)

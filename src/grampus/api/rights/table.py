@@ -37,7 +37,6 @@ class On(Enum):
     LIST = "any pattern; shows only what you may see"
     BODY = "the names in the request"
     FILE = "a definition or model with this file, unless you uploaded it"
-    MODEL_FILE = "a model with this file, unless you uploaded it"
     KEY = "any pattern, or the service for its own keys"
     NOTE = "the note's top folder; any pattern for `shared/` and your home"
     OWN = "any pattern; only your own, unless you are an admin"
@@ -121,8 +120,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.MODEL, "setModelAlias", "rollBackModelAlias", tasks=OPERATOR),
     **_rows(AUTHOR, On.MODEL, "deleteModel", "deleteModelVersion", "deleteModelAlias"),
     **_rows(AUTHOR, On.ANY, "putModelFile", tasks=OPERATOR),
-    **_rows(AUTHOR, On.FILE, "hasModelFile", tasks=VIEWER),
-    **_rows(VIEWER, On.MODEL_FILE, "getModelFile"),
+    **_rows(AUTHOR, On.FILE, "hasModelFile", "getModelFile", tasks=VIEWER),
     # Writing takes the role author on the experiment or model: see `experiments/access.py`.
     **_rows(VIEWER, On.ROUTE, "callMlflow"),
     # Secrets and connections

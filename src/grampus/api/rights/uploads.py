@@ -18,7 +18,6 @@ from grampus.api.backend import Backend
 from grampus.api.directory import Directory
 from grampus.api.rights.rights import Rights, rights_of
 from grampus.domain.access.caller import NODE_USER, CallerKind
-from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import Visible
 from grampus.ids import content_hash
 from grampus.ledger.access.files import find_own_files
@@ -44,15 +43,10 @@ class Uploads:
     async def foreign(self, hashes: Sequence[str]) -> list[str]:
         """Returns those of the blobs that the caller may not use. Treat them as missing, so that
         a client that has the file uploads it."""
-        backend, caller, role = self.backend, self.rights.caller, self.rights.role
-        if caller.is_admin:
+        if self.rights.caller.is_admin:
             return []
-        # A viewer may download a model, but not the code of a definition.
-        is_person = caller.kind is not CallerKind.TASK
-        definitions = Visible.to(caller, Role.AUTHOR if is_person and role is Role.VIEWER else role)
-        own = await backend.reads.query(
-            find_own_files, hashes, definitions, Visible.to(caller, role)
-        )
+        backend, names = self.backend, Visible.to(self.rights.caller, self.rights.role)
+        own = await backend.reads.query(find_own_files, hashes, names)
         left = await self._without_receipt([h for h in hashes if h not in own], self._sender())
         if left and self.rights.caller.kind is CallerKind.TASK:
             # `grampus model update` uploads a file for the task that it starts.

@@ -10,15 +10,13 @@ from grampus.domain.access.visible import Visible
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
-def find_own_files(
-    queries: RunQueries, hashes: Sequence[str], definitions: Visible, models: Visible
-) -> set[str]:
-    """Returns those of `hashes` that are the bundle of one of these definitions, or part of one of
-    these models. Call it only if there are users."""
+def find_own_files(queries: RunQueries, hashes: Sequence[str], names: Visible) -> set[str]:
+    """Returns those of `hashes` that are the bundle of a definition, or part of a model, with one
+    of these names. Call it only if there are users."""
     rows = queries.database.query(
         "SELECT value FROM json_each(?) WHERE EXISTS"
-        f" (SELECT 1 FROM workflow_version WHERE bundle = value AND {definitions.sql('+name')})"
-        f" OR EXISTS (SELECT 1 FROM model_blob WHERE hash = value AND {models.sql('+model')})",
+        f" (SELECT 1 FROM workflow_version WHERE bundle = value AND {names.sql('+name')})"
+        f" OR EXISTS (SELECT 1 FROM model_blob WHERE hash = value AND {names.sql('+model')})",
         (msgspec.json.encode(hashes).decode(),),
     )
     return {hash for (hash,) in rows}
