@@ -27,6 +27,8 @@ def score(name: str, model: str) -> dict[str, Any]:
 def naming(prefix: str) -> list[tuple[str, dict[str, Any]]]:
     """Returns definitions that name something of a team, each with the role that this takes."""
     name = f"{prefix}_main"
+    with_own_program = service("etl_z", {"type": "shell", "command": "true"})
+    with_own_program["tasks"][0]["model"] = {"type": "serve", "model": name}
     return [
         ("operator", one_task("etl_x", {"type": "workflow", "name": name})),
         ("viewer", one_task("etl_x", {"type": "wait", "after": f"{name}/one"})),
@@ -35,6 +37,7 @@ def naming(prefix: str) -> list[tuple[str, dict[str, Any]]]:
         ("author", score("etl_x", f"{name}@prod")),
         ("author", one_task("etl_x", {"type": "shell", "command": "true"}, spark=name)),
         ("author", service("etl_y", {"type": "serve", "model": name})),
+        ("author", with_own_program),
     ]
 
 

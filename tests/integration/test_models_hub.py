@@ -158,6 +158,7 @@ class Hub(BaseHTTPRequestHandler):
         path = unquote(self.path.split("/", 5)[5])
         begin = int(self.headers.get("Range", "bytes=0-")[6:-1])
         hub.asked.append((path, begin))
+        begin = begin if hub.has_ranges else 0
         data = hub.damaged.get(path, hub.files[path])
         self.send(206 if begin else 200, data[begin:], sent=max(hub.breaks_at - begin, 0))
 
@@ -176,7 +177,7 @@ class Hub(BaseHTTPRequestHandler):
 def hub(tmp_path, monkeypatch):
     with ThreadingHTTPServer(("127.0.0.1", 0), Hub) as server:
         server.files, server.asked, server.damaged = dict(BERT), [], {}
-        server.is_gated, server.breaks_at = False, 1 << 30
+        server.is_gated, server.breaks_at, server.has_ranges = False, 1 << 30, True
         monkeypatch.setenv("HF_ENDPOINT", f"http://127.0.0.1:{server.server_port}")
         monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
         monkeypatch.setenv("NO_PROXY", "127.0.0.1")
@@ -205,6 +206,14 @@ def test_a_download_pins_the_commit_skips_other_weights_and_resumes(hub, tmp_pat
     assert hub.asked == [("model.safetensors", 70_000), ("vocab.txt", 0)]
     assert progress.done == progress.total == sum(map(len, BERT.values()))
     assert not list((tmp_path / "grampus" / "hub").iterdir())
+
+
+def test_a_mirror_that_cannot_resume_sends_the_whole_file_again(hub):
+    hub.breaks_at, hub.has_ranges = 70_000, False
+    with pytest.raises(ServerUnreachable):
+        fetch()
+    hub.breaks_at = 1 << 30
+    assert stored(fetch()[1]) == set(BERT)
 
 
 def test_two_commands_never_share_a_download(hub):

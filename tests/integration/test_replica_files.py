@@ -3,12 +3,14 @@
 import asyncio
 import base64
 import sys
+from types import SimpleNamespace
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from grampus.domain.huggingface import HuggingFaceModel
 from grampus.domain.model import Signature, Tensor
 from grampus.errors import InvalidInput
 from grampus.sdk.models.prediction import JSON_LENGTH, encode_request
@@ -16,6 +18,7 @@ from grampus.sdk.models.prepare import prepare
 from grampus.sdk.models.upload import hash_files
 from grampus.serving.waiting import WaitingQueries
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
+from grampus.tasks.models.loaders.huggingface.pipelines import open_pipeline
 from grampus.tasks.models.objects import object_array
 from grampus.tasks.models.opening import open_model
 from tests.integration.replica_ground import INFER, THREE, FunctionModel, Gate, replica, rows, sums
@@ -187,6 +190,38 @@ async def test_params_for_a_library_are_used_or_refused_wherever_they_stand():
         ):
             got = await client.post(INVOKE, json={"inputs": ["Fine."], **more})
             assert (got.status_code, text in got.text) == (400, True), got.text
+
+
+class Words:
+    """A tokenizer whose tokens are words."""
+
+    model_max_length = 20
+
+    def __call__(self, texts, **_):
+        return {"input_ids": [text.split() for text in texts]}
+
+
+class FirstWords:
+    """Stands in for a pipeline of transformers, and labels a text with its first word."""
+
+    tokenizer, device = Words(), SimpleNamespace(type="cpu")
+    model = SimpleNamespace(dtype=np.dtype("f4"), config=SimpleNamespace(get_text_config=object))
+
+    def __call__(self, texts, **_):
+        return [{"label": text.split()[0]} for text in texts]
+
+
+@looped
+async def test_each_text_gets_its_own_answer_from_a_pipeline(monkeypatch):
+    library = SimpleNamespace(pipeline=lambda *_, **__: FirstWords())
+    monkeypatch.setitem(sys.modules, "transformers", library)
+    model = open_pipeline(SimpleNamespace(files="."), HuggingFaceModel("text-classification"))
+    async with replica(model) as client:
+        texts = ["long " * 21, "short", "middle " * 5]
+        got = await client.post(INVOKE, json={"inputs": texts})
+        assert (got.status_code, "text 1 of 3 has 21 tokens" in got.text) == (400, True)
+        got = await client.post(INVOKE, json={"inputs": texts, "params": {"truncate": True}})
+        assert [each["label"] for each in answered(got)] == ["long", "short", "middle"]
 
 
 def test_a_callable_without_a_signature_takes_uploads_and_keeps_its_strings(add):

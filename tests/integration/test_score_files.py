@@ -91,7 +91,10 @@ def test_only_groups_with_a_changed_file_are_scored_again(folder, sizes, monkeyp
     text(folder, "49.jpg", b"longer")
     assert score(folder, "in/*.jpg", "run-2") == {"rows": 10, "files": 1, "before": 1}
     assert rows(folder, "in-00002.csv")[-1] == ["49.jpg", "6"]
-    score(folder, "in/0*.jpg", "run-3")
+    text(folder, "00.jpg", b"y")  # It has the same size.
+    os.utime(folder / "in/00.jpg", (1, 1))
+    assert score(folder, "in/*.jpg", "run-3") == {"rows": 40, "files": 1, "before": 1}
+    score(folder, "in/0*.jpg", "run-4")
     assert [path.name for path in (folder / "out").glob("*.csv")] == ["in.csv"]
 
 
