@@ -5,6 +5,7 @@ import { exampleHash, fileHash, fromExample, fromSignature, type Input } from ".
 import { tensorsOf } from "./present"
 
 const HUGGING_FACE_FILE = "grampus/huggingface.json"
+const CHAT_LIBRARY = "transformers[serving]"
 
 function useModelFile<T>(hash: string | null | undefined) {
   return useRead<T>(hash ? address(["model-files", hash]) : null, { isFixed: true })
@@ -30,13 +31,18 @@ export function useModelInputs({ name, live_model, ready }: Service) {
   if (manifest && example.data) inputs = fromExample(example.data.inputs, manifest)
   else if (asked.data?.inputs.length) inputs = asked.data.inputs
   else if (manifest) inputs = fromSignature(tensorsOf(manifest, "inputs"))
-  if (described.data) inputs = inputs.map(asHuggingFaceInput)
+  if (manifest?.format === "huggingface") inputs = inputs.map(asHuggingFaceInput)
+  // Only a model's authors may read its files, but everyone sees its packages.
+  const packages = manifest?.requires as string[] | undefined
+  const generates = described.data
+    ? described.data.task === "text-generation"
+    : packages?.some((each) => each.startsWith(CHAT_LIBRARY))
   return {
     manifest,
     inputs,
     example,
     /** Other files, such as GGUF, are served by the user's own program, which usually chats. */
-    mayChat: described.data?.task === "text-generation" || manifest?.format === "files",
+    mayChat: generates || manifest?.format === "files",
     isLoading: example.isLoading || asked.isLoading || described.isLoading,
   }
 }
