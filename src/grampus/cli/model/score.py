@@ -128,7 +128,7 @@ def score(
     timeout: WaitTimeout = None,
     output: Output = Format.text,
 ) -> None:
-    """Score Parquet and CSV files, or files such as photos, with a model (batch inference).
+    """Score tables or other files with a model (batch inference).
 
     Each output file has the name and columns of its input, followed by the predictions. Other files
     become one row each in a CSV file. The workers share the work, so they must all see the files at
