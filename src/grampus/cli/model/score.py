@@ -142,7 +142,7 @@ def score(
     Examples:
       grampus model score delay@prod --in 'parts/*.parquet' --out scored/ --wait
       grampus model score delay@prod --in flights.csv --out scored/ --keep id
-      grampus model score resnet --in photos/ --out scored/ --gpu 1 --on-error mark
+      grampus model score resnet --in photos/ --out scored/ --on-error mark
     """
     from grampus.cli.run.arguments import parse_pairs
     from grampus.cli.run.score_progress import ScoreProgress
