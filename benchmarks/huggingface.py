@@ -201,8 +201,25 @@ def time_stream(target: Target, body: object) -> tuple[float, float]:
     return events[0][1], next(at for e, at in events if e["choices"][0]["delta"].get("content"))
 
 
+def shrink(model: str, folder: str) -> str:
+    """Saves the model with one small, random layer, so that it answers within milliseconds."""
+    from transformers import AutoConfig, AutoModelForCausalLM, AutoTokenizer
+
+    config = AutoConfig.from_pretrained(
+        model, num_hidden_layers=1, hidden_size=36, intermediate_size=36, head_dim=4
+    )
+    AutoModelForCausalLM.from_config(config, dtype="float32").save_pretrained(folder)
+    AutoTokenizer.from_pretrained(model).save_pretrained(folder)
+    return folder
+
+
 def chat(options: argparse.Namespace) -> None:
-    model = download(SMOL)
+    with tempfile.TemporaryDirectory() as folder:
+        model = download(SMOL)
+        compare_streams(shrink(model, folder) if options.tiny else model, options)
+
+
+def compare_streams(model: str, options: argparse.Namespace) -> None:
     messages = [{"role": "user", "content": "Why do whales sing?"}]
     body = {"messages": messages, "stream": True, "max_tokens": 1, "temperature": 0}
     command = [f"{Path(sys.executable).parent}/transformers", "serve", model]
@@ -229,6 +246,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=5)
     parser.add_argument("--requests", type=int, default=100)
+    parser.add_argument("--tiny", action="store_true", help="chat with a model of one small layer")
     parser.add_argument("--port", type=int, default=18_741, help="the first of two, for peers")
     options = parser.parse_args()
     os.environ |= {"OMP_NUM_THREADS": "1", "MKL_NUM_THREADS": "1", "DO_NOT_TRACK": "1"}
