@@ -139,7 +139,10 @@ def test_curves_do_not_expire_before_they_were_stored():
     [
         ("SELECT 1", False),
         ("INSERT INTO service_run VALUES ('another', 'w', 1)", True),
-        ("INSERT INTO replica (service, run, version, outdated) VALUES ('w', 'another', 1, 0)", True),
+        (
+            "INSERT INTO replica (service, run, version, outdated) VALUES ('w', 'another', 1, 0)",
+            True,
+        ),
         ("UPDATE service SET version = 1", True),
         ("UPDATE service SET live = 1", True),
     ],
