@@ -110,7 +110,7 @@ const URGENCY: ((state: string) => boolean)[] = [
 
 /** True for the task that Grampus adds to a dynamic workflow, to pass arguments to other ones. */
 const storesArguments = ({ name, rules }: TaskRow) =>
-  rules.includes("called") && /^argument(_\d+)?$/.test(name)
+  rules?.includes("called") && /^argument(_\d+)?$/.test(name)
 
 /**
  * Returns the task that matters most: the first that failed, else one that runs, else one that
