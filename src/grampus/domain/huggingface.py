@@ -36,7 +36,7 @@ class ModelTask(NamedTuple):
     classes: tuple[str, ...]
 
 
-#: By the names that transformers uses. The first task whose classes match is that of a model.
+#: Keyed by the task names of transformers. A model gets the first task whose classes match.
 TASKS = {
     EMBEDDINGS: ModelTask("text", ()),
     "text-classification": ModelTask("text", ("ForSequenceClassification",)),

@@ -24,7 +24,7 @@ class Reporter:
         self._idle: tuple[tuple[str, int, int], ...] = ()
 
     def on_table(self, retiring: Mapping[str, int]) -> None:
-        """`retiring` is that of `messages.Endpoints`."""
+        """`retiring` comes from `messages.Endpoints`."""
         self._retiring = retiring
         self._has_changed.set()
 

@@ -91,7 +91,7 @@ class GatewayRouter:
         ask_token: Callable[[str], bool] = lambda token: False,
     ) -> None:
         """`use_code` asks the server to use up the code of a login. It returns "", or why the code
-        gives no login. `version` is that of Grampus, and `trusted_proxies` that setting. For
+        gives no login. `version` is the Grampus version, and `trusted_proxies` is the setting. For
         `ask_token`, see `TokenChecks`."""
         self.tokens = TokenChecks(clock, ask_token)
         self._proxies = TrustedProxies(trusted_proxies)

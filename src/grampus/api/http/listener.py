@@ -110,7 +110,7 @@ class ApiServer:
         return replace(table, tokens={}) if is_cut_off else table
 
     async def find_caller(self, token: str) -> Caller:
-        """Returns who has sent a token to the gateway. Raises Unauthorized, NoQuorum and
+        """Identifies the owner of a gateway token. Raises Unauthorized, NoQuorum and
         Overloaded."""
         headers = [(b"authorization", f"Bearer {token}".encode("latin-1"))]
         scope = {"method": "GET", "path": ADDRESS_PATH.format(name="NAME"), "headers": headers}

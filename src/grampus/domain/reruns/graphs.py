@@ -287,7 +287,7 @@ class _Planner:
         return Obstacle(text, tuple(self._tasks[index].name for index in earliest))
 
     def _earliest(self, indexes: set[int]) -> list[int]:
-        """Returns those of the tasks that aren't downstream of another one of them."""
+        """Returns the given tasks that aren't downstream of any other given task."""
         downstream = (down for each in indexes for down in self._rules.downstream[each])
         return sorted(indexes - self._rules.follow(downstream))
 

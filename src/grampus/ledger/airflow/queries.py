@@ -167,8 +167,8 @@ def find_runs(queries: RunQueries, asked: FindRuns, own: str) -> list[RunStatus]
 
 
 def find_readers(queries: RunQueries, workflow: str, tick: int) -> list[tuple[str, str, str, str]]:
-    """Returns who has read a DAG's run for a tick: the workflow, run and task, and the task that it
-    has read, or "". Leaves out trials."""
+    """Returns the readers of a DAG's run for a tick. Each is a workflow, run and task, followed by
+    the task that it read, or "". Leaves out trials."""
     if not queries.has_version(RERUN_VERSION):
         return []
     return list(

@@ -16,8 +16,8 @@ from grampus.ledger.services.commands import ReportErrors
 from grampus.ledger.services.queries.views import WatchedService
 from grampus.protocol import VersionTraffic
 
-#: Requests are counted in slices. Those of the last `RECENT_MS` are judged, and older ones until
-#: there are `LEAST_REQUESTS`, but none that are older than `OLDEST_MS`.
+#: Requests are counted in slices. The check covers the last `RECENT_MS`, and goes further back
+#: until it has `LEAST_REQUESTS`, but never beyond `OLDEST_MS`.
 SLICE_MS, RECENT_MS, OLDEST_MS = 10_000, 60_000, 3_600_000
 LEAST_REQUESTS = 10
 #: Callers get errors if at least `LEAST_FAILED` requests have failed, and significantly more than

@@ -230,7 +230,7 @@ def _read_source(
 
 
 def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedModel:
-    """Returns the model in a folder: that of a library, the only model file, or just the files."""
+    """Returns the model in a folder: a library's model, a single model file, or plain files."""
     if (path / MLMODEL).is_file():
         return from_mlflow(path, folder)
     files = list_model_files(path)

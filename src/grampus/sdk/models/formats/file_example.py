@@ -49,7 +49,7 @@ def read_media_file(
 
 
 def _required_parameters(model: PreparedModel) -> list[str]:
-    """Returns those of a callable, if it is defined where its name says. Nothing is imported."""
+    """Reads a callable's required parameters from the module it names, without importing it."""
     module, _, name = model.entry.partition(":")
     stem = module.replace(".", "/")
     file = next((f for f in model.files if f.path in (f"{stem}.py", f"{stem}/__init__.py")), None)

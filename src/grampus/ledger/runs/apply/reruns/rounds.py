@@ -23,7 +23,7 @@ from grampus.ledger.runs.graph import Graph
 class Round(NamedTuple):
     #: The tasks that wait again, in ascending order, with their present states.
     reset: dict[int, TaskState]
-    #: Those of them that lose their elements, sub-runs and checkpoints.
+    #: The reset tasks that lose their elements, sub-runs and checkpoints.
     renewed: set[int]
     #: The elements of a graph that run again even if they have succeeded.
     elements: list[int]

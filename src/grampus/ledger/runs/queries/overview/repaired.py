@@ -1,6 +1,6 @@
 """Decides whether a workflow is failing when its newest runs involve reruns.
 
-A repair mends its own date, even if it belongs to a backfill. It says nothing about later dates.
+A repair counts for its own date, even if it belongs to a backfill, but not for later dates.
 """
 
 from __future__ import annotations
