@@ -400,6 +400,10 @@ class Worker:
         """See `ServerLink.shared_connection`."""
         return None if self._link is None else self._link.shared_connection()
 
+    def trouble(self) -> str:
+        """Returns why the worker takes no tasks, as `worker list` shows it, or ""."""
+        return self._health.trouble
+
     def has_work(self) -> bool:
         """Returns True if attempts are live, or if the servers lack their results or logs."""
         return not self._core.idle or bool(self._log_sender.unsent())
@@ -558,7 +562,11 @@ class Worker:
         return self._journal.state if self._core.session is None else self._core.journal_state()
 
     def _on_notices(self, batch: list[warden_messages.WardenNotice]) -> None:
-        self._handle_inputs(*self._notices.to_inputs(batch))
+        inputs = self._notices.to_inputs(batch)
+        has_news = any(isinstance(notice, warden_messages.Trouble) for notice in batch)
+        if has_news and self._health.check():
+            self._send_health()  # Before the reports, or their tasks would be assigned here again.
+        self._handle_inputs(*inputs)
         if any(isinstance(notice, warden_messages.Ready) for notice in batch):
             # Only now, because attempts lost with the old warden are reported in its session.
             self._reregister("a new warden was started")
@@ -579,8 +587,8 @@ class Worker:
     def _on_registered(self) -> None:
         self._contact.on_registered(() if self._link is None else self._link.api_urls)
         self._deleted_runs.on_registered()
-        if self._is_stopping or self._gpus.is_on or self._is_ephemeral:
-            # A new leader knows no GPUs, and would assign again what a stopping worker returns.
+        if self._health.trouble or self._gpus.is_on or self._is_ephemeral:
+            # A new leader knows no GPUs, and would assign again what a troubled worker returns.
             self._send_health()
 
     def _reregister(self, reason: str) -> None:

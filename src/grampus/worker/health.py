@@ -54,6 +54,10 @@ class WorkerHealth:
         Called once a second."""
         with contained("measuring the load"):
             self._load.sample()
+        return self.check()
+
+    def check(self) -> bool:
+        """Looks for problems, and logs changes. Returns True if they have changed."""
         trouble = self.warden_trouble
         with contained("checking the disk"):
             trouble = self._trouble()
@@ -67,6 +71,11 @@ class WorkerHealth:
         changed = trouble != self._reported_trouble or stuck != self._reported_stuck
         self._reported_trouble, self._reported_stuck = trouble, stuck
         return changed
+
+    @property
+    def trouble(self) -> str:
+        """Why the worker takes no tasks, as of the last check, or ""."""
+        return self._reported_trouble
 
     def set_stopping(self, is_stopping: bool = True) -> None:
         """Makes all further reports say that the worker stops. Otherwise the scheduler would assign
