@@ -147,3 +147,34 @@ def test_the_heap_picks_the_worker_that_a_search_would(steps) -> None:
         else:
             worker, attempt = running.pop(which % len(running))
             worker.release(attempt)
+
+
+def place_readers(
+    workers: list[WorkerCapacity], makers: dict[int, int], *readers: int
+) -> list[int]:
+    """`makers` has the session that made each input of task 1, by the index of its task."""
+    queue = ReadyQueue()
+    for n, (index, session) in enumerate(makers.items(), 1):
+        queue.inputs.on_result(LiveAttempt(session, n, "r1", index, 1, 1, 0, 0), n << 20, [1])
+    for index in readers:
+        queue.put(0, ReadyTask("r1", index, 1, 0, "default", 1, 0))
+    return [where.session for where, _ in place_group(queue, "default", Candidates(workers), 9, 0)]
+
+
+def test_among_equally_free_workers_the_one_with_the_largest_input_wins() -> None:
+    assert place_readers([place(1), place(2), place(3)], {0: 2}, 1) == [2]
+    assert place_readers([place(1), place(2), place(3)], {0: 2, 5: 3}, 1) == [3]
+    assert place_readers([place(1), place(2), place(3)], {0: 2}, 7) == [1]
+
+
+def test_a_busier_or_missing_worker_gets_nothing_for_its_input() -> None:
+    busier = place(2)
+    busier.busy_slots = 1
+    assert place_readers([place(1), busier], {0: 2}, 1) == [1]
+    assert place_readers([place(1)], {0: 2}, 1) == [1]
+
+
+def test_an_element_follows_the_element_that_made_its_input() -> None:
+    makers = {element_index(0, 0): 2, element_index(0, 1): 3, element_index(0, 2): 1}
+    readers = [element_index(1, n) for n in range(3)]
+    assert place_readers([place(1), place(2), place(3)], makers, *readers) == [2, 3, 1]

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.domain.flow.elements import element_index
-from grampus.domain.run import AttemptState
+from grampus.domain.run import AttemptState, Value
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum
 from grampus.ledger import versions
@@ -172,3 +172,19 @@ def test_elements_start_early_only_in_the_first_round() -> None:
     world.decide(2)
     assert [sent.index for sent in world.attempts.values()] == [first]
     assert loader.load_next("r", first, world.now) == ()
+
+
+def test_the_scheduler_learns_which_worker_has_the_large_input_of_a_task(tmp_path: Path) -> None:
+    async def scenario(stage: Stage) -> None:
+        reader = Task("b", Shell("echo {{ tasks.a.output }}"), after=("a",))
+        await begin(stage, task("a"), reader, task("c", "a"))
+        session, output = stage.worker.session, Value("json", None, "0" * 64, 2_000_000)
+        command = ReportAttempt(
+            1_000, session, 1, AttemptState.SUCCEEDED, 1_000, 0, "", (), output, 0, 0
+        )
+        await stage.leadership.propose_reports(command)
+        holders = stage.leadership.scheduler.queue.inputs.holders
+        assert holders(ReadyTask(RUN, 1, 1, 0, "default", 1, 0)) == [session]
+        assert holders(ReadyTask(RUN, 2, 1, 0, "default", 1, 0)) == []
+
+    play(tmp_path, scenario)

@@ -47,6 +47,7 @@ from grampus.scheduler.core.inputs import (
     StateLoaded,
     Stopping,
 )
+from grampus.scheduler.core.placement import input_locations
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse
@@ -180,6 +181,7 @@ class SchedulerDriver:
         """Proposes reports of attempts and decisions, together with the starts of tasks that become
         ready with them. Returns the answers to `reports`, and raises what `Proposer.propose`
         does."""
+        self._note_large_results(reports)
         starts = self._early_starts(reports)
         if not starts:
             return await self._proposer.propose(*reports)
@@ -197,6 +199,17 @@ class SchedulerDriver:
             if isinstance(answer, Refusal) and answer.code in RETRYABLE_CODES:
                 raise NoQuorum(answer.reason)
         return answers[: len(reports)]
+
+    def _note_large_results(self, reports: Sequence[Command | ServiceCommand]) -> None:
+        if (scheduler := self.scheduler) is None:
+            return
+        for report in reports:
+            if not isinstance(report, ReportAttempt) or report.output is None:
+                continue
+            ended = scheduler.live.get(report.session, {}).get(report.n)
+            if ended is not None and report.output.size >= input_locations.MIN_BYTES:
+                readers = self._state_loader.load_readers(ended.run, ended.index)
+                scheduler.queue.inputs.on_result(ended, report.output.size, readers)
 
     def _early_starts(self, reports: Sequence[Command | ServiceCommand]) -> list[SchedulerCommand]:
         scheduler, starts = self.scheduler, list[SchedulerCommand]()

@@ -174,6 +174,14 @@ class StateLoader:
                 found.append(_ready_task(self._db, graph, run, down, attempt, now, False, priority))
         return tuple(found)
 
+    def load_readers(self, run: str, index: int) -> list[int]:
+        """Returns the tasks of a running run that use the result of a task or element."""
+        ahead = self._ahead.get(run) or self._read_run(run)
+        if ahead is None:
+            return []
+        graph, task = ahead.graph, task_index(index)
+        return [down for down in graph.downstream[task] if task in graph.inputs_of(down)]
+
     def _read_run(self, run: str) -> _ReadAhead | None:
         row = self._db.one(
             "SELECT workflow, version, priority FROM run WHERE id = ? AND state = 'RUNNING'", (run,)

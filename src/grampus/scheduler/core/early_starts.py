@@ -69,7 +69,8 @@ def start_early(
             scheduler.queue.has_pool(task.claims) or not all(map(pools.has_room, task.claims))
         ):
             continue
-        worker = scheduler.candidates.of(line).pick(task.slots, now)
+        holders = scheduler.queue.inputs.holders(task)
+        worker = scheduler.candidates.of(line).pick(task.slots, now, holders)
         if worker is None:
             continue
         # Until the report is applied, the ended attempt and the new one are both counted.

@@ -23,6 +23,7 @@ from itertools import chain
 
 from grampus.domain.workflow import PoolClaim
 from grampus.scheduler.core.inputs import BookedLine, PartialLine, ReadyTask
+from grampus.scheduler.core.placement.input_locations import InputLocations
 from grampus.scheduler.core.turns import Turns
 
 Key = tuple[str, int]
@@ -62,6 +63,7 @@ class ReadyQueue:
         self._turns = Turns()
         #: False until a task with an owner is queued.
         self._has_owners = False
+        self.inputs = InputLocations()
 
     def __len__(self) -> int:
         return len(self._entries)

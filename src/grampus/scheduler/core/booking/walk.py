@@ -165,7 +165,8 @@ class Walk:
             return True
         if workers not in self._left:
             self._left[workers] = workers.without(self._held)
-        worker, lacking = self._left[workers].pick(task.slots, self._now), self._lacking(task)
+        worker = self._left[workers].pick(task.slots, self._now, self._queue.inputs.holders(task))
+        lacking = self._lacking(task)
         if worker is not None and not lacking:
             worker.reserve(task)
             self._start(task, [(worker, task)])

@@ -67,20 +67,27 @@ class Candidates:
         #: The slots of the largest worker.
         self.largest = max((worker.slots for worker in workers), default=0)
         self._positions = {worker: at for at, worker in enumerate(workers)}
+        self._by_session = {worker.session: worker for worker in workers}
         self._by_slots: dict[int, _ByLoad] = {}
 
     def __contains__(self, worker: WorkerCapacity) -> bool:
         return worker in self._positions
 
-    def pick(self, slots: int, now: int) -> WorkerCapacity | None:
+    def pick(self, slots: int, now: int, holders: Sequence[int] = ()) -> WorkerCapacity | None:
         """Returns the worker with `slots` free slots that uses the smallest share of its slots; of
-        several, the first one. Tasks without a slot go to the worker that has the fewest."""
+        several, the first of the sessions in `holders`, or else the first one. Tasks without a slot
+        go to the worker that has the fewest."""
         if not slots:
             free = (each for each in self.workers if each.waiters < each.max_waiters)
             return min(free, key=lambda each: each.waiters, default=None)
         if slots not in self._by_slots:
             self._by_slots[slots] = _ByLoad(self.workers, slots)
-        return self._by_slots[slots].first(now)
+        best = self._by_slots[slots].first(now)
+        for session in holders:
+            holder = self._by_session.get(session)
+            if best and holder and holder.idle_slots >= slots and _is_as_free(holder, best):
+                return holder
+        return best
 
     def without(self, others: Sequence[Candidates]) -> Candidates:
         """Returns those workers that are in none of `others`, for the present step."""
@@ -96,6 +103,10 @@ class Candidates:
         if (at := self._positions.get(worker)) is not None:
             for heap in self._by_slots.values():
                 heap.add(at)
+
+
+def _is_as_free(worker: WorkerCapacity, other: WorkerCapacity) -> bool:
+    return worker.busy_slots * other.slots <= other.busy_slots * worker.slots
 
 
 class CandidateCache:
@@ -140,7 +151,7 @@ def place_group(
         if task.slots > workers.largest:
             skipped.append(queue.set_aside(group))
             continue
-        worker = workers.pick(task.slots, now)
+        worker = workers.pick(task.slots, now, queue.inputs.holders(task))
         if worker is None and not task.slots:
             skipped.append(queue.set_aside(group))
             continue
