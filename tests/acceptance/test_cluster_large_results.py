@@ -60,6 +60,14 @@ def test_the_upload_goes_to_the_next_leader_and_no_task_runs_twice(tmp_path, siz
             assert total == rows * (rows - 1) // 2
             assert [len(client.task(run, name).attempts) for name in ("make", "add")] == [1, 1]
             assert client.result_info(run, "make").preview.shape == (rows, 10)
+            # The killed server counts as a follower now, and a worker may try it first.
+            for _ in range(2):
+                rows += 1
+                assert (
+                    client.wait(client.submit("pair", {"rows": rows}).id, 900).state == "SUCCEEDED"
+                )
+        for worker in three.workers.values():
+            assert "went through the follower" in worker.said()
         nodes = three.servers | three.workers
         peaks = {name: peak_mib(node) for name, node in nodes.items() if name != leader}
         print(f"peak MiB: {peaks}; private MiB of the reading task: {private_kib >> 10}")

@@ -108,3 +108,5 @@ class BlobPiece(Struct, frozen=True, array_like=True, tag="blob-piece"):
     spare: int = -1
     #: For a HasBlob with `resumes`: how many bytes of a missing blob have arrived. Otherwise -1.
     received: int = -1
+    #: True if a worker should move a large blob through a follower, on the lane `blobs`.
+    use_followers: bool = False

@@ -336,6 +336,7 @@ class Worker:
                     on_servers=self._on_servers,
                     shortest_lease=lambda: self._core.attempts.shortest_lease(),
                 )
+                self._transfer.followers = self._link.followers
                 self._loops = [reading] + [
                     tasks.create_task(loop)
                     for loop in (

@@ -66,6 +66,7 @@ from grampus.rpc.connection import Connection
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 from grampus.rpc.wire.codec import Codec
 from grampus.worker.link.bulk import BulkConnection
+from grampus.worker.link.followers import Followers
 from grampus.worker.link.standby import StandbyConnections
 from grampus.worker.server_selection import Address, ServerSelection
 
@@ -134,6 +135,7 @@ class ServerLink:
         self._standby = StandbyConnections(self._pace, self._connect_control)
         #: The other servers, as of the last registration.
         self._followers: list[Address] = []
+        self.followers = Followers(name, lambda: self._followers, partial(self._connect, "blobs"))
         #: Messages that arrive on a connection before the response to its `Register`.
         self._early: dict[Peer, list[Message]] = {}
         #: The last load that was sent on this connection, and when, in ms since boot.

@@ -14,6 +14,7 @@ from grampus.errors import (
     NotFound,
     Refused,
     ServerUnreachable,
+    StillCopying,
     UsageError,
     name_of,
 )
@@ -27,7 +28,11 @@ class RemoteError(GrampusError):
     """The other side failed to answer a request because of an internal error."""
 
 
-_BUCKET = "bucket-unavailable"
+#: Other errors that keep their class.
+_BY_KIND: dict[str, type[GrampusError]] = {
+    "bucket-unavailable": BucketUnavailable,
+    "still-copying": StillCopying,
+}
 _BY_EXIT_CODE: dict[int, type[GrampusError]] = {
     kind.exit_code: kind for kind in (UsageError, ServerUnreachable, Refused, NotFound)
 }
@@ -39,13 +44,11 @@ def to_details(error: GrampusError, frame_limit: int) -> FailureDetails:
     """
     text = str(error)[: min(_MAX_TEXT_CHARS, frame_limit // 8)]
     text = text.encode("utf-8", "replace").decode("utf-8")
-    kind = _BUCKET if isinstance(error, BucketUnavailable) else name_of(error)
+    kind = next((key for key, each in _BY_KIND.items() if isinstance(error, each)), name_of(error))
     return FailureDetails(error.exit_code, text, kind)
 
 
 def from_details(details: FailureDetails) -> GrampusError:
     """Returns the exception for an error that the other side sent."""
-    if details.kind == _BUCKET:
-        return BucketUnavailable(details.text)
-    named = NOT_ADMITTED.get(details.kind)
+    named = _BY_KIND.get(details.kind) or NOT_ADMITTED.get(details.kind)
     return (named or _BY_EXIT_CODE.get(details.exit_code, RemoteError))(details.text)

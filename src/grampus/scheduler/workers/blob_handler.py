@@ -11,8 +11,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Protocol
 
+from msgspec.structs import replace
+
 from grampus.domain.cluster.bucket import BucketUnavailable
-from grampus.errors import NoQuorum, NotFound, Refused
+from grampus.errors import NotFound, Refused, StillCopying
 from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.upload_limits import UploadLimits
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
@@ -39,7 +41,9 @@ class BlobPeers(Protocol):
 
 
 class BucketBlobs(Protocol):
-    """Access to the cluster's bucket, if it has one. Both methods raise BucketUnavailable."""
+    """Access to the cluster's bucket, if it has one. The methods raise BucketUnavailable."""
+
+    async def has_bucket(self) -> bool: ...
 
     async def size_in_bucket(self, hash: str) -> int:
         """Returns -1 unless the blob is stored durably there."""
@@ -72,6 +76,15 @@ class BlobHandler:
         in ms. Raises InvalidInput for data at a wrong offset, NoQuorum when too few servers can
         store a blob, Refused when a worker has too many uploads, ServerUnreachable while a server
         that may have the blob cannot be asked."""
+        found = await self._find(message, worker, now)
+        is_large_read = isinstance(message, GetBlob) and found.size > PIECE_BYTES
+        begins_upload = isinstance(message, HasBlob) and found.received == 0 and found.size < 0
+        if self._bucket is not None and (is_large_read or begins_upload):
+            # With a bucket, only this server may have a copy, and a second one would cost more.
+            return replace(found, use_followers=not await self._bucket.has_bucket())
+        return found
+
+    async def _find(self, message: HasBlob | GetBlob | PutBlob, worker: str, now: int) -> BlobPiece:
         if worker and isinstance(message, PutBlob):
             for by, hash in self._uploads.pop_expired(now):
                 await on_blob_thread(self._blobs.discard_upload, hash, by)
@@ -96,7 +109,7 @@ class BlobHandler:
                 async with asyncio.timeout(REPLICATION_TURN_S):
                     await peers.replicate(message.hash)
             except TimeoutError:
-                raise NoQuorum(
+                raise StillCopying(
                     "it is still being copied to the other servers or the bucket"
                 ) from None
         elif isinstance(message, HasBlob) and self._bucket is not None:

@@ -222,7 +222,7 @@ class WorkerConnections:
             return Goodbye("the first message must be Hello"), False, 0
         if reason := version_mismatch_reason(hello.version):
             return Goodbye(reason, "version-mismatch"), False, 0
-        if hello.role != "worker" or hello.lane not in ("control", "bulk"):
+        if hello.role != "worker" or hello.lane not in ("control", "bulk", "blobs"):
             return Goodbye("only workers can connect here, on the control or bulk lane"), False, 0
         if not self._admits(hello):
             return Goodbye("wrong credential", "unauthorized"), False, 0

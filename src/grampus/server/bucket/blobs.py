@@ -56,6 +56,10 @@ class TieredBlobs:
         elif await transfers.renew(setting, hash) < 0:
             await transfers.upload(setting, hash)
 
+    async def has_bucket(self) -> bool:
+        """The answer may be slightly out of date."""
+        return await self._transfers.query(read_setting) is not None
+
     async def size_in_bucket(self, hash: str) -> int:
         """Returns the size of a blob if a command may rely on its object, otherwise -1."""
         transfers = self._transfers

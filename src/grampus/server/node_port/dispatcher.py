@@ -138,8 +138,12 @@ class NodePort:
             return Goodbye("the first message must be Hello"), False, 0
         if reason := version_mismatch_reason(hello.version):
             return Goodbye(reason, "version-mismatch"), False, 0
-        if hello.lane not in ("control", "bulk", KEYS):
-            return Goodbye("the lane of a connection must be control, bulk or keys"), False, 0
+        if hello.lane not in ("control", "bulk", "blobs", KEYS):
+            return (
+                Goodbye("the lane must be control, bulk, blobs or keys"),
+                False,
+                0,
+            )
         if reason := self._admission.wrong_cluster(hello):
             return Goodbye(reason, "wrong-cluster"), False, 0
         if reason := self._admission.refusal(hello, subject):

@@ -15,6 +15,7 @@ from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import NotFound, ProtocolError
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, PutBlob
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
+from grampus.worker.link.followers import Followers
 from grampus.worker.staging.blob_cleanup import BlobCleanup
 
 PIECE_BYTES = 4 * 1024 * 1024
@@ -40,6 +41,8 @@ class BlobTransfer:
         self._watchers: list[tuple[str, Callable[[int], None]]] = []
         #: Set if the store belongs to the worker alone.
         self.cleanup: BlobCleanup | None = None
+        #: Set once the worker has a link to the servers.
+        self.followers: Followers | None = None
 
     @property
     def blobs(self) -> LocalBlobStore:
@@ -88,45 +91,70 @@ class BlobTransfer:
         self._locks.pop(hash, None)
 
     async def _fetch(self, hash: str) -> None:
-        offset, size = self._blobs.received(hash), -1
-        while size < 0 or offset < size:
-            piece = await self._piece(GetBlob(hash, offset))
-            if piece.size < 0:
-                raise NotFound(f"the server does not have the blob {hash}")
-            if piece.size > BLOB_LIMIT or (size >= 0 and piece.size != size):
-                raise ProtocolError(f"the blob {hash} is too large, or its size has changed")
-            size = piece.size
-            if not piece.data and offset < size:
-                raise ProtocolError(f"the blob {hash} is shorter than its size")
-            last = offset + len(piece.data) >= size
-            append = partial(self._blobs.append, hash, offset, piece.data, last, size=size)
-            try:
-                await asyncio.to_thread(append)
-            except DiskFull:
-                await self.make_room(size)
-                raise
-            for watched, on_progress in self._watchers:
-                if watched == hash:
-                    on_progress(size)
-            offset += len(piece.data)
+        first = await self._fetch_piece(hash, self._request)
+        fetch_rest = partial(self._fetch_rest, hash, first.size)
+        if first.use_followers and self.followers is not None and not self.has(hash):
+            await self.followers.transfer(hash, fetch_rest)
+        await fetch_rest(self._request)
+
+    async def _fetch_rest(self, hash: str, size: int, request: SendRequest) -> None:
+        while self._blobs.size(hash) < 0:
+            if (await self._fetch_piece(hash, request)).size != size:
+                raise ProtocolError(f"the size of the blob {hash} has changed")
+
+    async def _fetch_piece(self, hash: str, request: SendRequest) -> BlobPiece:
+        """Fetches and stores the next piece. The last one completes the blob."""
+        offset = self._blobs.received(hash)
+        piece = await _piece(request, GetBlob(hash, offset))
+        size = piece.size
+        if size < 0:
+            raise NotFound(f"the server does not have the blob {hash}")
+        if size > BLOB_LIMIT:
+            raise ProtocolError(f"the blob {hash} is too large")
+        if not piece.data and offset < size:
+            raise ProtocolError(f"the blob {hash} is shorter than its size")
+        last = offset + len(piece.data) >= size
+        try:
+            await asyncio.to_thread(self._blobs.append, hash, offset, piece.data, last, size=size)
+        except DiskFull:
+            await self.make_room(size)
+            raise
+        for watched, on_progress in self._watchers:
+            if watched == hash:
+                on_progress(size)
+        return piece
 
     async def upload(self, hash: str) -> None:
         """Uploads a blob. When this returns, the server has stored it durably. Raises GrampusError;
         the call may then be repeated."""
         async with self._upload_slots:
-            await upload_blob(self._blobs, hash, self._piece, PIECE_BYTES)
+            if not await self._upload_to_follower(hash):
+                await self._upload(hash, self._request)
+
+    async def _upload_to_follower(self, hash: str) -> bool:
+        """Returns False if the blob has to go to the leader instead."""
+        if self.followers is None or self._blobs.size(hash) <= PIECE_BYTES:
+            return False
+        found = await _piece(self._request, HasBlob(hash, resumes=True))
+        if found.size >= 0:
+            return True
+        return found.use_followers and await self.followers.transfer(
+            hash, partial(self._upload, hash)
+        )
+
+    async def _upload(self, hash: str, request: SendRequest) -> None:
+        await upload_blob(self._blobs, hash, partial(_piece, request), PIECE_BYTES)
 
     async def is_stored(self, hash: str) -> bool:
         """Returns True if the servers have a blob as durably as after an upload."""
-        return (await self._piece(HasBlob(hash))).size >= 0
+        return (await _piece(self._request, HasBlob(hash))).size >= 0
 
-    async def _piece(self, request: HasBlob | GetBlob | PutBlob) -> BlobPiece:
-        answer = await self._request(request, RESPONSE_TIMEOUT_S)
-        if not isinstance(answer, BlobPiece):
-            raise ProtocolError(
-                f"{type(request).__name__} got the unexpected response {answer!r:.100}"
-            )
-        return answer
+
+async def _piece(request: SendRequest, message: HasBlob | GetBlob | PutBlob) -> BlobPiece:
+    answer = await request(message, RESPONSE_TIMEOUT_S)
+    if not isinstance(answer, BlobPiece):
+        raise ProtocolError(f"{type(message).__name__} got the unexpected response {answer!r:.100}")
+    return answer
 
 
 def retry_delays() -> Iterator[float]:
