@@ -15,6 +15,9 @@ RUN python3 -m pip wheel --no-deps -w /wheels .
 FROM ${BASE}
 # For example: workbench,serving
 ARG EXTRAS=""
+# Git installs packages from repositories, and LightGBM needs libgomp.
+RUN if command -v apt-get; then apt-get update \
+    && apt-get install -y --no-install-recommends git libgomp1 && rm -rf /var/lib/apt/lists; fi
 COPY --from=wheels /wheels /wheels
 RUN python3 -m venv /opt/grampus \
     && /opt/grampus/bin/pip install --no-cache-dir /wheels/grampus_raft-*.whl \

@@ -2,10 +2,21 @@
 image: ""
 imagePullSecrets: []
 
-# With false, create the Secrets RELEASE-cluster (key `secret`) and RELEASE-workers (one key per
-# group) yourself. Do that if you deploy through `helm template`, as Argo CD does, because it would
-# generate new secrets each time.
+# With false, create the Secrets RELEASE-cluster (key `secret`), RELEASE-workers (one key per group)
+# and, for KEDA, RELEASE-keda (any TLS certificate) yourself. Do that if you deploy through
+# `helm template`, as Argo CD does, because it would generate new secrets each time.
 createSecrets: true
+# Lets the platform choose the user and group of the pods, as OpenShift requires.
+platformUser: false
+# For a cluster whose pods have only IPv6 addresses.
+ipv6: false
+
+# The servers' bucket.toml. Set one of the two, then run `grampus cluster storage set URL` once.
+bucket:
+  # A Secret with the key `bucket.toml`. Its other keys are files in /secrets/bucket.
+  secret: ""
+  # Or the settings themselves, such as {instance_role: true, region: eu-west-1}.
+  settings: {}
 
 servers:
   replicas: 3
@@ -13,8 +24,19 @@ servers:
   storageClassName: ""
   resources:
     requests: {cpu: 500m, memory: 512Mi}
+  # How long a stopping server waits if the majority depends on it. With 0, it never waits.
+  waitForMajoritySeconds: 86400
+  # Name an existing account, or set annotations to create one, such as for IRSA or Workload
+  # Identity. With mountToken, the pods can call the Kubernetes API.
+  serviceAccount: {name: "", annotations: {}, mountToken: false}
+  podLabels: {}
+  podAnnotations: {}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  priorityClassName: ""
+  volumes: []
+  volumeMounts: []
   # Settings, such as GRAMPUS_RETENTION: 90d. To read a value from a Secret, write
   # NAME: {valueFrom: {secretKeyRef: {name: SECRET, key: KEY}}}
   env: {}
@@ -34,8 +56,15 @@ workerDefaults:
   # With a limit for nvidia.com/gpu, the worker offers those GPUs to tasks.
   resources:
     limits: {cpu: 2, memory: 4Gi}
+  # The Deployment's strategy. By default, a group with GPUs stops a pod before it starts the next.
+  strategy: {}
+  serviceAccount: {name: "", annotations: {}, mountToken: false}
+  podLabels: {}
+  podAnnotations: {}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  priorityClassName: ""
   # Written like servers.env. Tasks get these variables too, except for GRAMPUS_*. A group's `env`
   # adds to this one.
   env: {}
@@ -61,3 +90,7 @@ snapshots:
   claim: ""
   # A Secret with the keys `token` (an admin's) and `ca.pem`.
   apiSecret: ""
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []

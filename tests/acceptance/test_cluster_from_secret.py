@@ -7,6 +7,7 @@ import shutil
 import socket
 import ssl
 
+import httpx
 import pytest
 
 from grampus.config import load_config
@@ -38,6 +39,7 @@ class Peers(Site):
             *COMMAND, "worker", "start", "--data", str(self.folder_of(name)), "--name", name,
             "--join", self.address("b"), "--group", "batch",
             "--secret-file", str(self.folder / secret),
+            "--ready-file", f"{self.folder}/{name}.ready",
         ]  # fmt: skip
         self.workers[name] = Node(self, command, log=f"{name}.log")
         return self.workers[name]
@@ -90,17 +92,35 @@ def test_servers_found_one_cluster_and_replace_an_emptied_one(site):
         with pytest.raises(ssl.SSLCertVerificationError):
             ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
     refuses(site.peer("c", "wrong"), "the secrets differ")
+    assert not (site.folder / "w.ready").exists()
     before = site.assemble("c")
     assert distrusting not in site.servers["a"].said()
     worker.ready(pattern="ready w\n")
+    until((site.folder / "w.ready").exists)
     context = ssl.create_default_context(cafile=site.folder_of("a") / "tls/ca.pem")
+    probe = f"https://{site.address('c')}/readyz?for=voting"
+    until(lambda: httpx.get(probe, verify=context, trust_env=False).is_success)
     with socket.create_connection(("127.0.0.1", site.ports["b"])) as plain:
         context.wrap_socket(plain, server_hostname="api.test").close()
     with site.client() as client:
         client.kv.put("/kept", "yes")
 
     site.empty("a")
+    with site.client() as client:
+        until(lambda: client.cluster().can_lose == 0)
+    access = [
+        "--server",
+        f"https://{site.address('b')}",
+        "--ca",
+        f"{site.folder_of('b')}/tls/ca.pem",
+    ]
+    access += ["--token-file", f"{site.folder_of('b')}/token"]
+    update = Node(site, [*COMMAND, "cluster", "wait-to-stop", "c", *access], log="update.log")
+    site.workers["update"] = update
+    says(update, "waiting for a")
+    assert update.process.poll() is None
     after = site.assemble("a")
+    assert update.ended()[0] == 0
     assert after.cluster == before.cluster
     old_ids = [member.id for member in before.members]
     assert [member.name for member in after.members if member.id not in old_ids] == ["a"]

@@ -95,9 +95,30 @@ def test_the_chart_installs_under_restricted_pod_security_and_keeps_its_secrets(
     assert after.pop("gpu") not in before.values()
     assert after == before
 
+    larger = f"helm upgrade grampus {CHART} --reuse-values --set servers.storage=50Gi"
+    assert "--cascade=orphan" in call(larger, check=False).stderr
+    call("kubectl delete statefulset grampus")  # Without a controller, no pod depends on it.
+    call(larger)
+
+
+def test_a_release_of_the_previous_chart_upgrades_with_its_values(call, tmp_path):
+    run("git", "-C", CHART.parents[1], "archive", "-o", tmp_path / "old.tar", "09e5bd91", "deploy")
+    run("tar", "-xf", tmp_path / "old.tar", "-C", tmp_path)
+    call("kubectl create namespace team")
+    call(f"helm install grampus {tmp_path}/deploy/chart --set {VALUES}")
+    call(f"helm upgrade grampus {CHART} --reuse-values")
+    pod = json.loads(call("kubectl get statefulset grampus -o json").stdout)["spec"]["template"]
+    assert pod["spec"]["securityContext"]["runAsUser"] == 10001
+    assert "preStop" in pod["spec"]["containers"][0]["lifecycle"]
+
 
 def test_keda_takes_over_the_number_of_replicas():
     objects = render("--set", "workers.gpu.maxReplicas=9,workers.gpu.apiSecret=api")
     assert "replicas" not in objects["Deployment", "grampus-worker-gpu"]["spec"]
     (trigger,) = objects["ScaledObject", "grampus-worker-gpu"]["spec"]["triggers"]
     assert trigger["metadata"]["url"] == "https://grampus-api.team.svc:8470/api/v1/demand/gpu"
+    references = objects["TriggerAuthentication", "grampus-worker-gpu"]["spec"]["secretTargetRef"]
+    sources = {each["parameter"]: (each["name"], each["key"]) for each in references}
+    assert "tls" in trigger["metadata"]["authModes"].split(",")
+    for name, key in (sources["cert"], sources["key"]):
+        assert objects["Secret", name]["data"][key]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import shutil
 import string
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
@@ -66,6 +67,7 @@ def start_work(pods, lease="10m"):
     pods.start_pod("Deployment", "worker")
     run = submit(pods, lease=lease)
     until(lambda: attempts(pods))
+    until((pods.folder / "worker-data/ready").exists)
     return run
 
 
@@ -114,6 +116,20 @@ def test_an_emptied_server_is_replaced(pods):
     assert [member.name for member in after.members if member.id not in old_ids] == ["grampus-0"]
     finish(pods, run, "grampus-0")
     assert set(attempts(pods)) == {"1"}
+
+
+def test_an_update_waits_while_the_majority_depends_on_the_pod(pods):
+    start_servers(pods)
+    hook = pods.spec("StatefulSet")["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+    pods.kill("grampus-0")
+    with pods.client() as client:
+        until(lambda: client.cluster().can_lose == 0)
+    with ThreadPoolExecutor() as threads:
+        stopping = threads.submit(pods.execute, "grampus-2", *hook)
+        until(lambda: "waiting for grampus-0" in pods.servers["grampus-2"].said())
+        assert not stopping.done()
+        start_servers(pods, ["grampus-0"])
+        stopping.result(60)
 
 
 def test_workers_scale_from_zero_to_five_and_back_without_repeating_a_task(pods):

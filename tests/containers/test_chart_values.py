@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import base64
 import subprocess
+import tomllib
 
 import pytest
 
@@ -67,7 +69,9 @@ def test_a_worker_offers_the_gpus_of_its_pod(worker, group, offers_all):
         ("servers: {maintenance: 'false'}", "maintenance"),
         ("servers: {env: [{name: A, value: b}]}", "env"),
         ("servers: {env: {A: {secretKeyRef: {name: a, key: b}}}}", "valueFrom"),
-        ("workerDefaults: {affinity: {}}", "affinity"),
+        ("workerDefaults: {hostNetwork: true}", "hostNetwork"),
+        ("bucket: {secret: a, settings: {region: b}}", "not both"),
+        ("servers: {serviceAccount: {name: a, annotations: {b: c}}}", "not both"),
         ("workers: {default: {drainSeconds: 2h}}", "drainSeconds"),
         ("workers: {default: {image: {repository: a, tag: b}}}", "image"),
         ("ingress: {hosts: {console: a.test}}", "console"),
@@ -78,3 +82,32 @@ def test_values_that_would_be_ignored_or_misread_are_rejected(worker, capfd, val
     with pytest.raises(subprocess.CalledProcessError):
         worker(values)
     assert named in capfd.readouterr().err
+
+
+def pod_of(objects, kind, name):
+    return objects[kind, name]["spec"]["template"]["spec"]
+
+
+def test_servers_get_their_bucket_and_an_account_for_it():
+    objects = render(
+        "--set=bucket.settings.instance_role=true,servers.serviceAccount.annotations.role=arn"
+    )
+    pod = pod_of(objects, "StatefulSet", "grampus")
+    assert objects["ServiceAccount", pod["serviceAccountName"]]["metadata"]["annotations"]
+    assert "serviceAccountName" not in pod_of(objects, "Deployment", "grampus-worker-default")
+    (container,) = pod["containers"]
+    env = {each["name"]: each.get("value") for each in container["env"]}
+    folder, _, key = env["GRAMPUS_BUCKET_CREDENTIALS"].rpartition("/")
+    (mount,) = (each for each in container["volumeMounts"] if each["mountPath"] == folder)
+    (volume,) = (each for each in pod["volumes"] if each["name"] == mount["name"])
+    content = base64.b64decode(objects["Secret", volume["secret"]["secretName"]]["data"][key])
+    assert tomllib.loads(content.decode()) == {"instance_role": True}
+
+
+def test_a_group_can_bring_its_own_shared_memory(worker):
+    def shared_memory(container):
+        return [each["name"] for each in container["volumeMounts"] if "shm" in each["mountPath"]]
+
+    assert shared_memory(worker("{}")) == ["shared-memory"]
+    own = "workers: {default: {volumeMounts: [{name: own, mountPath: /dev/shm/}]}}"
+    assert shared_memory(worker(own)) == ["own"]

@@ -100,6 +100,12 @@ class NodeStatus:
     def not_ready_reason(self) -> str:
         return ""
 
+    def alarms(self):
+        return []
+
+    def not_voting_reason(self):
+        return "this server is catching up"
+
     def keys_not_ready_reason(self) -> str:
         return ""
 

@@ -26,17 +26,62 @@ app.kubernetes.io/component: server
 {{- end }}
 {{- end }}
 
+{{- /* Values may be missing, because `helm upgrade --reuse-values` ignores new defaults. */}}
+{{- define "grampus.accountName" -}}
+{{- $account := .part.serviceAccount | default dict }}
+{{- $account.name | default (ternary .name "" (not (empty $account.annotations))) }}
+{{- end }}
+
+{{- /* These take a dict with `root`, the `part` of the values, and the `name` of its object. */}}
+{{- define "grampus.account" -}}
+{{- $account := .part.serviceAccount | default dict }}
+{{- if and $account.name $account.annotations }}
+{{- fail "set serviceAccount.name for an existing account, or annotations for a new one, but not both" }}
+{{- end }}
+{{- with $account.annotations }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $.name }}
+  annotations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{- define "grampus.pod" -}}
-automountServiceAccountToken: false
+{{- with include "grampus.accountName" . -}}
+serviceAccountName: {{ quote . }}
+{{ end -}}
+automountServiceAccountToken: {{ dig "mountToken" false (.part.serviceAccount | default dict) }}
 enableServiceLinks: false
-imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+imagePullSecrets: {{ toJson .root.Values.imagePullSecrets }}
+nodeSelector: {{ toJson (.part.nodeSelector | default dict) }}
+tolerations: {{ toJson (.part.tolerations | default list) }}
+{{- with .part.affinity }}
+affinity: {{ toJson . }}
+{{- end }}
+{{- with .part.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 securityContext:
   runAsNonRoot: true
+  {{- if not .root.Values.platformUser }}
   runAsUser: 10001
   runAsGroup: 10001
   fsGroup: 10001
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- /* Continues the labels of a pod. */}}
+{{- define "grampus.podMetadata" -}}
+{{- range $key, $value := .podLabels }}
+  {{ quote $key }}: {{ quote $value }}
+{{- end }}
+{{- with .podAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{- define "grampus.restricted" -}}

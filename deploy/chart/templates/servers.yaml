@@ -1,8 +1,21 @@
 {{- $servers := .Values.servers }}
+{{- $owner := dict "root" . "part" $servers "name" (printf "%s-server" .Release.Name) }}
+{{- $bucket := .Values.bucket | default dict }}
+{{- $wait := dig "waitForMajoritySeconds" 86400 $servers | int }}
+{{- if and $bucket.secret $bucket.settings }}
+{{- fail "set bucket.secret or bucket.settings, but not both" }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $size := dig "metadata" "annotations" "grampus/storage" $servers.storage . }}
+{{- if ne $size $servers.storage }}
+{{- fail (printf "Kubernetes can't change the %s of a StatefulSet's volumes. Enlarge each claim data-%s-N with kubectl edit, run `kubectl delete statefulset %s --cascade=orphan`, which keeps the pods, and upgrade again" $size $.Release.Name $.Release.Name) }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
+  annotations: {grampus/storage: {{ quote $servers.storage }}}
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ $servers.replicas }}
@@ -14,11 +27,10 @@ spec:
   template:
     metadata:
       labels: {{- include "grampus.serverLabels" . | nindent 8 }}
+      {{- include "grampus.podMetadata" $servers | indent 6 }}
     spec:
-      {{- include "grampus.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: 40
-      nodeSelector: {{ toJson $servers.nodeSelector }}
-      tolerations: {{ toJson $servers.tolerations }}
+      {{- include "grampus.pod" $owner | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add (ternary 0 $wait $servers.maintenance) 40 }}
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -38,7 +50,7 @@ spec:
             - server
             - start
             - --name=$(POD)
-            - --listen=0.0.0.0:8470
+            - --listen={{ ternary "[::]" "0.0.0.0" (not (empty .Values.ipv6)) }}:8470
             - --advertise=$(POD).{{ include "grampus.domain" . }}
             - --peers={{ include "grampus.peers" . }}
             - --secret-file=/secrets/cluster/secret
@@ -52,18 +64,30 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 130
+            terminationGracePeriodSeconds: 40
           livenessProbe:
             httpGet: {path: /healthz, port: 8470, scheme: HTTPS}
             timeoutSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 40
           readinessProbe:
-            httpGet: {path: "/readyz?for=keys", port: 8470, scheme: HTTPS}
+            httpGet: {path: "/readyz?for=voting", port: 8470, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- if $wait }}
+          # An update stops this pod even if one with a lower number is down.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, -c, 'grampus cluster wait-to-stop "$POD" --timeout {{ $wait }}s > /proc/1/fd/1 2>&1']
+          {{- end }}
           {{- end }}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: GRAMPUS_DATA, value: /data/node}
+            {{- if or $bucket.secret $bucket.settings }}
+            - {name: GRAMPUS_BUCKET_CREDENTIALS, value: /secrets/bucket/bucket.toml}
+            {{- end }}
             {{- range $port, $setting := dict "api" "URL" "gateway" "GATEWAY_URL" "workbench" "WORKBENCH_URL" }}
             {{- with get $.Values.ingress.hosts $port }}
             - {name: GRAMPUS_{{ $setting }}, value: "https://{{ . }}"}
@@ -74,9 +98,21 @@ spec:
             - {name: data, mountPath: /data}
             - {name: cluster, mountPath: /secrets/cluster, readOnly: true}
             - {name: workers, mountPath: /secrets/workers, readOnly: true}
+            {{- if or $bucket.secret $bucket.settings }}
+            - {name: bucket, mountPath: /secrets/bucket, readOnly: true}
+            {{- end }}
+            {{- range $servers.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - {name: cluster, secret: {secretName: {{ .Release.Name }}-cluster}}
         - {name: workers, secret: {secretName: {{ .Release.Name }}-workers}}
+        {{- if or $bucket.secret $bucket.settings }}
+        - {name: bucket, secret: {secretName: {{ $bucket.secret | default (printf "%s-bucket" .Release.Name) | quote }}}}
+        {{- end }}
+        {{- range $servers.volumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -95,3 +131,13 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "grampus.serverLabels" . | nindent 6 }}
+{{- include "grampus.account" $owner }}
+{{- with $bucket.settings }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $.Release.Name }}-bucket
+data:
+  bucket.toml: {{ toToml . | b64enc }}
+{{- end }}

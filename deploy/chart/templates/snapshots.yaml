@@ -1,6 +1,7 @@
 {{- if .Values.snapshots.schedule }}
 {{- $secret := required "snapshots.schedule needs snapshots.apiSecret" .Values.snapshots.apiSecret }}
 {{- $claim := required "snapshots.schedule needs snapshots.claim" .Values.snapshots.claim }}
+{{- $owner := dict "root" . "part" .Values.snapshots "name" (printf "%s-snapshot" .Release.Name) }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -11,8 +12,12 @@ spec:
   jobTemplate:
     spec:
       template:
+        metadata:
+          labels: {{- include "grampus.labels" . | nindent 12 }}
+            app.kubernetes.io/component: snapshot
+          {{- include "grampus.podMetadata" .Values.snapshots | indent 10 }}
         spec:
-          {{- include "grampus.pod" . | nindent 10 }}
+          {{- include "grampus.pod" $owner | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: snapshot

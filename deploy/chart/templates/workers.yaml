@@ -10,6 +10,13 @@
 {{- end }}
 {{- end }}
 {{- $name := printf "%s-worker-%s" $.Release.Name ($group | lower | replace "_" "-") }}
+{{- $owner := dict "root" $ "part" $worker "name" $name }}
+{{- $gpus := dig "resources" "limits" "nvidia.com/gpu" 0 $worker | int }}
+{{- $ownsShm := false }}
+{{- range $worker.volumeMounts }}
+{{- $ownsShm = or $ownsShm (eq (clean .mountPath) "/dev/shm") }}
+{{- end }}
+{{- include "grampus.account" $owner }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -19,6 +26,12 @@ spec:
   {{- if not $worker.maxReplicas }}
   replicas: {{ $worker.replicas }}
   {{- end }}
+  {{- if $worker.strategy }}
+  strategy: {{ toJson $worker.strategy }}
+  {{- else if $gpus }}
+  # There may be no spare GPU for an additional pod.
+  strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 0, maxUnavailable: 1}}
+  {{- end }}
   selector:
     matchLabels: {{- include "grampus.labels" $ | nindent 6 }}
       app.kubernetes.io/component: worker-{{ $group }}
@@ -26,11 +39,10 @@ spec:
     metadata:
       labels: {{- include "grampus.labels" $ | nindent 8 }}
         app.kubernetes.io/component: worker-{{ $group }}
+      {{- include "grampus.podMetadata" $worker | indent 6 }}
     spec:
-      {{- include "grampus.pod" $ | nindent 6 }}
+      {{- include "grampus.pod" $owner | nindent 6 }}
       terminationGracePeriodSeconds: {{ add $worker.drainSeconds 40 }}
-      nodeSelector: {{ toJson $worker.nodeSelector }}
-      tolerations: {{ toJson $worker.tolerations }}
       containers:
         - name: worker
           image: {{ $worker.image | default (include "grampus.image" $) | quote }}
@@ -45,7 +57,10 @@ spec:
             - --join={{ include "grampus.peers" $ }}
             - --secret-file=/secrets/worker/secret
             - --drain={{ int $worker.drainSeconds }}s
-            {{- $gpus := dig "resources" "limits" "nvidia.com/gpu" 0 $worker | int }}
+            - --ready-file=/data/ready
+            {{- if dig "mountToken" false ($worker.serviceAccount | default dict) }}
+            - --pass-env=KUBERNETES_*
+            {{- end }}
             {{- if and $gpus (not (hasKey $worker.env "GRAMPUS_GPUS")) }}
             - --gpus=all
             {{- end }}
@@ -56,17 +71,28 @@ spec:
             - --pass-env={{ $variable }}
             {{- end }}
             {{- end }}
+          readinessProbe:
+            exec: {command: [test, -e, /data/ready]}
+            periodSeconds: 5
+            timeoutSeconds: 5
           env:
             - {name: TMPDIR, value: /data}
             {{- include "grampus.env" $worker.env | indent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secret, mountPath: /secrets/worker, readOnly: true}
+            {{- if not $ownsShm }}
+            - {name: shared-memory, mountPath: /dev/shm}
+            {{- end }}
             {{- range $worker.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         - {name: data, emptyDir: {}}
+        {{- if not $ownsShm }}
+        # The default has only 64 MB, which PyTorch's data loaders exceed.
+        - {name: shared-memory, emptyDir: {medium: Memory}}
+        {{- end }}
         - name: secret
           secret:
             secretName: {{ $.Release.Name }}-workers
@@ -85,6 +111,8 @@ spec:
   secretTargetRef:
     - {parameter: token, name: {{ quote $secret }}, key: token}
     - {parameter: ca, name: {{ quote $secret }}, key: ca.pem}
+    - {parameter: cert, name: {{ $.Release.Name }}-keda, key: tls.crt}
+    - {parameter: key, name: {{ $.Release.Name }}-keda, key: tls.key}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -101,6 +129,8 @@ spec:
         url: https://{{ include "grampus.apiHost" $ }}:8470/api/v1/demand/{{ $group }}
         valueLocation: workers
         targetValue: "1"
+        # KEDA 2.18 and newer read authModes, and use `ca` only in the mode tls.
         authMode: bearer
+        authModes: bearer,tls
 {{- end }}
 {{- end }}

@@ -34,6 +34,7 @@ from grampus.consensus.raft.replica import RaftReplica
 from grampus.consensus.raft.snapshots import LEDGER_FILE
 from grampus.errors import OutcomeUnknown
 from grampus.ledger import versions
+from grampus.ledger.bucket.queries import read_problems
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.results import decode_answers, encode_answers
@@ -61,6 +62,7 @@ from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
+from grampus.server.maintenance.bucket_handover import BucketHandover
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
 from grampus.server.maintenance.lifecycle import ServerLifecycle, with_advice
@@ -157,6 +159,11 @@ class ClusterNode:
             directory=MemberDirectory(replica),
             log_peers=ServerLogPeers(replica, peers),
         )  # fmt: skip
+        self._bucket_handover = BucketHandover(
+            identity.me.name, replica, self._controller, partial(transfers.query, read_problems)
+        )
+        services.status.membership_problem = self._lifecycle.membership_problem
+        services.status.alarms = self._bucket_handover.alarms
         self._blobs.workers = WorkerSearch(services.workers)
         self._handover: Handover = Handover(
             replica, peers, self._controller, identity.me, services.workers.registered,
@@ -309,6 +316,7 @@ class ClusterNode:
             in_background("sharing the keys of secrets", services.vault.keys.share),
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
+            in_background("handing over for the bucket", self._bucket_handover.run),
             in_background("watching the disk", self._disk_alert.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),

@@ -14,6 +14,7 @@ import logging
 import os
 import socket
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -46,6 +47,7 @@ from grampus.worker.installed_kernels import account_id, installed_kernels
 from grampus.worker.joining import ClusterAccess, ensure_joined
 from grampus.worker.last_options import LastOptionsFile
 from grampus.worker.offer import Offer
+from grampus.worker.ready_file import ReadyFile
 from grampus.worker.seen_history import load_histories
 from grampus.worker.server_selection import Address
 
@@ -63,6 +65,7 @@ async def run_worker(
     *,
     detach: bool = False,
     departure: Departure,
+    ready_file: ReadyFile | None = None,
 ) -> None:
     """Runs a worker until it is cancelled, then stops it in order and raises CancelledError.
     Returns if `departure` has stopped it.
@@ -98,6 +101,9 @@ async def run_worker(
                     presence,
                     group.create_task(keep_running("deleting old blobs", cleanup.run)),
                 ]
+                if ready_file is not None:
+                    update = partial(ready_file.run, partial(_can_run_tasks, worker))
+                    background.append(group.create_task(keep_running("the ready file", update)))
                 try:
                     await _work(
                         worker, group, ready, config.kill_grace, detach, departure, presence
@@ -107,6 +113,10 @@ async def run_worker(
                         task.cancel()
         except* (GrampusError, OSError) as errors:
             raise exit_error(errors) from errors
+
+
+def _can_run_tasks(worker: Worker) -> bool:
+    return worker.registered.is_set() and not worker.trouble()
 
 
 def _with_group(config: Config, group: str) -> Config:

@@ -170,10 +170,11 @@ async def is_alive() -> Health:
 async def is_ready(
     backend: TheBackend,
     purpose: Annotated[
-        Literal["work", "keys"],
+        Literal["work", "keys", "voting"],
         Query(
             alias="for",
-            description="What the server is needed for. `keys` includes locks and sessions.",
+            description="What the server is needed for. `keys` includes locks and sessions."
+            " With `voting`, it must also be a voter that has caught up.",
         ),
     ] = "work",
 ) -> Readiness:
@@ -184,11 +185,14 @@ async def is_ready(
     alarms += [f"a worker cannot start tasks: {trouble}" for trouble in troubles]
     if stuck := sum(load.stuck for load in loads):
         alarms.append(f"{stuck} attempts cannot be killed, and keep their slots")
-    if (
-        not_ready_reason := status.not_ready_reason()
-        if purpose == "work"
-        else status.keys_not_ready_reason()
-    ):
+    alarms += status.alarms()
+    if purpose == "voting":
+        not_ready_reason = status.not_voting_reason()
+    elif purpose == "keys":
+        not_ready_reason = status.keys_not_ready_reason()
+    else:
+        not_ready_reason = status.not_ready_reason()
+    if not_ready_reason:
         reasons = "; ".join([not_ready_reason, *alarms])
         raise HttpProblem("not-ready", reasons, {"Retry-After": "1"})
     return Readiness(status="ok", alarms=alarms)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.commands.safe_stop import wait_to_stop
 from grampus.cli.commands.storage import snapshot_to_bucket, storage
 from grampus.cli.drill.command import drill
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
@@ -169,6 +170,7 @@ def transfer(connect: Connect, name: Name) -> None:
 
 
 app.command()(drill)
+app.command("wait-to-stop")(wait_to_stop)
 
 
 @app.command()

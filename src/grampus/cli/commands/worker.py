@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from grampus.sdk.answers.cluster import Worker
     from grampus.sdk.client import Client
     from grampus.worker.departure import Departure
+    from grampus.worker.ready_file import ReadyFile
     from grampus.worker.server_selection import Address
 
 #: Interval at which `worker drain --wait` reads the state of the worker.
@@ -144,6 +145,13 @@ def start(
     idle_exit: Annotated[
         str | None, typer.Option(metavar="TIME", help="Stop after this long without work.")
     ] = None,
+    ready_file: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE",
+            help="Keep this file while the worker can run tasks, for a readiness probe.",
+        ),
+    ] = None,
 ) -> None:
     """Start a worker, which runs tasks for a node or a cluster.
 
@@ -172,8 +180,10 @@ def start(
     from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
     from grampus.worker.last_options import read_last_options, with_last_options
+    from grampus.worker.ready_file import ReadyFile
 
     departure = read_departure(data, ephemeral, drain, idle_exit, detach)
+    probe = None if ready_file is None else ReadyFile(Path(ready_file))
     shown: str | SharedSecret = _read_join_token(token_file)
     if shown and secret_file is not None:
         raise UsageError("pass either --secret-file or a join token, not both")
@@ -195,7 +205,7 @@ def start(
         if secret_file is not None:
             shown = read_secret(Path(secret_file), config.group)
         servers = _servers(join, config, last.addresses)
-        asyncio.run(_run(config, servers, shown, detach, departure))
+        asyncio.run(_run(config, servers, shown, detach, departure, probe))
 
 
 async def _run(
@@ -204,6 +214,7 @@ async def _run(
     shown: str | SharedSecret,
     detach: bool,
     departure: Departure,
+    ready_file: ReadyFile | None,
 ) -> None:
     from grampus.cli.foreground import note_variables, run_until_signal
     from grampus.cli.output import note
@@ -217,7 +228,9 @@ async def _run(
         f" data in {config.data}"
     )
     note_variables(config)
-    work = run_worker(config, servers, shown, ready, detach=detach, departure=departure)
+    work = run_worker(
+        config, servers, shown, ready, detach=detach, departure=departure, ready_file=ready_file
+    )
     await run_until_signal(work, detach=detach, intercept=departure.on_signal)
 
 

@@ -86,6 +86,15 @@ def reported_problem(queries: RunQueries, server: str) -> tuple[str, bool]:
     return text, bool(alerted)
 
 
+def read_problems(queries: RunQueries) -> dict[str, bool]:
+    """Returns the servers that can't use the bucket, and whether each has asked for an alert."""
+    setting = read_setting(queries)
+    if setting is None or not (setting.active or setting.has_objects):
+        return {}
+    rows = queries.database.query("SELECT server, alerted FROM bucket_problem")
+    return {server: bool(alerted) for server, alerted in rows}
+
+
 def read_storage(queries: RunQueries, own_prefix: str) -> StorageView:
     """`pending` counts only objects. The ledger doesn't know the sizes of other blobs."""
     db, setting = queries.database, read_setting(queries)

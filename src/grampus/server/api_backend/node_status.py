@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from grampus.api.backend import WorkerLoad
 from grampus.consensus.interfaces import Replica
@@ -21,12 +21,18 @@ class NodeStatus:
         self._replica = replica
         self._leadership = leadership
         self._workers = workers
+        #: A server of a cluster replaces both.
+        self.membership_problem: Callable[[], str] = str
+        self.alarms: Callable[[], list[str]] = list
 
     def keys_not_ready_reason(self) -> str:
         if self._leadership.stopping:
             return "the node is stopping"
         known = self._replica.is_leader or self._replica.leader_address
         return "" if known else "no leader is known"
+
+    def not_voting_reason(self) -> str:
+        return self.keys_not_ready_reason() or self.membership_problem()
 
     def not_ready_reason(self) -> str:
         if (why := self.keys_not_ready_reason()) or not self._replica.is_leader:

@@ -15,6 +15,7 @@ from grampus.cluster.monitor import keep_registered, server_key
 from grampus.cluster.server_side.key_handler import KEYS
 from grampus.consensus.members import LEFT_BEHIND, ROLLED_BACK, NotMember
 from grampus.consensus.membership.controller import MembershipController
+from grampus.consensus.membership.status import BEHIND_ENTRIES
 from grampus.consensus.raft.replica import RaftReplica
 from grampus.errors import GrampusError, NoQuorum
 from grampus.protocol import ClusterRequest
@@ -41,6 +42,17 @@ class ServerLifecycle:
         self._replica = replica
         self._controller = controller
         self._encryption = encryption
+        #: True once it has applied all that was committed before its start.
+        self._has_caught_up = False
+
+    def membership_problem(self) -> str:
+        """Returns why this server doesn't count for the majority yet, or ""."""
+        replica = self._replica
+        if replica.id not in replica.members.conf[0]:
+            return "this server is not a voter yet"
+        if not self._has_caught_up or replica.commit_index - replica.applied_index > BEHIND_ENTRIES:
+            return "this server is catching up"
+        return ""
 
     async def report_ready(
         self, url: str, ready: Callable[[str], None], waits: Callable[[str], None]
@@ -56,6 +68,7 @@ class ServerLifecycle:
                 waits(str(error))
                 await asyncio.sleep(patience)
                 patience = min(2 * patience, 30.0)
+        self._has_caught_up = True
         garbage_collector.end_start()
         ready(url)
 

@@ -1,0 +1,96 @@
+"""`grampus cluster wait-to-stop`: waits until the cluster can do without one of its servers."""
+
+from __future__ import annotations
+
+import time
+from contextlib import ExitStack
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from grampus.cli.options import Connect
+from grampus.cli.output import note
+from grampus.errors import NotFound, ServerUnreachable, UsageError
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers import ClusterInfo
+    from grampus.sdk.client import Client
+
+#: Each waiting server has an ephemeral key below this prefix.
+WAITING_KEYS = "/stopping-servers/"
+CHECK_INTERVAL_S = 2.0
+#: A cluster that has no leader for this many seconds has no majority, rather than an election.
+ELECTION_S = 10.0
+
+
+def wait_to_stop(
+    connect: Connect,
+    name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the server.")],
+    timeout: Annotated[str, typer.Option(metavar="TIME", help="Give up after this long.")] = "1h",
+) -> None:
+    """Wait until you can stop a server without losing the majority.
+
+    Run it before each step of a rolling restart. It also returns if the cluster has no majority to
+    lose, or if another server is waiting too, which means that you are stopping the whole cluster.
+    The exit code is 1 after --timeout."""
+    from grampus.config import read_duration
+
+    try:
+        deadline = time.monotonic() + read_duration(timeout) / 1000
+    except ValueError as error:
+        raise UsageError(f"--timeout {timeout}: expected {error}") from None
+    with connect() as client:
+        if missing := _wait(client, name, deadline):
+            note(f"don't stop {name} yet: the cluster still lacks {', '.join(missing)}")
+            raise typer.Exit(1)
+    print(f"you can stop {name}")
+
+
+def _wait(client: Client, name: str, deadline: float) -> list[str]:
+    """Returns the voters that are still missing at the deadline."""
+    with ExitStack() as stack:
+        is_announced = False
+        while missing := missing_voters(_read_cluster(client), name):
+            try:
+                if not is_announced:
+                    note(f"waiting for {', '.join(missing)}, because the majority needs {name}")
+                    session = stack.enter_context(client.kv.session(f"stopping {name}"))
+                    client.kv.put(WAITING_KEYS + name, "", session=session)
+                    is_announced = True
+                if len(list(client.kv.range(WAITING_KEYS, limit=2))) > 1:
+                    note("another server is waiting to stop too, so the cluster is shutting down")
+                    return []
+            except ServerUnreachable as error:  # The next round shows if the majority is lost.
+                note(str(error))
+            if time.monotonic() >= deadline:
+                return missing
+            time.sleep(CHECK_INTERVAL_S)
+    return []
+
+
+def _read_cluster(client: Client) -> ClusterInfo:
+    """Waits for the end of an election."""
+    deadline = time.monotonic() + ELECTION_S
+    while True:
+        is_last_try = time.monotonic() >= deadline
+        try:
+            cluster = client.cluster()
+            if cluster.leader is not None or is_last_try:
+                return cluster
+        except ServerUnreachable:
+            if is_last_try:
+                raise
+        time.sleep(CHECK_INTERVAL_S)
+
+
+def missing_voters(cluster: ClusterInfo, name: str) -> list[str]:
+    """Returns the voters that aren't up to date, if the majority depends on the server `name`."""
+    if name not in {member.name for member in cluster.members}:
+        raise NotFound(f"the cluster has no server {name}: see grampus cluster members")
+    voters = [member for member in cluster.members if member.role != "learner"]
+    working = [v for v in voters if v.role == "voter" and v.state in ("leads", "follows")]
+    others = [voter for voter in working if voter.name != name]
+    majority = len(voters) // 2 + 1
+    if cluster.leader is None or len(others) >= majority or len(others) == len(working):
+        return []
+    return [voter.name for voter in voters if voter not in working]

@@ -1,0 +1,86 @@
+"""`cluster wait-to-stop` waits exactly while the majority depends on a server."""
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+
+from grampus.cli.commands import safe_stop
+from grampus.errors import NotFound, ServerUnreachable
+
+
+def cluster(*states, leader="a"):
+    """Each state is that of a voter, or `learner` or `lost`."""
+    members = [
+        SimpleNamespace(name=name, role=state, state="follows")
+        if state in ("learner", "lost")
+        else SimpleNamespace(name=name, role="voter", state=state)
+        for name, state in zip("abcde", states, strict=False)
+    ]
+    return SimpleNamespace(members=members, leader=leader)
+
+
+@pytest.mark.parametrize(
+    ("states", "missing"),
+    [
+        (["leads"], []),
+        (["leads", "follows", "follows"], []),
+        (["leads", "follows", "silent"], ["c"]),
+        (["leads", "follows", "behind"], ["c"]),
+        (["leads", "follows", "lost", "learner"], ["c"]),
+        (["silent", "leads", "follows"], []),
+        (["leads", "follows", "follows", "follows", "silent"], []),
+        (["leads", "follows", "follows", "silent", "silent"], ["d", "e"]),
+    ],
+)
+def test_who_is_missing_when_the_first_server_wants_to_stop(states, missing):
+    assert safe_stop.missing_voters(cluster(*states), "a") == missing
+
+
+def test_a_misspelled_name_does_not_count_as_safe():
+    with pytest.raises(NotFound):
+        safe_stop.missing_voters(cluster("leads"), "z")
+
+
+class Client:
+    def __init__(self, *answers, waiting=()):
+        self.answers, self.keys, self.kv = list(answers), list(waiting), self
+
+    def cluster(self):
+        answer = self.answers.pop(0) if len(self.answers) > 1 else self.answers[0]
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    def session(self, name):
+        return nullcontext()
+
+    def put(self, key, value, session):
+        self.keys.append(key)
+
+    def range(self, prefix, limit):
+        return self.keys
+
+
+@pytest.fixture(autouse=True)
+def virtual_time(monkeypatch):
+    clock = SimpleNamespace(now=0.0)
+    clock.monotonic = lambda: clock.now
+    clock.sleep = lambda seconds: setattr(clock, "now", clock.now + seconds)
+    monkeypatch.setattr(safe_stop, "time", clock)
+
+
+DEGRADED = cluster("leads", "follows", "silent")
+LEADERLESS = cluster("waits", "unknown", "silent", leader=None)
+
+
+@pytest.mark.parametrize("interruption", [LEADERLESS, ServerUnreachable("no answer")])
+def test_an_election_is_not_taken_for_a_lost_majority(interruption):
+    assert safe_stop._wait(Client(interruption, DEGRADED), "a", 60) == ["c"]
+
+
+def test_it_returns_when_the_majority_is_safe_or_lost_or_all_are_stopping():
+    whole = cluster("leads", "follows", "follows")
+    assert safe_stop._wait(Client(DEGRADED, whole), "a", 60) == []
+    assert safe_stop._wait(Client(DEGRADED, LEADERLESS), "a", 60) == []
+    assert safe_stop._wait(Client(DEGRADED, waiting=["b"]), "a", 60) == []
