@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import secrets
-import tempfile
 from collections.abc import Iterator
 
 from grampus.config import read_duration
-from grampus.errors import FolderError, UsageError
+from grampus.errors import UsageError
 from grampus.worker.departure import Departure
-from grampus.worker.process import file_tree
+from grampus.worker.ephemeral_folder import ephemeral_folder
 
 _MAX_NAME_LENGTH = 63
 
@@ -58,11 +57,5 @@ def data_folder(given: str | None) -> Iterator[str]:
     if given is not None:
         yield given
         return
-    try:
-        folder = tempfile.mkdtemp(prefix="grampus-worker-")
-    except OSError as error:
-        raise FolderError(f"--ephemeral needs a writable folder in TMPDIR: {error}") from error
-    try:
+    with ephemeral_folder() as folder:
         yield folder
-    finally:
-        file_tree.remove(folder)
