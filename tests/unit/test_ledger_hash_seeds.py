@@ -23,6 +23,7 @@ UNRELEASED = [
     "unit/test_ledger_parking.py",
     "unit/test_ledger_repairs.py",
     "unit/test_ledger_service_requests.py",
+    "unit/test_ledger_worker_trouble.py",
 ]
 SEEDS = ("1", "2", "3")
 REPLAY = """

@@ -82,6 +82,7 @@ BOUND_CALL_VERSION = 10  # A called workflow runs in the version that came with 
 LATER_USES_VERSION = 10  # A dynamic call says which of its arguments are used afterward.
 RETIRING_VERSION = 10  # Replicas finish their requests. A change of their range restarts none.
 PROBATION_VERSION = 10  # A version that passed its steps on too few requests can be rolled back.
+TROUBLE_ALERT_VERSION = 10  # Alerts about workers that can't run tasks.
 ERRORS_VERSION = 10  # A service whose callers get errors has failed.
 PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets its full time.
 RERUN_VERSION = 10  # Reruns match calls by function and arguments, in every kind of workflow.

@@ -99,7 +99,7 @@ SUBJECTS: tuple[Subject, ...] = (
     DAG_RULES,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
-    alerts.GPUS,
+    alerts.GPUS, alerts.TROUBLE,
     bucket.BUCKET,
     quotas.QUOTAS,
     airflow.AIRFLOW,

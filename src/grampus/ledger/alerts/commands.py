@@ -179,6 +179,17 @@ class ReportBrokenGpus(
     problems: tuple[tuple[int, str], ...]
 
 
+class ReportWorkerTrouble(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="report-worker-trouble"
+):
+    """Raises an alert about a worker that says it can't run tasks. Answer: "reported"."""
+
+    at: int
+    epoch: int
+    session: int
+    trouble: str
+
+
 class DropAlerts(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="drop-alerts"
 ):
@@ -202,5 +213,6 @@ AlertCommand = (
     | AfterAlert
     | ReportWorker
     | ReportBrokenGpus
+    | ReportWorkerTrouble
     | DropAlerts
 )

@@ -17,6 +17,7 @@ from grampus.ledger.alerts.commands import (
     RemoveAlertRule,
     ReportBrokenGpus,
     ReportWorker,
+    ReportWorkerTrouble,
     SendTest,
 )
 from grampus.ledger.alerts.run_alerts import raise_alerts
@@ -25,6 +26,7 @@ from grampus.ledger.apply_versions import (
     CHAIN_VERSION,
     GPU_ALERT_VERSION,
     LABEL_VERSION,
+    TROUBLE_ALERT_VERSION,
 )
 from grampus.ledger.subject import Subject, on_events
 
@@ -45,6 +47,7 @@ ALERTS = Subject(
 )
 LABELS = Subject(LABEL_VERSION, commands={AddLabeledAlertRule: rules.add_labeled_rule})
 GPUS = Subject(GPU_ALERT_VERSION, commands={ReportBrokenGpus: workers.report_broken_gpus})
+TROUBLE = Subject(TROUBLE_ALERT_VERSION, commands={ReportWorkerTrouble: workers.report_trouble})
 CHAINS = Subject(
     CHAIN_VERSION,
     commands={EndPartialTry: notifications.end_partial_try},

@@ -1,8 +1,8 @@
-"""Alerts about workers that are unreachable, or have broken GPUs."""
+"""Alerts about workers that are unreachable, can't run tasks, or have broken GPUs."""
 
 from __future__ import annotations
 
-from grampus.ledger.alerts.commands import ReportBrokenGpus, ReportWorker
+from grampus.ledger.alerts.commands import ReportBrokenGpus, ReportWorker, ReportWorkerTrouble
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
@@ -36,6 +36,20 @@ def report_worker(tx: RunTransaction, command: ReportWorker) -> str | Refusal:
 
 
 def report_broken_gpus(tx: RunTransaction, command: ReportBrokenGpus) -> str | Refusal:
+    numbers: dict[str, list[str]] = {}
+    for number, problem in command.problems:
+        numbers.setdefault(problem, []).append(str(number))
+    broken = "; ".join(f"GPU {', '.join(each)}: {problem}" for problem, each in numbers.items())
+    return _report_live_worker(tx, command, f"cannot use {broken}")
+
+
+def report_trouble(tx: RunTransaction, command: ReportWorkerTrouble) -> str | Refusal:
+    return _report_live_worker(tx, command, f"can't run tasks: {command.trouble}")
+
+
+def _report_live_worker(
+    tx: RunTransaction, command: ReportBrokenGpus | ReportWorkerTrouble, problem: str
+) -> str | Refusal:
     if tx.db.value("SELECT value FROM meta WHERE key = 'epoch'") != command.epoch:
         return Refusal("stale-epoch", f"epoch {command.epoch} is over")
     row = tx.db.one(
@@ -43,11 +57,7 @@ def report_broken_gpus(tx: RunTransaction, command: ReportBrokenGpus) -> str | R
     )
     if row is None:
         return Refusal("conflict", f"session {command.session} has ended")
-    numbers: dict[str, list[str]] = {}
-    for number, problem in command.problems:
-        numbers.setdefault(problem, []).append(str(number))
-    broken = "; ".join(f"GPU {', '.join(each)}: {problem}" for problem, each in numbers.items())
     for channel in find_channels(tx, command.at, "worker", ""):
-        text = f"worker {row[0]} (group {row[1]}) cannot use {broken}"
+        text = f"worker {row[0]} (group {row[1]}) {problem}"
         write_alert(tx, command.at, channel, "worker", text=text)
     return "reported"
