@@ -3,8 +3,6 @@ restarted."""
 
 from __future__ import annotations
 
-from pathlib import Path
-
 
 def machine_id() -> str:
     """Returns an id that stays the same as long as the operating system is installed, or ""."""
@@ -20,7 +18,8 @@ def _first(*paths: str) -> str:
     """Returns the text of the first file that has any, or ""."""
     for path in paths:
         try:
-            text = Path(path).read_text().strip()
+            with open(path) as file:  # Each shim would pay for the import of pathlib.
+                text = file.read().strip()
         except OSError:
             continue
         if text:

@@ -26,23 +26,33 @@ MAX_REASON_LENGTH = 300
 class WorkerHealth:
     """The load of a worker, and the problems that prevent it from starting or ending attempts."""
 
-    def __init__(self, preparation_trouble: Callable[[], str]) -> None:
-        """`preparation_trouble` returns why attempts cannot be prepared, or ""."""
+    def __init__(
+        self, preparation_trouble: Callable[[], str], folder_trouble: Callable[[], str] = str
+    ) -> None:
+        """The arguments return why attempts cannot be prepared, and why the worker's folder can't
+        be used, or ""."""
+        self._folder_trouble = folder_trouble
         self._load = LoadAverage()
         self._preparation_trouble = preparation_trouble
         #: Why the warden cannot start attempts, or "".
         self.warden_trouble = ""
+        self.warden_hangs = False
         self._reported_trouble = ""
         self._is_stopping = False
         #: Numbers of the attempts that the warden cannot kill.
         self._stuck: set[int] = set()
         self._reported_stuck: tuple[int, ...] = ()
 
-    async def run(self, send_report: Callable[[], None]) -> None:
-        """Reports changes within a second, and everything every few seconds, until cancelled."""
+    async def run(
+        self, send_report: Callable[[], None], repair: Callable[[], object] = bool
+    ) -> None:
+        """Reports changes within a second, and everything every few seconds, until cancelled.
+        `repair` is called before each check."""
         count = 0
         while True:
             await asyncio.sleep(SAMPLE_INTERVAL_S)
+            with contained("repairing the worker"):
+                repair()
             changed = self.sample()
             count += 1
             if changed or count % SAMPLES_PER_REPORT == 0:
@@ -113,4 +123,5 @@ class WorkerHealth:
     def _trouble(self) -> str:
         if self._is_stopping:
             return STOPPING
-        return (self.warden_trouble or self._preparation_trouble())[:MAX_REASON_LENGTH]
+        warden = "its warden doesn't respond" if self.warden_hangs else self.warden_trouble
+        return (self._folder_trouble() or warden or self._preparation_trouble())[:MAX_REASON_LENGTH]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import fcntl
 import os
 import select
 import signal
@@ -16,6 +17,7 @@ import socket
 import struct
 import subprocess
 import sys
+import termios
 from collections.abc import Callable
 from typing import Protocol, Self
 
@@ -54,11 +56,12 @@ class WardenClient(asyncio.Protocol):
 
     def __init__(
         self,
+        folder: str,
         process: _Process,
         on_notices: Callable[[list[WardenNotice]], None],
         on_gone: Callable[[], None],
     ) -> None:
-        self._process = process
+        self._folder, self._process = folder, process
         self._on_notices = on_notices
         self._on_gone = on_gone
         self._loop = asyncio.get_running_loop()
@@ -70,7 +73,7 @@ class WardenClient(asyncio.Protocol):
         #: Notices that arrived before `start` or `attach` returned; None after that.
         self._early: list[WardenNotice] | None = []
         self._first: asyncio.Future[Ready] = self._loop.create_future()
-        self._stopping = False
+        self._stopping = self._has_spoken = False
         #: From `Ready`. The instance identifies this process of the warden.
         self.instance = ""
         self.containment = ""
@@ -119,7 +122,7 @@ class WardenClient(asyncio.Protocol):
         command += ["--parent", str(os.getpid())]
         if ephemeral:
             command.append("--ephemeral")
-        client = cls(_ChildProcess(_spawn(command, path)), on_notices, on_gone)
+        client = cls(path, _ChildProcess(_spawn(command, path)), on_notices, on_gone)
         try:
             async with asyncio.timeout(ready_timeout):
                 await client._connect(path)
@@ -156,7 +159,7 @@ class WardenClient(asyncio.Protocol):
             except OSError:
                 sock.close()
                 continue
-            client = cls(process, on_notices, on_gone)
+            client = cls(path, process, on_notices, on_gone)
             try:
                 async with asyncio.timeout(deadline - loop.time()):
                     await loop.create_unix_connection(lambda: client, sock=sock)  # noqa: B023
@@ -192,6 +195,25 @@ class WardenClient(asyncio.Protocol):
             self._transport.close()
         self.closed.set()
         self._process.release()
+
+    def is_silent(self) -> bool:
+        """Returns True if requests wait unread in the socket, and no notice has arrived since the
+        last call."""
+        has_spoken, self._has_spoken = self._has_spoken, False
+        if has_spoken or self._transport is None or self._transport.is_closing():
+            return False
+        descriptor = self._transport.get_extra_info("socket").fileno()
+        return fcntl.ioctl(descriptor, termios.TIOCOUTQ, bytes(4)) != bytes(4)
+
+    def is_hidden(self) -> bool:
+        """Returns True if its socket has been deleted."""
+        return not os.path.lexists(os.path.join(self._folder, SOCKET))
+
+    def kill(self) -> None:
+        """Kills a warden that hangs. Its shims kill their attempts, and `on_gone` is called."""
+        if not self._has_exited():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGKILL)
 
     def shut_down(self) -> None:
         """Makes the warden kill its attempts and exit. After that, `on_gone` is called."""
@@ -238,6 +260,7 @@ class WardenClient(asyncio.Protocol):
         self._transport = transport
 
     def data_received(self, data: bytes) -> None:
+        self._has_spoken = True
         try:
             batch = [self._decode(payload) for payload in self._reader.feed(data)]
         except (ProtocolError, msgspec.DecodeError):

@@ -28,6 +28,8 @@ log = logging.getLogger("grampus.worker")
 START_RETRY_DELAYS_S = (0.1, 0.5, 2.0, 10.0)
 #: A worker that has had no warden for this time reports it as trouble.
 MISSING_ALERT_DELAY_S = 3.0
+#: A warden that leaves requests unread for so many checks, a second apart, is reported, and killed.
+SILENT_CHECKS, HOPELESS_CHECKS = 10, 120
 
 
 class WorkerIdentity(NamedTuple):
@@ -70,6 +72,7 @@ class WardenSupervisor:
         self._on_lost = on_lost
         self._is_ephemeral = ephemeral
         self._gone = asyncio.Event()
+        self._silent_checks = 0
 
     async def start(self) -> None:
         """Connects to the running warden if the journal belongs to it, or starts a new one. Raises
@@ -148,6 +151,27 @@ class WardenSupervisor:
                 self._health.on_warden_missing(str(error))
                 await asyncio.sleep(START_RETRY_DELAYS_S[min(tries, len(START_RETRY_DELAYS_S) - 1)])
                 tries += 1
+
+    def check(self) -> None:
+        """Reports a warden that hangs, and replaces it in the end. Call it once a second."""
+        warden = self.warden
+        is_silent = warden is not None and warden.is_silent()
+        self._silent_checks = self._silent_checks + 1 if is_silent else 0
+        self._health.warden_hangs = self._silent_checks >= SILENT_CHECKS
+        if warden is not None and self._silent_checks == HOPELESS_CHECKS:
+            log.error("the warden hangs, so it is killed with its attempts, and replaced")
+            warden.kill()
+
+    def replace_if_unreachable(self, *, is_idle: bool) -> None:
+        """Replaces an idle warden whose socket was deleted: the next worker couldn't find it."""
+        if (
+            self.warden is not None
+            and is_idle
+            and not self.is_replacing
+            and self.warden.is_hidden()
+        ):
+            log.warning("the warden is replaced, because its socket was deleted")
+            self.shut_down_warden()
 
     def send(self, request: WardenRequest, *, at_once: bool = False) -> None:
         """Sends a request to the warden. Does nothing if none is running."""

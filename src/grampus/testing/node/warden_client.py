@@ -100,6 +100,12 @@ class SimWardenClient:
         if self.loop.alive:
             self._on_process_ended()
 
+    def is_silent(self) -> bool:
+        return False
+
+    def is_hidden(self) -> bool:
+        return False
+
     def shut_down(self) -> None:
         self.send(warden_messages.Shutdown(0))
 

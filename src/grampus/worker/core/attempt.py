@@ -117,6 +117,8 @@ def outcome(
         case "unable":
             # No process of it has ever run, so this does not count as a try either.
             return AttemptState.CANCELLED, f"it could not be started here: {ended.error}"
+        case "lost" if ended.fault:
+            return AttemptState.CANCELLED, f"its worker can't run tasks: {ended.fault}"
         case "lost":
             why = f": {ended.error}" if ended.error else ""
             return AttemptState.LOST, f"the process that supervised it died{why}"

@@ -315,14 +315,14 @@ class Shim:
             os.chdir(launch.cwd)
         except (OSError, ValueError) as error:
             why = f"cannot enter the folder {launch.cwd!r}: {_reason(error)}"
-            self._refuse(launch, why, _is_resource_error(error))
+            self._refuse(launch, why, is_resource_error(error))
             return
         try:
             pid = self._start(launch)
         except (OSError, ValueError) as error:
             program = launch.argv[0] if launch.argv else ""
             self._refuse(
-                launch, f"cannot start {program!r}: {_reason(error)}", _is_resource_error(error)
+                launch, f"cannot start {program!r}: {_reason(error)}", is_resource_error(error)
             )
             return
         self._check_pids(pid)
@@ -659,7 +659,7 @@ def find_program(program: str, path: str | None) -> str:
     raise FileNotFoundError(2, f"no such program in PATH ({path})")
 
 
-def _is_resource_error(error: OSError | ValueError) -> bool:
+def is_resource_error(error: OSError | ValueError) -> bool:
     return isinstance(error, OSError) and error.errno in _RESOURCE_ERRORS
 
 

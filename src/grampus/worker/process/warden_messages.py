@@ -315,6 +315,8 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     #: to import its module.
     startup: int = 0
     cold_reason: str = ""
+    #: For the cause `lost`: why no shim works on this machine, or "" if others do.
+    fault: str = ""
 
     @property
     def is_all_clean(self) -> bool:

@@ -25,16 +25,19 @@ from grampus.domain.definition.version import DEFINITIONS_VERSION
 from grampus.system.core_dumps import CORE_DUMPS
 from grampus.worker.core.interval_set import IntervalSet
 from grampus.worker.core.slots import MAX_ENDPOINTS, MAX_WITHOUT_SLOT
+from grampus.worker.process.cgroup import own_folders
 from grampus.worker.process.channel import Channel
-from grampus.worker.process.containment import Containment, PidNamespace
+from grampus.worker.process.containment import Containment, PidNamespace, Subreaper
 from grampus.worker.process.event_loop import EventLoop, monotonic_ms
 from grampus.worker.process.hidden_data import PathsFile
 from grampus.worker.process.limits import cgroups
+from grampus.worker.process.limits.container import ContainerMemory
 from grampus.worker.process.mounts import Mounts
 from grampus.worker.process.secret_files import remove_files
-from grampus.worker.process.shim import STUCK_INTERVAL_MS, StillAlive, make_ended
+from grampus.worker.process.shim import STUCK_INTERVAL_MS, StillAlive, is_resource_error, make_ended
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
+from grampus.worker.process.stop_mark import write_stop_mark
 from grampus.worker.process.warden_messages import (
     STOPPED_BY_SIGNAL,
     End,
@@ -57,7 +60,10 @@ from grampus.worker.reuse.pool import ReusePool, ReusingSlot
 from grampus.worker.warden.killed_shims import KilledShims
 from grampus.worker.warden.launch_queue import RETRY_INTERVAL_MS, LaunchQueue, QueuedLaunch
 from grampus.worker.warden.lease_fence import LeaseFence
-from grampus.worker.warden.slot_table import EndpointSlot, SlotTable
+from grampus.worker.warden.memory_guard import MemoryGuard
+from grampus.worker.warden.probe import check_shims
+from grampus.worker.warden.shim_health import CHECK_INTERVAL_MS, ShimHealth
+from grampus.worker.warden.slot_table import FIRST_ENDPOINT_NUMBER, EndpointSlot, SlotTable
 from grampus.worker.warden.worker_connection import BATCH_DELAY_MS, WardenServer
 from grampus.worker.warm_pool.forkserver import WarmSlot
 from grampus.worker.warm_pool.pool import WarmPool
@@ -91,6 +97,7 @@ class WardenAttempts:
         """`folder` is that of the worker; `cap` is how many bytes are kept of each output
         stream."""
         self._slots = slots
+        self._folder = folder
         self._instance = instance
         #: Each shim keeps the lock file open too, so the lock is free only when the last of them
         #: has ended.
@@ -112,6 +119,10 @@ class WardenAttempts:
         #: ms.
         self._start_error = ""
         self._start_error_at = 0
+        probe_slot = Slot(FIRST_ENDPOINT_NUMBER - 1, attempts, cap, instance)
+        self._shim_health = ShimHealth(lambda: check_shims(containment, probe_slot, lock))
+        self._is_checking_shims = False
+        self._reported_trouble = ""
         self._seen_numbers = IntervalSet()
         self._clock = SystemClock()
         self._encode = msgspec.msgpack.Encoder().encode
@@ -124,6 +135,8 @@ class WardenAttempts:
         self._killed_shims = KilledShims(
             self._loop, self._list_shims, self._server.send, self._on_shim_gone
         )
+        container = next(filter(None, map(ContainerMemory.find, own_folders()[:1])), None)
+        self._memory_guard = MemoryGuard(self._loop, container, self._running, self._kill_attempt)
         self._warm_pool = WarmPool(
             self._loop, self._watch_shim, len(slots), folder, cap, instance, lock, containment,
             self._list_shims, homes, self._on_pool_change,
@@ -138,6 +151,9 @@ class WardenAttempts:
             self._loop.add_reader(
                 mounts.fileno(), lambda: self._on_mounts_changed(mounts), select.EPOLLPRI
             )
+        if isinstance(self._containment, Subreaper):  # The other kinds have just been tested.
+            self._shim_health.check_new(monotonic_ms())
+            self._follow_shim_health()
         self._server.listen()
         # The next worker may have found no socket, and started a warden that waits for this one's
         # lock. If the parent dies after this check, the next worker finds the socket.
@@ -178,7 +194,7 @@ class WardenAttempts:
             takes_secrets=True, definitions=DEFINITIONS_VERSION, takes_grants=True,
             limits=self._homes.kind, cgroup=self._homes.setting,
         )  # fmt: skip
-        return [ready, Trouble(self._start_error)] if self._start_error else [ready]
+        return [ready, Trouble(self._reported_trouble)] if self._reported_trouble else [ready]
 
     def on_request(self, request: WardenRequest, payload: bytes) -> None:
         """Handles a message of the worker; `payload` is its encoded form."""
@@ -227,6 +243,8 @@ class WardenAttempts:
             self._server.keep_secrets(n, launch.secrets.values)
         if self._stopping:
             self._refuse(n, "end", "the warden is stopping")
+        elif self._shim_health.trouble:
+            self._refuse(n, "unable", self._shim_health.trouble)
         elif not _is_stem(launch.stem):
             self._refuse(n, "unable", f"{launch.stem!r} is not a valid name for files")
         elif launch.slots > len(self._slots):
@@ -292,6 +310,9 @@ class WardenAttempts:
                 if isinstance(slot, ReusingSlot):
                     self._reuse_pool.remove(slot)
                 self._retry_later(queued, f"no shim can be forked: {error.strerror or error}")
+                if not is_resource_error(error):
+                    self._shim_health.check(monotonic_ms())
+                    self._follow_shim_health()
                 return
             self._watch_shim(slot, channel)
         deadline = None
@@ -304,6 +325,7 @@ class WardenAttempts:
         self._loop.flush_channel(channel)
         table.occupy(slot, launch)
         self._restartable[launch.n] = queued
+        self._memory_guard.watch()
         self._fence.add(launch.n, launch.lease)
         started = Started(launch.n, slot.number, slot.started, slot.started_ticks, slot.shim)
         self._server.send(started, BATCH_DELAY_MS)
@@ -312,12 +334,38 @@ class WardenAttempts:
         """Queues a launch again that the machine could not start: a cause that may soon be gone."""
         if not self._start_error:
             log(f"{queued.launch.stem} cannot be started now and will be tried again: {why}")
-            self._server.send(Trouble(why))
-        self._start_error, self._start_error_at = why, monotonic_ms()
+        self._start_error, self._start_error_at = self._start_error or why, monotonic_ms()
+        self._report_trouble()
         if self._stopping or not self._queue.retry_later(queued, self._start_error_at):
             self._refuse(queued.launch.n, "unable", why)
         else:
             self._loop.call_later(RETRY_INTERVAL_MS, self._start_queued)
+
+    def _report_trouble(self) -> None:
+        trouble = self._shim_health.trouble or self._start_error
+        if trouble != self._reported_trouble:
+            self._reported_trouble = trouble
+            self._server.send(Trouble(trouble))
+
+    def _follow_shim_health(self) -> None:
+        """Returns the waiting launches if shims don't work, and tests them until they do."""
+        self._report_trouble()
+        if not (trouble := self._shim_health.trouble):
+            return
+        for launch in self._queue.clear():
+            self._refuse(launch.n, "unable", trouble)
+        if not self._is_checking_shims:
+            self._is_checking_shims = True
+            self._loop.call_later(CHECK_INTERVAL_MS, self._check_shims)
+
+    def _check_shims(self) -> None:
+        self._is_checking_shims = False
+        self._shim_health.check(monotonic_ms())
+        self._follow_shim_health()
+        is_unused = self.is_idle() and not self._server.pending_ends
+        if is_unused and self._shim_health.needs_new_warden(monotonic_ms()):
+            log(f"exiting, so that the worker starts a new warden: {self._shim_health.trouble}")
+            self._stop(0, "it is unfit")
 
     def _watch_shim(self, slot: Slot, channel: Channel) -> None:
         self._loop.add_reader(channel.fileno(), lambda: self._on_shim_readable(slot))
@@ -339,6 +387,10 @@ class WardenAttempts:
         elif self._queue.remove(n):
             self._refuse(n, "end", "ended before it was started")
             self._start_queued()
+
+    def _kill_attempt(self, n: int) -> None:
+        self._restartable.pop(n, None)
+        self._halt(self._running[n], 0)
 
     def _halt(self, slot: Slot, grace: int, notice: int = 0) -> None:
         """Asks the shim to end its attempt, and limits the time that it has for it."""
@@ -397,6 +449,7 @@ class WardenAttempts:
                     answer = replace(answer, cold_reason=reason)
                     payload = self._encode(answer)
                 payload = self._final_notice(answer, payload)
+                self._shim_health.on_attempt_ended()
                 self._slot_table.release(slot)
                 if isinstance(slot, WarmSlot):
                     self._warm_pool.release(slot, answer)
@@ -429,6 +482,8 @@ class WardenAttempts:
         know."""
         lease = self._fence.lease(answer.n)
         fenced = self._fence.remove(answer.n)
+        if (error := self._memory_guard.take_error(answer.n)) and answer.cause == "end":
+            return self._encode(replace(answer, cause="memory", error=error))
         if answer.cause == "unable" and not fenced and answer.n not in self._restartable:
             return self._encode(replace(answer, cause="end", error="ended before it was started"))
         if answer.cause == "end" and self._is_signalled and not fenced:
@@ -469,7 +524,14 @@ class WardenAttempts:
             if launch.limits is not None:
                 cgroups.clear(self._homes.folders, self._homes.prefix, launch.n)
             kept = slot.collect_output(launch)
+            self._memory_guard.take_error(launch.n)
             end = make_ended(launch.n, self._clock, None, "lost", None, kept)
+            if not self._stopping:
+                fault = self._shim_health.on_shim_died(launch.stem, monotonic_ms())
+                self._follow_shim_health()
+                if fault:
+                    # With a duration, the ledger knows that the task may have begun.
+                    end = replace(end, fault=fault, took=end.ticks - slot.started_ticks)
             self._server.send_end(launch.n, self._encode(end))
         self._start_queued()
 
@@ -523,7 +585,7 @@ class WardenAttempts:
         if self._start_error and now - self._start_error_at >= _HOUSEKEEPING_INTERVAL_MS:
             self._start_error = ""
             log("attempts can be started again")
-            self._server.send(Trouble(""))
+            self._report_trouble()
 
     def _watch_ephemeral_worker(self, pid: int) -> None:
         """Stops after the worker's death, because no other worker will ever end its endpoints.
@@ -544,6 +606,8 @@ class WardenAttempts:
     def _shut_down(self) -> None:
         """Sends the last notices and waits until all shims have ended. No attempt runs any more."""
         deadline = monotonic_ms() + 2_000
+        if not self._server.has_worker:
+            write_stop_mark(self._folder, self._clock.now(), left_attempts=False)
         self._server.flush_until(deadline)
         self._warm_pool.close()
         slots = self._own_slots()

@@ -15,14 +15,11 @@ import argparse
 import fcntl
 import gc
 import os
-import select
 import signal
 import socket
 import sys
 import time
 from collections.abc import Callable
-
-import msgspec
 
 from grampus.errors import GrampusError, Refused
 from grampus.rpc.file_limits import close_files_except
@@ -44,14 +41,12 @@ from grampus.worker.process.process_tree import find_marked
 from grampus.worker.process.secret_files import remove_all_files
 from grampus.worker.process.slot import Slot
 from grampus.worker.process.stderr_log import log
-from grampus.worker.process.warden_messages import Ended, Launch
 from grampus.worker.warden.attempts import WardenAttempts
+from grampus.worker.warden.probe import PROBE_TIMEOUT_S, check_containment
 
 LOCK = "warden.lock"
 #: Size of each of the two parts of the lock file.
 _PART_BYTES = 4096
-#: How long the test of a kind of containment may take, in seconds.
-_PROBE_TIMEOUT_S = 5.0
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -250,7 +245,7 @@ def _make_cgroup(lock: int, instance: str) -> Containment:
 
 def _remove_cgroup(containment: Cgroup) -> None:
     """Removes the cgroup. If that takes too long, the next warden does it."""
-    deadline = time.monotonic() + _PROBE_TIMEOUT_S
+    deadline = time.monotonic() + PROBE_TIMEOUT_S
     while not cgroup.clear(containment.folder) and time.monotonic() < deadline:
         time.sleep(0.001)
 
@@ -262,40 +257,11 @@ def _make_tested(name: str, make: Callable[[], Containment], slot: Slot, lock: i
     except OSError as error:
         reason = error.strerror or str(error)
         raise Refused(f"containment {name} does not work here ({reason})") from None
-    try:
-        _probe(containment, slot, lock)
-    except Refused:
+    if reason := check_containment(containment, slot, lock):
         if isinstance(containment, Cgroup):
             _remove_cgroup(containment)
-        raise
+        raise Refused(f"containment {name} does not work here ({reason})")
     return containment
-
-
-def _probe(containment: Containment, slot: Slot, lock: int) -> None:
-    """Runs an attempt that does nothing. Raises Refused with the reason if it does not succeed."""
-    program = next((p for p in ("/bin/true", "/usr/bin/true") if os.path.exists(p)), "/bin/sh")
-    argv = [program] if program != "/bin/sh" else [program, "-c", ":"]
-    launch = Launch(0, argv, {}, "/", None, 0, "probe")
-    reason = "its attempt did not end"
-    try:
-        channel = slot.fork(containment, lock)
-        slot.start(launch, msgspec.msgpack.encode(launch), None)
-        channel.flush()
-        if select.select([channel], [], [], _PROBE_TIMEOUT_S)[0]:
-            answers = channel.receive()
-            if not answers:
-                reason = "see the previous line"
-            elif (end := msgspec.msgpack.decode(answers[0], type=Ended)).exit == 0:
-                return
-            else:
-                reason = end.error or f"its attempt ended with {end.exit}"
-    except OSError as error:
-        reason = error.strerror or str(error)
-    finally:
-        slot.kill()
-        while not slot.reap():
-            time.sleep(0.001)
-    raise Refused(f"containment {containment.name} does not work here ({reason})")
 
 
 if __name__ == "__main__":

@@ -184,6 +184,10 @@ class WardenServer:
     # Notices to the worker
 
     @property
+    def has_worker(self) -> bool:
+        return self._worker is not None
+
+    @property
     def pending_ends(self) -> list[int]:
         """Numbers of the ended attempts that no worker has recorded."""
         return list(self._pending_ends)

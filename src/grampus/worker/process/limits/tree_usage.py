@@ -53,9 +53,15 @@ def tree_cpu_time() -> int:
     return ticks * 1000 // os.sysconf("SC_CLK_TCK")
 
 
-def _read_rss() -> tuple[dict[int, int], int]:
+def memory_below(shim: int) -> int:
+    """Returns the bytes of the processes below another shim. It is quick, because it counts shared
+    pages once for each process."""
+    return sum(_read_rss(shim)[0].values())
+
+
+def _read_rss(shim: int | None = None) -> tuple[dict[int, int], int]:
     sizes, mapped = {}, 0
-    for pid in descendants(os.getpid()):
+    for pid in descendants(shim or os.getpid()):
         status = read(f"/proc/{pid}/status")
         sizes[pid] = _size(status, "RssAnon") + _size(status, "RssShmem")
         mapped = max(mapped, _size(status, "RssFile"))
