@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from grampus.worker.staging import kept_folders as module
-from grampus.worker.staging.kept_folders import MAX_UNUSED_MS, WRITTEN_AFTER_MS, KeptFolders
+from grampus.storage.machine_id import boot_id
+from grampus.worker.staging.kept_folders import MAX_UNUSED_MS, KeptFolders, discard_suspects
 
 
 class Clock:
@@ -69,18 +69,15 @@ def test_only_complete_folders_count_after_a_start(tmp_path: Path, clock: Clock)
     assert again.names() == ["whole"]
 
 
-def test_a_new_folder_is_not_trusted_after_a_restart_of_the_machine(
-    tmp_path: Path, clock: Clock, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    kept = KeptFolders(tmp_path, clock, 100)
-    add(kept, "new")
+@pytest.mark.parametrize("place", ["environments/made", "images/exported", "models"])
+def test_a_suspect_folder_is_made_again(tmp_path: Path, clock: Clock, place: str) -> None:
+    kept = KeptFolders(tmp_path / place, clock, 100)
     add(kept, "written")
-    clock.time += WRITTEN_AFTER_MS
-    kept.acquire("written")
-    kept.release("written")
-    monkeypatch.setattr(module, "boot_id", lambda: "another")
-    again = KeptFolders(tmp_path, clock, 100)
-    assert old(again) == ["new.1"]
+    clock.time += 1
+    add(kept, "new")
+    discard_suspects(tmp_path, lambda made, boot: (made, boot) == (clock.time, boot_id()))
+    again = KeptFolders(tmp_path / place, clock, 100)
+    assert (again.names(), old(again)) == (["written"], ["new.1"])
 
 
 def test_a_folder_that_somebody_has_deleted_is_forgotten(tmp_path: Path, clock: Clock) -> None:

@@ -29,19 +29,20 @@ def read_only(tmp_path, monkeypatch):
 def test_replaces_a_missing_home(tmp_path, read_only, home):
     home = home.format(read_only=read_only)
     found = with_task_home({"HOME": home}, tmp_path)
-    assert found == with_installer_cache(found, tmp_path) == {"HOME": str(tmp_path / "home")}
+    assert found == {"HOME": str(tmp_path / "home")}
     assert (tmp_path / "home").is_dir()
 
 
 @pytest.mark.parametrize("name", [".", "not-made-yet"])
-def test_keeps_a_good_home_and_its_cache(tmp_path, name):
-    environ = {"HOME": str(tmp_path / name)}
+def test_keeps_a_good_home_and_offline_also_its_cache(tmp_path, name):
+    environ = {"HOME": str(tmp_path / name), "UV_OFFLINE": "1"}
     assert with_task_home(environ, tmp_path) == with_installer_cache(environ, tmp_path) == environ
     assert not (tmp_path / "home").exists()
 
 
-def test_moves_only_the_cache_out_of_a_read_only_home(tmp_path, read_only):
-    environ = {"HOME": read_only}
+@pytest.mark.parametrize("is_writable", [False, True])
+def test_moves_only_the_cache_out_of_a_home(tmp_path, read_only, is_writable):
+    environ = {"HOME": str(tmp_path) if is_writable else read_only}
     assert with_task_home(environ, tmp_path) == environ
     cache = str(tmp_path / "home/.cache")
     assert with_installer_cache(environ, tmp_path) == {**environ, "XDG_CACHE_HOME": cache}

@@ -70,8 +70,10 @@ from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
 from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
 from grampus.scheduler.workers.package_pins import PackagePins
+from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.task_inputs import read_invocation
+from grampus.scheduler.workers.trouble_alerts import TroubleAlertDriver
 from grampus.server.alerts.delivery import Delivery
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from grampus.server.alerts.sender import NotificationSender
@@ -195,6 +197,7 @@ class LeaderServices:
             partial(slots_of_ended, connections.loop_reader),
             Departures(self.proposer, queries, self.clock),
             PackagePins(self.proposer, queries, self.clock),
+            power_cuts=PowerCutWarnings(self.proposer, connections.run_readers, self.clock),
         )  # fmt: skip
         #: Returns sentences about unreachable workers that keep attempts.
         self.advice_on_kept = partial(advice_on_kept, connections.loop_reader, queries.graphs)
@@ -275,6 +278,9 @@ class LeaderServices:
                 OrphanedInterpreters(self.proposer, connections.run_readers, self.clock),
                 WorkerAlertDriver(self.proposer, connections.run_readers, self.clock),
                 GpuAlertDriver(
+                    self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads
+                ),
+                TroubleAlertDriver(
                     self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads
                 ),
                 EphemeralWorkerDriver(

@@ -19,6 +19,17 @@ from grampus.protocol.packages import PinScope
 MAX_RESULTS = 1_000
 #: Limit of `Register.unreachable`.
 MAX_UNREACHABLE = 32
+#: Limit of `Register.power_cuts`.
+MAX_POWER_CUTS = 20
+
+
+class UnsyncedTime(Struct, frozen=True, array_like=True):
+    """The last minutes of a boot that ended without a shutdown."""
+
+    boot: Annotated[str, Meta(max_length=64)]
+    #: Their beginning as wall time in ms, and how long ago that is, both on the worker's clock.
+    since: Annotated[int, Meta(ge=-(2**53), le=2**53)]
+    ago: Annotated[int, Meta(ge=-(2**53), le=2**53)]
 
 
 class Register(Struct, frozen=True, array_like=True, tag="register"):
@@ -80,6 +91,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     takes_visits: bool = False
     #: True if it follows `Invocation.pins`.
     takes_pins: bool = False
+    #: Files that tasks wrote in these times may be incomplete, so the leader warns their runs.
+    power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

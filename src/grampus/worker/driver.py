@@ -27,7 +27,7 @@ from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
 from grampus.protocol import Message, ReadLog, Reports
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
-from grampus.system.side_work import keep_running
+from grampus.system.side_work import contained, keep_running
 from grampus.tasks.installer.variables import installer_environment, pack_settings
 from grampus.tasks.launch import LaunchSettings
 from grampus.worker.core.attempt import UNLAUNCHED
@@ -43,6 +43,7 @@ from grampus.worker.core.worker import WorkerCore
 from grampus.worker.endpoints.health_checks import HealthChecks
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.relay import Relay, RelaySupply
+from grampus.worker.folder_check import FolderCheck
 from grampus.worker.gpus.monitor import GpuMonitor
 from grampus.worker.health import WorkerHealth
 from grampus.worker.instruction_executor import InstructionExecutor
@@ -54,8 +55,10 @@ from grampus.worker.output.log_times import LogTimes
 from grampus.worker.output.logs import AttemptLogs, LogHandler
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
+from grampus.worker.power_cuts import PowerCuts
 from grampus.worker.process import warden_messages
 from grampus.worker.process.secret_files import folder_of
+from grampus.worker.process.stop_mark import write_stop_mark
 from grampus.worker.registration import Registration
 from grampus.worker.server_link import Peer, ServerLink
 from grampus.worker.staging.blob_cleanup import BlobCleanup
@@ -65,6 +68,8 @@ from grampus.worker.staging.booked.process import BookedProcesses
 from grampus.worker.staging.bundles import Bundles
 from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments.dependencies import SharedFolders
+from grampus.worker.staging.environments.installer_cache import repair_cache
+from grampus.worker.staging.kept_folders import discard_suspects
 from grampus.worker.staging.output_reader import OutputReader
 from grampus.worker.staging.preparation import Preparation
 from grampus.worker.staging.staged_attempts import StagedAttempts
@@ -178,6 +183,9 @@ class Worker:
         history = WriteHistory(folder / "habits")
         transfer = self._transfer = BlobTransfer(blobs, self._request)
         installer = installer_environment(settings.env, for_installers)
+        self._folder, self._installer = folder.absolute(), installer
+        self._power_cuts = PowerCuts(folder, self._clock.now)
+        discard_suspects(folder, self._power_cuts.is_suspect)
         self._shared = SharedFolders(
             folder,
             installer,
@@ -201,6 +209,7 @@ class Worker:
             authority if tls is None else tls.folder.ca,
             BookedProcesses(self._gpus.inventory, self._gpus.check),
             checkpoints=checkpoints,
+            is_suspect=self._power_cuts.is_suspect,
         )
         self._tracking = preparation.tracking
         masked = MaskedResults(folder / "attempts", self._logs, results)
@@ -216,7 +225,9 @@ class Worker:
         self._waiting_results = WaitingResults(
             self._staged.running, self._tracking.scratch_folder, transfer, self._shared.set_waiting
         )
-        self._health = WorkerHealth(preparation.trouble)
+        self._health = WorkerHealth(
+            preparation.trouble, FolderCheck(folder, preparation.write_error).trouble
+        )
         self._journal = Journal.open(folder / JOURNAL_FILE)
         self._supervisor = WardenSupervisor(
             folder,
@@ -287,6 +298,7 @@ class Worker:
             runs_images=lambda: self._shared.image_support.works,
             site=hardware.site_of(folder),
             visits=self._visits,
+            power_cuts=self._power_cuts.unreported,
         )
         #: Set while the worker is registered at a server.
         self.registered = self._registration.registered
@@ -345,7 +357,9 @@ class Worker:
                         keep_running("checking for images", self._check_images),
                         self._link.run_standby(),
                         self._supervisor.run(),
-                        self._health.run(self._report_health),
+                        self._health.run(self._report_health, self._repair),
+                        keep_running("recording that the worker is alive", self._power_cuts.run),
+                        keep_running("syncing checkpoints", self._staged.sync_checkpoints),
                         keep_running("ending visits", self._visits.run),
                         keep_running("sending logs", self._log_sender.run),
                         keep_running("recording the times of logs", self._time_recorder.run),
@@ -366,6 +380,9 @@ class Worker:
         finally:
             self._close()
             self._tasks = None
+            if self._stopped.is_set() and self._failure is None:
+                has_attempts = bool(self._core.attempts.live)
+                write_stop_mark(self._folder, self._clock.now(), left_attempts=has_attempts)
             self._supervisor.detach()
             self._journal.close()
             self._unsent_logs.close()
@@ -375,6 +392,10 @@ class Worker:
     async def _run_link(self, link: ServerLink) -> None:
         await self._gpus.first_reading()  # Else the leader would take the worker for one without.
         await self._shared.image_support.first_check()
+        if (since := self._power_cuts.unrepaired_since()) is not None:
+            with contained("checking uv's cache after a power cut"):
+                await asyncio.to_thread(repair_cache, self._installer, self._folder, since)
+                self._power_cuts.on_repaired()
         await link.run_control()
 
     async def _check_images(self) -> None:
@@ -558,6 +579,15 @@ class Worker:
         else:
             self._work_folders.remove_old()
 
+    def _repair(self) -> None:
+        """Replaces a warden that hangs, and the files that the next worker needs to take over."""
+        self._supervisor.check()
+        if self._is_stopping or not self._folder.is_dir():
+            return
+        if not (self._folder / JOURNAL_FILE).exists():
+            self._journal.rewrite(self._journal_state())
+        self._supervisor.replace_if_unreachable(is_idle=self._core.idle)
+
     def _journal_state(self) -> JournalState:
         """Returns the sum of all entries in the journal."""
         return self._journal.state if self._core.session is None else self._core.journal_state()
@@ -588,6 +618,7 @@ class Worker:
     def _on_registered(self) -> None:
         self._contact.on_registered(() if self._link is None else self._link.api_urls)
         self._deleted_runs.on_registered()
+        self._power_cuts.on_reported()
         if self._health.trouble or self._gpus.is_on or self._is_ephemeral:
             # A new leader knows no GPUs, and would assign again what a troubled worker returns.
             self._send_health()

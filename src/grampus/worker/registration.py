@@ -34,7 +34,7 @@ from grampus.protocol import (
     Sync,
     UseCommand,
 )
-from grampus.protocol.session import MAX_RESULTS
+from grampus.protocol.session import MAX_RESULTS, UnsyncedTime
 from grampus.storage.machine_id import boot_id, machine_id
 from grampus.worker.core.inputs import (
     AckReceived,
@@ -83,6 +83,7 @@ class Registration:
         site: str = "",
         runs_images: Callable[[], bool] = bool,
         visits: Visits | None = None,
+        power_cuts: Callable[[], tuple[UnsyncedTime, ...]] = tuple,
     ) -> None:
         """`on_inputs` passes inputs to the core. `reregister` closes the connection, with a reason,
         so that the worker registers again. `on_registered` is called after each registration, and
@@ -99,6 +100,7 @@ class Registration:
         self._staged = staged
         self._logs = logs
         self._visits = visits
+        self._power_cuts = power_cuts
         self._transfer = transfer
         self._on_inputs = on_inputs
         self._reregister = reregister
@@ -156,6 +158,7 @@ class Registration:
             draining=self.is_draining,
             runs_images=self._offered_images,
             takes_visits=self._visits is not None,
+            power_cuts=self._power_cuts(),
         )
 
     def on_confirmed(self, sent: int) -> None:

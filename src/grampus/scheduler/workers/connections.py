@@ -84,6 +84,7 @@ from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.keep_alives import KeepAliveBatches
 from grampus.scheduler.workers.offers import GpuWatch, offer_of
 from grampus.scheduler.workers.package_pins import PackagePins
+from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.unreachable_workers import Heartbeats
 from grampus.scheduler.workers.worker_sessions import WorkerSessions
@@ -151,6 +152,7 @@ class WorkerConnections:
         slots_of_ended: Callable[[int, Sequence[int]], int] = lambda session, numbers: 0,
         departures: Departures | None = None,
         pins: PackagePins | None = None,
+        power_cuts: PowerCutWarnings | None = None,
     ) -> None:
         """`admits` returns True if a Hello contains the credential of a worker. `logs` is None if
         only the workers store the output of attempts. `find_deleted` returns those of the given
@@ -159,6 +161,7 @@ class WorkerConnections:
         self._slots_of_ended = slots_of_ended
         self._departures = departures
         self._pins = pins
+        self._power_cuts = power_cuts
         self._logs = logs
         self._find_deleted = find_deleted
         self._directory = directory or StandaloneDirectory()
@@ -386,6 +389,8 @@ class WorkerConnections:
                 " reboot: each machine needs its own name and data folder"
             )
         async with self._registering:
+            if self._power_cuts is not None:
+                await self._power_cuts.warn(message)
             answer = await self._worker_sessions.open(message) if self.leadership.is_open else None
             if isinstance(answer, int) and self._departures is not None:
                 await self._departures.set_leaving(answer, message.draining)

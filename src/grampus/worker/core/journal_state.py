@@ -66,6 +66,8 @@ class BookedRecord(Struct, frozen=True, array_like=True):
     #: As in `warden_messages.Limits`.
     memory: int = 0
     cpu: int = 0
+    #: As in `Invocation`.
+    checkpoints: str = ""
 
 
 class FolderRecord(Struct, frozen=True, array_like=True):

@@ -4,15 +4,14 @@ A *user* of a folder is an attempt that needs it. A folder stays while it has a 
 is removed when it was not used for `MAX_UNUSED_MS`, or when the folders take too much space.
 
 A folder is complete when it contains the file `complete`, which is written last. The modification
-time of that file is the time of the last use. Nothing is synced, so after a power failure the files
-of a new folder may be empty. A folder from before the last boot is therefore used only if the
-machine ran for some minutes after the folder was complete: by then the kernel has written its
-files.
+time of that file is the time of the last use. Nothing is synced, so a folder that was made shortly
+before a power cut loses that file (`discard_suspects`), and is made again.
 """
 
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
@@ -23,9 +22,9 @@ from grampus.storage.machine_id import boot_id
 
 #: A folder that was not used for this time is removed.
 MAX_UNUSED_MS = 7 * 24 * 3600 * 1000
-#: After this time the kernel has written all files of a folder to the disk.
-WRITTEN_AFTER_MS = 5 * 60 * 1000
 _MARK = "complete"
+#: Where a worker keeps such folders, below its own.
+_PLACES = ("environments/made", "images/exported", "models")
 
 
 class Mark(Struct, frozen=True):
@@ -61,20 +60,11 @@ class KeptFolders:
         self._useless: list[Path] = []
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         for path in sorted(folder.iterdir()):
-            found = self._read(path)
+            found = _read_mark(path)
             if found is None or found.name in self._kept:
                 self._useless.append(path)
             else:
                 self._kept[found.name] = _Kept(path, found.size, _used_at(path))
-
-    def _read(self, path: Path) -> Mark | None:
-        """Returns the mark of a folder that can be used, or None."""
-        try:
-            mark = msgspec.json.decode((path / _MARK).read_bytes(), type=Mark)
-            is_written = _used_at(path) >= mark.made + WRITTEN_AFTER_MS
-        except (OSError, msgspec.DecodeError):
-            return None
-        return mark if mark.boot == boot_id() or is_written else None
 
     def __contains__(self, name: str) -> bool:
         return name in self._kept
@@ -133,6 +123,22 @@ class KeptFolders:
             del self._kept[name]
             removed.append(kept.path)
         return removed
+
+
+def discard_suspects(folder: Path, is_suspect: Callable[[int, str], bool]) -> None:
+    """Makes the folders incomplete that a power cut may have damaged. `folder` is the worker's.
+    Call it before they are opened. Raises OSError."""
+    for place in _PLACES:
+        for path in (folder / place).glob("*"):
+            if (mark := _read_mark(path)) is not None and is_suspect(mark.made, mark.boot):
+                (path / _MARK).unlink()
+
+
+def _read_mark(path: Path) -> Mark | None:
+    try:
+        return msgspec.json.decode((path / _MARK).read_bytes(), type=Mark)
+    except (OSError, msgspec.DecodeError):
+        return None
 
 
 def _used_at(path: Path) -> int:

@@ -36,6 +36,11 @@ from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.file_tree import TreeModified, is_top_unmodified
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.booked.checkpoint_sync import (
+    IsSuspect,
+    describe_suspects,
+    sync_checkpoints,
+)
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
 from grampus.worker.staging.bundles import BadBundle, Bundles
@@ -87,6 +92,7 @@ class Preparation:
         authority: Path | None = None,
         booked: BookedProcesses | None = None,
         checkpoints: CheckpointDirectory | None = None,
+        is_suspect: IsSuspect = lambda written_at: False,
     ) -> None:
         """`secret_folder` returns the folder in which an attempt finds secrets as files.
         `authority` is the file with which endpoints check the certificates of servers, None without
@@ -105,6 +111,7 @@ class Preparation:
         self._spark = SparkServers(folder)
         self._booked = booked or BookedProcesses()
         self._checkpoints = checkpoints or CheckpointDirectory(folder / "checkpoints", "")
+        self._is_suspect = is_suspect
         self._steps = LaunchSteps(
             folder=folder,
             settings=settings,
@@ -126,22 +133,22 @@ class Preparation:
 
     def trouble(self) -> str:
         """Returns why this machine cannot prepare attempts, or ""."""
-        if self._trouble and not self._waiting and self._can_write():
-            self._trouble = ""
+        if self._trouble and not self._waiting:
+            self._trouble = self.write_error()
         return self._trouble
 
-    def _can_write(self) -> bool:
+    def write_error(self) -> str:
+        """Returns why the worker's folder can't be written, or ""."""
         probe = self._folder / ".room"
         try:
             with open(probe, "wb") as file:
                 file.write(os.urandom(PROBE_BYTES))
             probe.unlink()
         except OSError as error:
-            self._trouble = str(error)
             with suppress(OSError):
                 probe.unlink(missing_ok=True)
-            return False
-        return True
+            return str(error)
+        return ""
 
     def prepare_now(self, staged: StagedAttempt) -> bool | PrepareFailed:
         """Prepares an attempt if nothing has to be awaited. Returns True if it can be launched, and
@@ -275,6 +282,10 @@ class Preparation:
         if invocation.checkpoints:
             self._shared.set_waiting(staged.n, "opening the folder of its checkpoints")
             await asyncio.to_thread(self._checkpoints.create, invocation.checkpoints)
+            staged.checkpoints = invocation.checkpoints
+            staged.checkpoint_warning = await asyncio.to_thread(
+                describe_suspects, self._checkpoints.path(staged.checkpoints), self._is_suspect
+            )
             self._shared.set_waiting(staged.n, "")
         for blob in needed_inputs(invocation):
             await self._fetch_input(staged, limit, blob)
@@ -290,6 +301,11 @@ class Preparation:
                 self._transfer.path,
             )
         await self._fetch_code(staged)
+
+    async def sync_checkpoints(self, folder: str) -> float:
+        """See `checkpoint_sync.sync_checkpoints`. `folder` is `Invocation.checkpoints`."""
+        path = self._checkpoints.path(folder)
+        return await asyncio.to_thread(sync_checkpoints, path, self._is_suspect)
 
     async def _fetch_code(self, staged: StagedAttempt) -> None:
         invocation = staged.invocation
@@ -381,8 +397,9 @@ class Preparation:
         folder = self._bundles.folder(hash)
         try:
             return self._work_folders.take(folder) or await self._work_folders.create_copy(folder)
-        except TreeModified:
-            # A warm attempt has written next to the module, which all warm attempts share.
+        except (TreeModified, FileNotFoundError):
+            # A warm attempt has written next to the module, which all warm attempts share. Or
+            # somebody has deleted the folder.
             await self._needed.fetch_for(n, bundle)
             await self._bundles.unpack_again(hash, Path(self._transfer.path(hash)))
             return await self._work_folders.create_copy(folder)
@@ -417,6 +434,7 @@ class Preparation:
         end."""
         staged.has_files_folder = not staged.port
         staged.folder_record = record.folder
+        staged.checkpoints = "" if record.booked is None else record.booked.checkpoints
         staged.miss = self.cache.adopt(staged.stem)
         staged.keeps_files = self.tracking.keeps_files(staged.stem)
         if staged.port:

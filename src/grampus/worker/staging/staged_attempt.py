@@ -71,6 +71,9 @@ class StagedAttempt(Struct):
     module: WarmModule | None = None
     libraries: WarmLibraries | None = None
     cold_reason: str = ""
+    #: The folder of its checkpoints, or "", and the warning if they may be incomplete.
+    checkpoints: str = ""
+    checkpoint_warning: str = ""
     #: For a task with `cache`: why it has to run.
     miss: Miss | None = None
     #: Blobs that must not be evicted before its end, and the one made from its output file.

@@ -41,6 +41,7 @@ from grampus.worker.process.warden_messages import (
     LaunchSecrets,
 )
 from grampus.worker.reuse.process_key import shared_process
+from grampus.worker.staging.booked.checkpoint_sync import keep_synced
 from grampus.worker.staging.booked.limits import limits_of, record_of
 from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
@@ -235,7 +236,9 @@ class StagedAttempts:
         """Reads the result of an ended attempt. The core gets `ResultRead`."""
         staged = self._staged[n]
         try:
-            read = None if staged.gpus else self._output.read_now(staged, ended)
+            read = (
+                None if staged.gpus or staged.checkpoints else self._output.read_now(staged, ended)
+            )
         except Exception as error:
             read = _not_read(staged, error)
         if read is not None:
@@ -245,6 +248,8 @@ class StagedAttempts:
 
     async def _read(self, staged: StagedAttempt, ended: Ended) -> None:
         try:
+            if staged.checkpoints:
+                await self._preparation.sync_checkpoints(staged.checkpoints)
             read = await self._output.read(staged, ended)
             read = await self._with_cache_use(staged, ended, read)
         except Exception as error:
@@ -298,7 +303,14 @@ class StagedAttempts:
         """Returns True if an ended attempt has more to report than its result. Call it after
         `collect_metrics`."""
         self._preparation.check_folder(staged)
-        return self._output.has_left_more(staged, ended)
+        return bool(staged.checkpoints) or self._output.has_left_more(staged, ended)
+
+    async def sync_checkpoints(self) -> None:
+        """Syncs the checkpoints of running attempts, until it is cancelled."""
+        await keep_synced(
+            lambda: {each.checkpoints for each in self._staged.values()} - {""},
+            self._preparation.sync_checkpoints,
+        )
 
     def set_slot(self, n: int, slot: int | None, shim: int) -> None:
         staged = self._staged.get(n)
@@ -366,10 +378,11 @@ def _prepared(staged: StagedAttempt) -> Prepared:
     used = staged.dependencies
     names, image = ((), None) if used is None else (used.names, used.image)
     prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
-    if image is None:
+    if image is None and not staged.checkpoint_warning:
         return prepared
-    warnings = (image.warning,) if image.warning else ()
-    return replace(prepared, image=image.description, warnings=warnings)
+    description, warning = ("", "") if image is None else (image.description, image.warning)
+    warnings = tuple(filter(None, (warning, staged.checkpoint_warning)))
+    return replace(prepared, image=description, warnings=warnings)
 
 
 def _not_prepared(staged: StagedAttempt, error: Exception) -> PrepareFailed:

@@ -1,4 +1,4 @@
-"""Gives tasks a home folder, and uv a cache, if the worker's account lacks them.
+"""Gives uv a cache, and tasks a home folder if the worker's account has none.
 
 Both are in the worker's folder, which tasks can see even if the node's data is hidden. A read-only
 home remains the home of tasks, because it may have their settings, keys and models.
@@ -29,7 +29,9 @@ def with_task_home(environ: Mapping[str, str], folder: Path) -> Mapping[str, str
 
 def with_installer_cache(environ: Mapping[str, str], folder: Path) -> Mapping[str, str]:
     """Returns the worker's variables with a cache for installers. `folder` is the worker's."""
-    if has_uv_cache(environ):
+    is_chosen = environ.get("UV_CACHE_DIR") or environ.get("XDG_CACHE_HOME")
+    # Without a network, only the cache that the account has filled is of any use.
+    if is_chosen or (environ.get("UV_OFFLINE") and has_uv_cache(environ)):
         return environ
     # Unlike UV_CACHE_DIR, this doesn't override `cache-dir` in a uv.toml.
     return {**environ, "XDG_CACHE_HOME": str((folder / _HOME / ".cache").absolute())}

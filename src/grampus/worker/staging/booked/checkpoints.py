@@ -18,6 +18,7 @@ from grampus.domain.training.checkpoint_paths import owner_of
 from grampus.errors import FolderError
 from grampus.ids import is_run_id
 from grampus.tasks.failure import TaskFailure
+from grampus.worker.staging.booked.checkpoint_sync import sync_copy
 
 ID_FILE = ".id"
 _ID = re.compile(r"[0-9a-f]{32}\Z")
@@ -118,6 +119,7 @@ def _copy_at_once(source: Path, target: Path) -> None:
                     link.unlink()
                     link.symlink_to(target / linked.relative_to(root))
         if not target.exists():
+            sync_copy(source, draft, target)
             draft.rename(target)
     except OSError:
         if not target.exists():

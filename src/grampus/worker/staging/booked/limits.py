@@ -27,7 +27,8 @@ def limits_of(task: Task, invocation: Invocation) -> Limits:
 
 def record_of(task: Task, invocation: Invocation) -> BookedRecord:
     limits, share = limits_of(task, invocation), gpu_share(task.resources.gpu)
-    return BookedRecord(invocation.gpus, share, task.preemptible or 0, limits.memory, limits.cpu)
+    notice, checkpoints = task.preemptible or 0, invocation.checkpoints
+    return BookedRecord(invocation.gpus, share, notice, limits.memory, limits.cpu, checkpoints)
 
 
 def thread_variables(task: Task, gpus: int) -> dict[str, str]:

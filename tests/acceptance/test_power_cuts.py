@@ -1,0 +1,169 @@
+"""A node after a power cut, which is simulated by a kill, another boot ID and emptied files."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from tests.acceptance.node import Ground, Node, until
+from tests.package_index import serve_index
+
+#: Gives every process of the node the boot ID in $TEST_BOOT.
+BOOT = """
+import os
+from grampus.storage import machine_id
+machine_id.boot_id = lambda: os.environ["TEST_BOOT"]
+"""
+CUT = """
+workflow: cut
+tasks:
+  extract: {{shell: 'seq 1000 > {folder}/rows'}}
+  load:
+    after: extract
+    checkpoints: true
+    shell: |
+      c=$GRAMPUS_CHECKPOINTS
+      if [ -e {folder}/began ]; then wc -l < {folder}/rows > {folder}/loaded
+      else seq 9 > $c/old; echo $c > {folder}/new; mv {folder}/new {folder}/began; sleep 3000; fi
+"""
+USES = """
+workflow: uses
+tasks:
+  show: {shell: "python -c 'import rates; assert rates.version'", requires: [rates==1.0]}
+"""
+NESTED = """
+from grampus import task, workflow
+
+@task
+def part(i: int):
+    with open("{folder}/parts", "a") as file:
+        file.write("x")
+
+@workflow
+def inner():
+    return part.map([0, 1])
+
+@workflow
+def outer():
+    return inner()
+
+@workflow(dynamic=True)
+def loop():
+    return [part(i) for i in range(2)]
+"""
+
+
+@pytest.fixture
+def ground(tmp_path: Path):
+    ground = Ground(tmp_path)
+    (tmp_path / "site").mkdir()
+    ground.write("site/sitecustomize.py", BOOT)
+    ground.env["PYTHONPATH"] = f"{tmp_path / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")
+    # With an option for the interpreter, the node starts from scratch and not as a fork.
+    ground.base_command.insert(1, "-Xutf8")
+    return ground
+
+
+@pytest.fixture
+def boot(ground: Ground):
+    nodes: list[Node] = []
+
+    def boot(name: str) -> Node:
+        ground.env["TEST_BOOT"] = name
+        nodes.append(ground.start())
+        nodes[-1].ready()
+        ground.wait_for_version()
+        return nodes[-1]
+
+    yield boot
+    for node in nodes:
+        node.kill()
+    ground.kill_all()
+
+
+def cut_power(node: Node) -> None:
+    node.kill()
+    node.ground.kill_all()
+    (node.ground.data / "worker/stopped").unlink(missing_ok=True)
+
+
+def start(ground: Ground, *arguments: str) -> str:
+    done = ground.cli("run", "start", *arguments)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.split()[0]
+
+
+def warnings(ground: Ground, run: str) -> list[str]:
+    with ground.client() as client:
+        view = until(lambda: (found := client.run(run)).ended and found)
+        assert view.state == "SUCCEEDED"
+        return [each.text for each in view.warnings]
+
+
+def follow_advice(ground: Ground, text: str) -> None:
+    done = ground.cli(*shlex.split(text.partition(": grampus ")[2]), "--wait")
+    assert done.returncode == 0, done.stderr
+
+
+def test_nothing_half_written_is_trusted_after_a_power_cut(
+    ground: Ground, boot, tmp_path: Path
+) -> None:
+    (tmp_path / "index").mkdir()
+    with serve_index(tmp_path / "index") as index:
+        for version in ("1.0", "2.0"):
+            index.release("rates", version)
+        ground.env["UV_DEFAULT_INDEX"] = index.url
+        for name in ("UV_CACHE_DIR", "XDG_CACHE_HOME", "UV_OFFLINE"):
+            ground.env.pop(name, None)
+        uses, made = str(ground.write("uses.yaml", USES)), ground.data / "worker/environments/made"
+
+        node = boot("first")
+        early = start(ground, uses, "--wait")
+        environments = list(made.iterdir())
+        node.stop()
+
+        node = boot("after a shutdown")
+        start(ground, uses, "--wait")
+        assert list(made.iterdir()) == environments
+        assert "without shutting down" not in node.said()
+
+        uses = str(ground.write("uses.yaml", USES.replace("1.0", "2.0")))
+        finished = start(ground, uses, "--wait")
+        nested = ground.write("nested.py", NESTED.format(folder=tmp_path))
+        assert ground.cli("workflow", "apply", str(nested)).returncode == 0
+        outer, loop = start(ground, "outer", "--wait"), start(ground, "loop", "--wait")
+        running = start(ground, str(ground.write("cut.yaml", CUT.format(folder=tmp_path))))
+        checkpoints = Path(until(lambda: (tmp_path / "began").read_text().strip()))
+        until(Path(f"{checkpoints}.synced").exists)
+        cut_power(node)
+        (checkpoints / "last").touch()
+        (tmp_path / "rows").write_text("")
+        cached = list((ground.data / "worker/home/.cache/uv").glob("archive-v*/*/rates-2*/*"))
+        assert cached
+        for path in cached:
+            path.write_text("")
+
+        node = boot("after the cut")
+        lost_files, suspect = warnings(ground, running)
+        assert "soon after extract ended" in lost_files
+        assert "right after they were written: last (0 bytes). If" in suspect
+        assert (checkpoints / "last").exists()
+        assert (tmp_path / "loaded").read_text() == "0\n"
+        follow_advice(ground, lost_files)
+        assert (tmp_path / "loaded").read_text() == "1000\n"
+
+        assert warnings(ground, early) == []
+        (advice,) = warnings(ground, finished)
+        follow_advice(ground, advice)
+        assert warnings(ground, start(ground, uses)) == []
+
+        (advice,) = warnings(ground, loop)
+        follow_advice(ground, advice)
+        (pointer,) = warnings(ground, outer)
+        (advice,) = warnings(ground, pointer.split()[-1])
+        assert f"retry {outer} --from inner/part.0,inner/part.1" in advice
+        follow_advice(ground, advice)
+        assert (tmp_path / "parts").read_text() == 8 * "x"
+        node.stop()
