@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import os
 import shlex
+import signal
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, Node, until
 from tests.package_index import serve_index
 
@@ -167,3 +171,23 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         follow_advice(ground, advice)
         assert (tmp_path / "parts").read_text() == 8 * "x"
         node.stop()
+
+
+@pytest.mark.raft
+def test_a_worker_of_a_cluster_has_its_runs_warned(tmp_path: Path) -> None:
+    with site(tmp_path, "a") as cluster:
+        cluster.found()
+        (tmp_path / "site").mkdir()
+        cluster.write("site/sitecustomize.py", BOOT)
+        path = f"PYTHONPATH={tmp_path / 'site'}:{cluster.env['PYTHONPATH']}".rstrip(":")
+        first = cluster.worker("w", prefix=["env", path, "TEST_BOOT=first"])
+        flow = cluster.write("two.yaml", "workflow: two\ntasks: {a: {shell: ls}, b: {shell: ls}}")
+        run = start(cluster, str(flow), "--wait")
+        first.kill()
+        for pid in cluster.wardens():
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        cluster.worker("w", prefix=["env", path, "TEST_BOOT=second"])
+        (advice,) = warnings(cluster, run)
+        assert advice.startswith("worker w lost power")
+        follow_advice(cluster, advice)

@@ -9,6 +9,7 @@ import signal
 import sys
 from pathlib import Path
 
+import psutil
 import pytest
 from warden_ground import (
     ALL_KINDS,
@@ -19,9 +20,11 @@ from warden_ground import (
     until,
 )
 
+from grampus.worker.health import WorkerHealth
 from grampus.worker.process import cgroup
 from grampus.worker.process.process_tree import MARK, children, descendants, find_marked
-from grampus.worker.process.warden_messages import Ready
+from grampus.worker.process.warden_messages import End, Ready
+from grampus.worker.warden_supervisor import HOPELESS_CHECKS, WardenSupervisor, WorkerIdentity
 from tests.waiting import PATIENCE
 
 each = pytest.mark.parametrize("kind", ALL_KINDS)
@@ -234,3 +237,27 @@ def test_removes_cgroups_that_an_attempt_has_made(tmp_path: Path) -> None:
         assert descendants(ground.client.pid) == children(ground.client.pid)
 
     play(story, tmp_path, "cgroup", slots=1)
+
+
+def test_a_warden_that_hangs_is_reported_and_then_killed(tmp_path: Path) -> None:
+    async def story(ground: Ground) -> None:
+        health, identity = WorkerHealth(str), WorkerIdentity("w", "default", 4)
+        supervisor = WardenSupervisor(ground.folder, identity, "auto", health, str, str, str)
+        supervisor.warden = ground.client
+
+        def check(times: int) -> str:
+            for _ in range(times):
+                supervisor.check()
+            health.check()
+            return health.trouble
+
+        assert check(HOPELESS_CHECKS + 1) == ""  # An idle warden has nothing to say.
+        os.kill(ground.client.pid, signal.SIGSTOP)
+        await until(lambda: psutil.Process(ground.client.pid).status() == "stopped", "it hangs")
+        ground.client.send(End(1), at_once=True)
+        assert check(HOPELESS_CHECKS - 1) == "its warden doesn't respond"
+        assert not ground.gone.is_set()
+        check(1)
+        await until(ground.gone.is_set, "it is gone")
+
+    play(story, tmp_path, "subreaper")
