@@ -13,6 +13,7 @@ import pytest
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, Node, until
 from tests.package_index import serve_index
+from tests.waiting import PATIENCE
 
 #: Gives every process of the node the boot ID in $TEST_BOOT.
 BOOT = """
@@ -59,15 +60,18 @@ def loop():
 """
 
 
-@pytest.fixture
-def ground(tmp_path: Path):
-    ground = Ground(tmp_path)
-    (tmp_path / "site").mkdir()
+def with_boot_id(ground: Ground, name: str) -> list[str]:
+    """Returns the prefix of a command."""
+    for folder in ("site", "flows"):
+        (ground.folder / folder).mkdir(exist_ok=True)
     ground.write("site/sitecustomize.py", BOOT)
-    ground.env["PYTHONPATH"] = f"{tmp_path / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")
-    # With an option for the interpreter, the node starts from scratch and not as a fork.
-    ground.base_command.insert(1, "-Xutf8")
-    return ground
+    path = f"PYTHONPATH={ground.folder / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")
+    return ["env", path, f"TEST_BOOT={name}"]
+
+
+@pytest.fixture
+def ground(tmp_path: Path) -> Ground:
+    return Ground(tmp_path)
 
 
 @pytest.fixture
@@ -75,8 +79,7 @@ def boot(ground: Ground):
     nodes: list[Node] = []
 
     def boot(name: str) -> Node:
-        ground.env["TEST_BOOT"] = name
-        nodes.append(ground.start())
+        nodes.append(ground.start(prefix=with_boot_id(ground, name)))
         nodes[-1].ready()
         ground.wait_for_version()
         return nodes[-1]
@@ -93,10 +96,14 @@ def cut_power(node: Node) -> None:
     (node.ground.data / "worker/stopped").unlink(missing_ok=True)
 
 
-def start(ground: Ground, *arguments: str) -> str:
-    done = ground.cli("run", "start", *arguments)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.split()[0]
+def start(ground: Ground, name: str, text: str = "", *, wait: bool = True) -> str:
+    with ground.client() as client:
+        if text:
+            client.apply(ground.write(f"flows/{name}.yaml", text))
+        run = client.submit(name).id
+        if wait:
+            assert client.wait(run, timeout=PATIENCE).state == "SUCCEEDED"
+        return run
 
 
 def warnings(ground: Ground, run: str) -> list[str]:
@@ -121,24 +128,23 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         ground.env["UV_DEFAULT_INDEX"] = index.url
         for name in ("UV_CACHE_DIR", "XDG_CACHE_HOME", "UV_OFFLINE"):
             ground.env.pop(name, None)
-        uses, made = str(ground.write("uses.yaml", USES)), ground.data / "worker/environments/made"
+        made = ground.data / "worker/environments/made"
 
         node = boot("first")
-        early = start(ground, uses, "--wait")
+        early = start(ground, "uses", USES)
         environments = list(made.iterdir())
         node.stop()
 
         node = boot("after a shutdown")
-        start(ground, uses, "--wait")
+        start(ground, "uses")
         assert list(made.iterdir()) == environments
         assert "without shutting down" not in node.said()
 
-        uses = str(ground.write("uses.yaml", USES.replace("1.0", "2.0")))
-        finished = start(ground, uses, "--wait")
-        nested = ground.write("nested.py", NESTED.format(folder=tmp_path))
+        finished = start(ground, "uses", USES.replace("1.0", "2.0"))
+        nested = ground.write("flows/nested.py", NESTED.format(folder=tmp_path))
         assert ground.cli("workflow", "apply", str(nested)).returncode == 0
-        outer, loop = start(ground, "outer", "--wait"), start(ground, "loop", "--wait")
-        running = start(ground, str(ground.write("cut.yaml", CUT.format(folder=tmp_path))))
+        outer, loop = start(ground, "outer"), start(ground, "loop")
+        running = start(ground, "cut", CUT.format(folder=tmp_path), wait=False)
         checkpoints = Path(until(lambda: (tmp_path / "began").read_text().strip()))
         until(Path(f"{checkpoints}.synced").exists)
         cut_power(node)
@@ -161,7 +167,7 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         assert warnings(ground, early) == []
         (advice,) = warnings(ground, finished)
         follow_advice(ground, advice)
-        assert warnings(ground, start(ground, uses)) == []
+        assert warnings(ground, start(ground, "uses")) == []
 
         (advice,) = warnings(ground, loop)
         follow_advice(ground, advice)
@@ -177,17 +183,13 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
 def test_a_worker_of_a_cluster_has_its_runs_warned(tmp_path: Path) -> None:
     with site(tmp_path, "a") as cluster:
         cluster.found()
-        (tmp_path / "site").mkdir()
-        cluster.write("site/sitecustomize.py", BOOT)
-        path = f"PYTHONPATH={tmp_path / 'site'}:{cluster.env['PYTHONPATH']}".rstrip(":")
-        first = cluster.worker("w", prefix=["env", path, "TEST_BOOT=first"])
-        flow = cluster.write("two.yaml", "workflow: two\ntasks: {a: {shell: ls}, b: {shell: ls}}")
-        run = start(cluster, str(flow), "--wait")
+        first = cluster.worker("w", prefix=with_boot_id(cluster, "first"))
+        run = start(cluster, "two", "workflow: two\ntasks: {a: {shell: ls}, b: {shell: ls}}")
         first.kill()
         for pid in cluster.wardens():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        cluster.worker("w", prefix=["env", path, "TEST_BOOT=second"])
+        cluster.worker("w", prefix=with_boot_id(cluster, "second"))
         (advice,) = warnings(cluster, run)
         assert advice.startswith("worker w lost power")
         follow_advice(cluster, advice)

@@ -36,11 +36,13 @@ def ground(tmp_path: Path) -> Ground:
     for name in ("site", "cgroup", "code"):
         (tmp_path / name).mkdir()
     ground.write("site/sitecustomize.py", FAULTS.format(folder=tmp_path))
-    ground.env["PYTHONPATH"] = f"{tmp_path / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")
     ground.env["GRAMPUS_CONTAINMENT"] = "subreaper"
-    ground.base_command.insert(1, "-Xutf8")  # Its processes start from scratch, not as forks.
     ground.write("code/note.txt", "hello")
     return ground
+
+
+def with_faults(ground: Ground) -> list[str]:
+    return ["env", f"PYTHONPATH={ground.folder / 'site'}:{ground.env['PYTHONPATH']}".rstrip(":")]
 
 
 def start(ground: Ground, text: str) -> str:
@@ -50,7 +52,7 @@ def start(ground: Ground, text: str) -> str:
 
 
 def test_dying_shims_and_lost_folders_cost_a_task_nothing(ground: Ground, tmp_path: Path) -> None:
-    with ground.up() as node, ground.client() as client:
+    with ground.up(prefix=with_faults(ground)) as node, ground.client() as client:
 
         def trouble() -> str:
             return "".join(worker.trouble for worker in client.workers())
@@ -81,7 +83,7 @@ def test_the_largest_task_ends_before_the_container_does(ground: Ground, tmp_pat
     files = {"cgroup.procs": "", "memory.oom.group": 1, "memory.swap.max": 0, "memory.max": 1 << 29}
     for name, value in files.items():
         ground.write(f"cgroup/{name}", str(value))
-    with ground.up(), ground.client() as client:
+    with ground.up(prefix=with_faults(ground)), ground.client() as client:
         run = start(ground, GREEDY.format(folder=tmp_path))
         until((tmp_path / "grown").exists)
         ground.write("cgroup/memory.current", str(500 << 20))
