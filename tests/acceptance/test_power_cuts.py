@@ -31,7 +31,7 @@ tasks:
     shell: |
       c=$GRAMPUS_CHECKPOINTS
       if [ -e {folder}/began ]; then wc -l < {folder}/rows > {folder}/loaded
-      else seq 9 > $c/old; echo $c > {folder}/new; mv {folder}/new {folder}/began; sleep 3000; fi
+      else : > $c/old; echo $c > {folder}/new; mv {folder}/new {folder}/began; sleep 3000; fi
 """
 USES = """
 workflow: uses
@@ -145,7 +145,8 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         assert ground.cli("workflow", "apply", str(nested)).returncode == 0
         outer, loop = start(ground, "outer"), start(ground, "loop")
         running = start(ground, "cut", CUT.format(folder=tmp_path), wait=False)
-        checkpoints = Path(until(lambda: (tmp_path / "began").read_text().strip()))
+        until((tmp_path / "began").exists)
+        checkpoints = Path((tmp_path / "began").read_text().strip())
         until(Path(f"{checkpoints}.synced").exists)
         cut_power(node)
         (checkpoints / "last").touch()
