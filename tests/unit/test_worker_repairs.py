@@ -50,7 +50,7 @@ def test_deaths_of_several_tasks_in_a_row_pause_the_warden_for_a_while():
 
 def test_a_warden_that_was_never_well_is_replaced_slowly():
     health = ShimHealth(lambda: "broken")
-    health.check_new(0)
+    health.on_new_warden("broken", 0)
     health.check(1_000)
     assert not health.needs_new_warden(REPLACE_NEW_AFTER_MS - 1)
     assert health.needs_new_warden(REPLACE_NEW_AFTER_MS)

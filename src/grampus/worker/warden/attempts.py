@@ -119,7 +119,8 @@ class WardenAttempts:
         #: ms.
         self._start_error = ""
         self._start_error_at = 0
-        probe_slot = Slot(FIRST_ENDPOINT_NUMBER - 1, attempts, cap, instance)
+        self._make_probe_slot = lambda number: Slot(number, attempts, cap, instance)
+        probe_slot = self._make_probe_slot(FIRST_ENDPOINT_NUMBER - 1)  # No attempt has its files.
         self._shim_health = ShimHealth(lambda: check_shims(containment, probe_slot, lock))
         self._is_checking_shims = False
         self._reported_trouble = ""
@@ -152,7 +153,8 @@ class WardenAttempts:
                 mounts.fileno(), lambda: self._on_mounts_changed(mounts), select.EPOLLPRI
             )
         if isinstance(self._containment, Subreaper):  # The other kinds have just been tested.
-            self._shim_health.check_new(monotonic_ms())
+            fault = check_shims(self._containment, self._make_probe_slot(0), self._lock)
+            self._shim_health.on_new_warden(fault, monotonic_ms())
             self._follow_shim_health()
         self._server.listen()
         # The next worker may have found no socket, and started a warden that waits for this one's

@@ -50,9 +50,9 @@ class ShimHealth:
         self._update(fault, now)
         return fault
 
-    def check_new(self, now: int) -> None:
-        """Tests a warden that has just started."""
-        self.check(now)
+    def on_new_warden(self, fault: str, now: int) -> None:
+        """Takes the result of the test at the warden's start."""
+        self._update(fault, now)
         self._replace_at = now + REPLACE_NEW_AFTER_MS
 
     def check(self, now: int) -> None:
