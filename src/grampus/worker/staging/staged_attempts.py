@@ -12,6 +12,7 @@ import asyncio
 import os
 import sys
 from collections.abc import Callable, Collection, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -41,7 +42,7 @@ from grampus.worker.process.warden_messages import (
     LaunchSecrets,
 )
 from grampus.worker.reuse.process_key import shared_process
-from grampus.worker.staging.booked.checkpoint_sync import keep_synced
+from grampus.worker.staging.booked.checkpoint_sync import FINAL_SYNC_TIMEOUT_S, keep_synced
 from grampus.worker.staging.booked.limits import limits_of, record_of
 from grampus.worker.staging.launching.steps import spark_access
 from grampus.worker.staging.needed_blobs import needed_inputs
@@ -249,7 +250,9 @@ class StagedAttempts:
     async def _read(self, staged: StagedAttempt, ended: Ended) -> None:
         try:
             if staged.checkpoints:
-                await self._preparation.sync_checkpoints(staged.checkpoints)
+                with suppress(TimeoutError):  # A hanging disk must not hold back the result.
+                    async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
+                        await self._preparation.sync_checkpoints(staged.checkpoints)
             read = await self._output.read(staged, ended)
             read = await self._with_cache_use(staged, ended, read)
         except Exception as error:

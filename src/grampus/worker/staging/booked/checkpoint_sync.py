@@ -19,7 +19,7 @@ from pathlib import Path
 
 import msgspec
 
-SYNC_INTERVAL_S = 2.0
+SYNC_INTERVAL_S, FINAL_SYNC_TIMEOUT_S = 2.0, 120.0
 #: After listing a folder, so many times that duration pass before the next round.
 _PAUSE_FACTOR = 20
 _MAX_NAMED = 3
