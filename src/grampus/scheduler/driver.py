@@ -31,6 +31,7 @@ from grampus.ledger.runs.story import listed
 from grampus.ledger.services.commands import ServiceCommand
 from grampus.ledger.vault.events import VaultChanged
 from grampus.protocol import Forget, Message
+from grampus.scheduler.core import input_locations
 from grampus.scheduler.core.decisions import (
     Decisions,
     RequestEnvironment,
@@ -47,7 +48,6 @@ from grampus.scheduler.core.inputs import (
     StateLoaded,
     Stopping,
 )
-from grampus.scheduler.core.placement import input_locations
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.proposing import LeadershipLost, propose_or_refuse

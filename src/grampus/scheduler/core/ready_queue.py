@@ -22,8 +22,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
 
 from grampus.domain.workflow import PoolClaim
+from grampus.scheduler.core.input_locations import InputLocations
 from grampus.scheduler.core.inputs import BookedLine, PartialLine, ReadyTask
-from grampus.scheduler.core.placement.input_locations import InputLocations
 from grampus.scheduler.core.turns import Turns
 
 Key = tuple[str, int]
