@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from grampus.api.experiments import upkeep
-from grampus.api.experiments.journal import FOLD_BYTES, Journal
+from grampus.api.experiments.journal import FOLD_BYTES, REBUILD_BYTES, Journal
 from grampus.ids import content_hash
 from tests.looped import looped
 
@@ -34,6 +34,7 @@ async def test_one_round(monkeypatch, leads, is_running, doubt, drops_curves, ex
     monkeypatch.setattr(upkeep, "drop_curves", drop)
     with pytest.raises(asyncio.CancelledError):
         await upkeep.keep_up(journal, RETENTION, lambda: leads)
+    journal.rebuild.assert_awaited_once()
     before = NOW - RETENTION
     assert [call.args[1] for call in drop.await_args_list] == [before] * drops_curves
     assert [call.args[0] for call in journal.expire.await_args_list] == [before] * expires_runs
@@ -58,3 +59,28 @@ async def test_only_a_long_journal_is_folded(tmp_path, first, later, folds):
     await journal.fold()
     folded = [call.args[0].change.parts for call in backend.propose.await_args_list]
     assert folded == [(content_hash(b"one"), content_hash(b"two"))] * folds
+
+
+@pytest.mark.parametrize(("size", "starts"), [(REBUILD_BYTES - 1, 0), (REBUILD_BYTES, 1)])
+@looped
+async def test_a_long_journal_is_applied_once_for_each_mlflow(tmp_path, monkeypatch, size, starts):
+    backend = AsyncMock()
+    backend.reads.query.return_value = 0, size
+    journal, seen = Journal(backend, tmp_path), []
+    journal.require_support = AsyncMock()
+    journal.turn = lambda: nullcontext(seen.append(journal.is_rebuilding))
+    for version in ("3.18.1", "3.18.1", "3.19.0"):
+        monkeypatch.setattr("importlib.metadata.version", lambda name, version=version: version)
+        await journal.rebuild()
+    assert seen == [True, True] * starts
+    assert not journal.is_rebuilding
+
+
+@looped
+async def test_a_copy_that_lacks_a_part_of_the_journal_does_not_fold_it(tmp_path):
+    backend = AsyncMock(clock=Mock())
+    backend.reads.query.return_value = 0, FOLD_BYTES
+    journal = Journal(backend, tmp_path)
+    journal.turn, journal.ask = nullcontext, AsyncMock(return_value=Mock(change=b""))
+    await journal.fold()
+    backend.propose.assert_not_awaited()

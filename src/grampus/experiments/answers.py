@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import sqlite3
-from pathlib import Path
 from typing import Any
 
 import flask
-import mlflow
 import sqlalchemy
 from mlflow.exceptions import MlflowException
 from mlflow.protos.databricks_pb2 import NOT_IMPLEMENTED
@@ -21,18 +19,6 @@ from grampus.domain.access.roles import Role
 from grampus.experiments import access, registry
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, Call, Reply
-
-
-def open_database(folder: Path) -> Database:
-    """Opens the copy for this version of MLflow. Another version starts a new one."""
-    path = folder / f"{mlflow.__version__}.db"
-    if not path.exists():
-        for old in folder.glob("*.db*"):
-            old.unlink()
-        new = folder / "new.db"
-        TrackingStore(f"sqlite:///{new}", ARTIFACTS).engine.dispose()
-        new.rename(path)
-    return Database(path)
 
 
 class Answers:

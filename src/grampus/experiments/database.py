@@ -1,14 +1,15 @@
 """MLflow's SQLite database, as a disposable copy of the journal in the ledger.
 
 Rule: only `apply` changes it for good. Everything else runs in a `trial`, which records the changed
-rows and is rolled back. Changes name their columns, so they fit later schemas of MLflow.
+rows and is rolled back. Changes name their columns, so servers with different versions of MLflow
+can share a journal: each copy takes the tables and columns that it has.
 """
 
 from __future__ import annotations
 
 import sqlite3
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby
 from pathlib import Path
@@ -25,6 +26,9 @@ CREATE TABLE IF NOT EXISTS grampus_answer (key TEXT PRIMARY KEY, body BLOB);
 -- When a run or a logged model last changed. Clients choose the times that MLflow stores.
 CREATE TABLE IF NOT EXISTS grampus_age (id TEXT PRIMARY KEY, changed INTEGER);
 CREATE INDEX IF NOT EXISTS grampus_tags_by_job ON tags (value) WHERE key = 'grampus.run';
+-- Revisions of MLflow's schema from which this copy had to leave something out.
+CREATE TABLE IF NOT EXISTS grampus_skipped (revision TEXT PRIMARY KEY);
+CREATE TEMP TABLE trial (is_on INTEGER);
 CREATE TEMP TABLE changed (name TEXT, is_deleted INTEGER, row BLOB);
 """
 #: Without statistics, SQLite assumes that few runs share a key, and sorting by one takes quadratic
@@ -38,7 +42,7 @@ SELECT tbl_name, name, CASE WHEN sql IS NULL THEN '100000 10000 1' ELSE '100000 
 FROM sqlite_master WHERE type = 'index' AND tbl_name IN ('latest_metrics', 'params', 'tags');
 ANALYZE sqlite_master;
 """
-_LOCAL_TABLES = ("alembic_version", "workspaces", "grampus_position")
+_LOCAL_TABLES = ("alembic_version", "workspaces", "grampus_position", "grampus_skipped")
 _KEPT_ANSWERS, _DUMPED_ROWS = 2_000, 100_000
 
 
@@ -49,6 +53,8 @@ class _Rows(Struct, array_like=True):
     is_deleted: bool
     columns: list[str]
     rows: list[Sequence[Any]]
+    #: The revision of the writer's schema; "" from earlier releases.
+    revision: str = ""
 
 
 class _Connection(sqlite3.Connection):
@@ -65,14 +71,13 @@ class _Connection(sqlite3.Connection):
 
 
 class Database:
-    def __init__(self, path: Path) -> None:
-        """The file must have MLflow's tables."""
+    def __init__(self, path: Path, revision: str = "", known: Collection[str] = ()) -> None:
+        """The file must have MLflow's tables. `known` has `revision` and all that led to it."""
+        self._revision, self._known = revision, {"", *known}
         self.sql = sql = sqlite3.connect(path, isolation_level=None, factory=_Connection)
         for setting in ("journal_mode = WAL", "synchronous = NORMAL", "cache_size = -65536"):
             sql.execute(f"PRAGMA {setting}")
         sql.executescript(_OWN_TABLES + _STATISTICS)
-        self._is_trial = False
-        sql.create_function("is_trial", 0, lambda: self._is_trial)
         sql.create_function("pack", -1, lambda *values: msgpack.encode(values))
         sql.create_function("now", 0, SystemClock().now)
         sql.execute("PRAGMA foreign_keys = 1")
@@ -108,7 +113,7 @@ class Database:
     def _add_trigger(self, name: str, event: str, table: str, action: str) -> None:
         self.sql.execute(
             f"CREATE TEMP TRIGGER {name}_{event}_{table} AFTER {event} ON {table}"
-            f" WHEN is_trial() BEGIN {action}; END"
+            f" WHEN EXISTS (SELECT 1 FROM trial) BEGIN {action}; END"
         )
 
     def column(self, query: str, *values: object) -> list[Any]:
@@ -120,12 +125,11 @@ class Database:
     @contextmanager
     def trial(self) -> Iterator[None]:
         self.sql.execute("BEGIN")
+        self.sql.execute("INSERT INTO trial VALUES (1)")
         self.sql.execute("SAVEPOINT step")
-        self._is_trial = True
         try:
             yield
         finally:
-            self._is_trial = False
             self.sql.execute("ROLLBACK")
 
     def has_changed(self) -> bool:
@@ -138,7 +142,7 @@ class Database:
         for (table, is_deleted), group in groupby(recorded, lambda each: each[:2]):
             columns = self._keys[table] if is_deleted else self._columns[table]
             rows = [msgpack.decode(each[2]) for each in group]
-            found.append(_Rows(table, bool(is_deleted), columns, rows))
+            found.append(_Rows(table, bool(is_deleted), columns, rows, self._revision))
         return zlib.compress(msgpack.encode(found)) if found else b""
 
     def dump(self) -> Iterator[bytes]:
@@ -148,19 +152,37 @@ class Database:
             last = -1
             while rows := self.sql.execute(query, (last, _DUMPED_ROWS)).fetchall():
                 last = rows[-1][0]
-                piece = _Rows(table, False, columns, [row[1:] for row in rows])
+                piece = _Rows(table, False, columns, [row[1:] for row in rows], self._revision)
                 yield zlib.compress(msgpack.encode([piece]), 1)
 
     def apply(self, changes: list[bytes], position: Position) -> None:
         with self._moving_to(position):
             for change in changes:
                 for each in msgpack.decode(zlib.decompress(change), type=list[_Rows]):
-                    self.sql.executemany(self._statement(each), each.rows)
+                    if fitting := self._fit(each):
+                        self.sql.executemany(self._statement(fitting), fitting.rows)
             self.sql.execute(
                 "DELETE FROM grampus_answer"
                 " WHERE rowid <= (SELECT max(rowid) FROM grampus_answer) - ?",
                 (_KEPT_ANSWERS,),
             )
+
+    def _fit(self, rows: _Rows) -> _Rows | None:
+        """Returns the part of the rows that this schema has."""
+        own = self._columns.get(rows.table, ())
+        kept = [at for at, name in enumerate(rows.columns) if name in own]
+        if len(kept) == len(rows.columns):
+            return rows
+        if rows.revision not in self._known:  # Otherwise MLflow has dropped the rest since then.
+            self.sql.execute("INSERT OR IGNORE INTO grampus_skipped VALUES (?)", (rows.revision,))
+        if not kept:
+            return None
+        values: list[Sequence[Any]] = [[row[at] for at in kept] for row in rows.rows]
+        return _Rows(rows.table, rows.is_deleted, [rows.columns[at] for at in kept], values)
+
+    def is_complete(self) -> bool:
+        """Returns False if a dump would lose what a newer MLflow has written."""
+        return not self.column("SELECT 1 FROM grampus_skipped LIMIT 1")
 
     def _statement(self, rows: _Rows) -> str:
         columns, marks = _list(rows.columns), ", ".join("?" * len(rows.columns))
@@ -175,7 +197,7 @@ class Database:
 
     def clear(self) -> None:
         with self._moving_to(EMPTY):
-            for table in self._columns:
+            for table in (*self._columns, "grampus_skipped"):
                 self.sql.execute(f"DELETE FROM {table}")
             self.sql.execute(
                 "INSERT INTO experiments (experiment_id, name, artifact_location, lifecycle_stage,"

@@ -17,9 +17,10 @@ if __name__ == "__main__":
     garbage_collector.begin_start()  # Before MLflow is imported.
 
 from grampus.experiments import messages
-from grampus.experiments.answers import Answers, open_database
+from grampus.experiments.answers import Answers
 from grampus.experiments.messages import LENGTH, Message, Reply
 from grampus.experiments.retention import expire
+from grampus.experiments.schema import open_database
 from grampus.experiments.task_runs import add_attempt
 
 
@@ -38,7 +39,7 @@ class Engine:
                 db.apply(message.changes, message.position)
             case messages.Dump():
                 if message.is_first:
-                    self._dump = db.dump()
+                    self._dump = db.dump() if db.is_complete() else iter(())
                 reply.change = next(self._dump, b"")
             case messages.Call():
                 with db.trial():

@@ -7,8 +7,10 @@ request runs again on top of that.
 from __future__ import annotations
 
 import asyncio
+import importlib.metadata
+import logging
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from grampus.api.backend import Backend
@@ -32,11 +34,16 @@ from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.tasks.extras import has_packages, install_extra, unsupported_versions
 
+log = logging.getLogger("grampus.api")
+
 #: A larger change is stored as a blob.
 INLINE_BYTES = 8 * 1024
 #: The journal is folded once its later entries have this size, and a quarter of the first one's.
 FOLD_BYTES = 8 * 1024 * 1024
 MAX_WAITING, WAIT_S = 128, 100.0
+#: Applying a shorter journal takes a few seconds at most.
+REBUILD_BYTES = 1024 * 1024
+REBUILDING = "this server is rebuilding its copy of the experiments: try again, or use another one"
 _STREAM_BYTES = 4 * 1024 * 1024
 
 
@@ -57,6 +64,15 @@ async def write_blob(backend: Backend, data: bytes) -> str:
     return hash
 
 
+def _version_to_build(built_file: Path) -> str:
+    """Returns the installed version of MLflow, or "" if there is none or it has built the copy."""
+    for package in ("mlflow-skinny", "mlflow"):
+        with suppress(importlib.metadata.PackageNotFoundError):
+            version = importlib.metadata.version(package)
+            return "" if built_file.exists() and built_file.read_text() == version else version
+    return ""
+
+
 class Journal:
     def __init__(self, backend: Backend, folder: Path) -> None:
         self.backend = backend
@@ -64,6 +80,9 @@ class Journal:
         self._position = EMPTY
         self._lock = asyncio.Lock()
         self._waiting = 0
+        #: Names the version of MLflow with which the copy has caught up once.
+        self._built_file = folder / "built-by"
+        self.is_rebuilding = False
 
     async def require_support(self) -> None:
         """Raises Refused if this server has no MLflow address."""
@@ -80,10 +99,35 @@ class Journal:
         if not has_journal:
             raise Refused(f"{NO_MLFLOW}the newest Grampus on every server")
 
+    async def rebuild(self) -> None:
+        """Brings the copy of a new server, or of a new MLflow, up to date before anybody waits for
+        it. It does nothing for a short journal."""
+        reads = self.backend.reads
+        if not await reads.query(RunQueries.has_version, EXPERIMENT_VERSION):
+            return
+        if sum(await reads.query(queries.measure_journal)) < REBUILD_BYTES:
+            return
+        version = await asyncio.to_thread(_version_to_build, self._built_file)
+        if not version:
+            return
+        await self.require_support()
+        log.info("updating this server's copy of the experiments for MLflow %s", version)
+        self.is_rebuilding, was_running = True, self.process.is_running
+        try:
+            async with self.turn():
+                await asyncio.to_thread(self._built_file.write_text, version)
+                if not (was_running or self._waiting):
+                    await self.process.stop()  # It needs much memory.
+        finally:
+            self.is_rebuilding = False
+        log.info("this server's copy of the experiments is up to date")
+
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[None]:
         """Gives sole use of the process, with all changes that were acknowledged before."""
         busy = Overloaded("too many MLflow requests are waiting on this server: try again")
+        if self.is_rebuilding:
+            busy = Overloaded(REBUILDING)
         if self._waiting >= MAX_WAITING:
             raise busy
         self._waiting += 1
@@ -187,5 +231,7 @@ class Journal:
             while piece := (await self.ask(messages.Dump(is_first=not parts))).change:
                 parts.append(await write_blob(self.backend, piece))
                 size += len(piece)
+            if not parts:
+                return  # That is left to a server with the newer MLflow.
             change = Change(*self._position, size, tuple(parts), b"")
             await self.backend.propose(FoldExperiments(self.backend.clock.now(), change))

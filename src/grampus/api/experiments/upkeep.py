@@ -1,4 +1,4 @@
-"""The background work for experiments. It never starts the MLflow process."""
+"""The background work for experiments. Only a rebuild starts the MLflow process."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from grampus.api.experiments.curves import drop_curves, keep_curves
 from grampus.api.experiments.journal import Journal
-from grampus.errors import GrampusError
+from grampus.errors import GrampusError, Refused
 from grampus.ledger.access.acting import ACTING
 
 log = logging.getLogger("grampus.api")
@@ -24,6 +24,7 @@ async def keep_up(journal: Journal, retention: int, is_leading: Callable[[], boo
     backend, clock = journal.backend, journal.backend.clock
     swept = clock.ticks()
     try:
+        await _rebuild(journal)
         while True:
             await asyncio.sleep(INTERVAL_S)
             try:
@@ -42,6 +43,20 @@ async def keep_up(journal: Journal, retention: int, is_leading: Callable[[], boo
                 log.info("the upkeep of experiments is postponed: %s", error)
     finally:
         await journal.process.stop()
+
+
+async def _rebuild(journal: Journal) -> None:
+    while True:
+        try:
+            await journal.backend.barrier()
+            await journal.rebuild()
+            return
+        except Refused as error:
+            log.warning("this server can't serve experiments: %s", error)
+            return
+        except GrampusError as error:
+            log.debug("the rebuild of experiments is postponed: %s", error)
+        await asyncio.sleep(INTERVAL_S)
 
 
 async def include_ended_tasks(journal: Journal) -> None:

@@ -12,7 +12,7 @@ from starlette.responses import JSONResponse, StreamingResponse
 
 from grampus.api.dependencies import caller_of
 from grampus.api.experiments.artifacts import Artifact
-from grampus.api.experiments.journal import BrokenMlflow, Journal
+from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
@@ -84,6 +84,8 @@ async def call_mlflow(request: Request, path: str) -> Response:
         await journal.require_support()
         if path == STATUS_ROUTE:
             return JSONResponse({})
+        if journal.is_rebuilding and request.headers.get(KEY_HEADER):
+            raise Overloaded(REBUILDING)  # Grampus's own clients go on to the next server.
         if path.endswith("/mlflow/server-info"):
             raise NotFound("this server has none of MLflow's optional features")
         if f"{path}/".startswith(f"{ARTIFACT_ROUTE}/"):
