@@ -25,7 +25,7 @@ PRAGMA synchronous = OFF;
 CREATE TABLE experiments (experiment_id INTEGER PRIMARY KEY, name, artifact_location,
     lifecycle_stage, creation_time, last_update_time);
 CREATE TABLE runs (run_uuid PRIMARY KEY, experiment_id, artifact_uri);
-CREATE TABLE latest_metrics (run_uuid PRIMARY KEY);
+CREATE TABLE latest_metrics (run_uuid, key, value, is_nan, PRIMARY KEY (key, run_uuid));
 CREATE TABLE tags (run_uuid, key, value, PRIMARY KEY (key, run_uuid));
 CREATE TABLE logged_models (model_id PRIMARY KEY, experiment_id, source_run_id, name,
     lifecycle_stage, creation_timestamp_ms, artifact_location);
@@ -188,10 +188,23 @@ def test_mlflow_counts_on_from_the_ledgers_highest_number(db):
 def test_a_new_version_gets_the_files_of_its_source(db, source, expected):
     insert = "INSERT INTO model_versions (name, version, storage_location) VALUES (?, 4, ?)"
     db.sql.executemany(insert, [("a", source), ("b", "its own")])
-    change = registry.consequence(db, ledger(a=3), message("CreateModelVersion", name="a"))
+    request = message("CreateModelVersion", name="a", run_id="")
+    change = registry.consequence(db, ledger(a=3), request)
     assert change == RegistryChange("CreateModelVersion", "a", 4, source=expected)
     locations = db.column("SELECT storage_location FROM model_versions")
     assert locations == ["mlflow-artifacts:/registry/a/4", "its own"]
+
+
+@pytest.mark.parametrize("source", [{"run_id": RUN}, {"run_id": "", "model_id": "m-2"}])
+def test_a_new_version_gets_the_metrics_of_its_run(db, source):
+    db.sql.execute(
+        "INSERT INTO model_versions (name, version, storage_location) VALUES ('a', 1, '')"
+    )
+    metrics = [(RUN, "auc", 0.9, 0), (RUN, "nan", 0, 1), (RUN, "system/cpu", 5, 0)]
+    metrics += [("hidden", "other", 1, 0)]
+    db.sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, ?, ?)", metrics)
+    change = registry.consequence(db, ledger(), message("CreateModelVersion", name="a", **source))
+    assert change.metrics == {"auc": 0.9}
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,8 @@ class Apply(Struct, tag=True):
 
 
 class Dump(Struct, tag=True):
-    """Asks for the next piece of the whole database, as a change. The last piece is empty."""
+    """Asks for the next piece of the whole database, as a change. The last piece is empty. So is
+    the first, if the journal has more than this MLflow's schema can hold."""
 
     is_first: bool
 
@@ -77,6 +78,8 @@ class RegistryChange(Struct):
     alias: str = ""
     #: The address of a new version's files.
     source: str = ""
+    #: The last values of the run that a new version comes from.
+    metrics: dict[str, float] = {}
 
 
 class Reply(Struct):

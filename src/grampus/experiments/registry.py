@@ -23,6 +23,13 @@ from grampus.ledger.experiments.queries import Registry
 LIVE = f"current_stage != '{STAGE_DELETED_INTERNAL}'"
 _VERSION = "name = ? AND version = ?"
 _RUN_ARTIFACT = re.compile(ARTIFACTS + r"\d+/([0-9a-f]{32})/artifacts/(.+)")
+#: The limit of the API for the metrics of a version.
+MAX_METRICS = 200
+_SOURCE_RUN = "SELECT source_run_id FROM logged_models WHERE model_id = ?"
+_METRICS = (
+    "SELECT key, value FROM latest_metrics WHERE run_uuid = ? AND NOT is_nan"
+    " AND key NOT LIKE 'system/%' ORDER BY key"
+)
 _TABLES = (
     "registered_model_aliases", "model_version_tags", "model_versions", "registered_model_tags",
     "registered_models",
@@ -106,6 +113,7 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
     match request:
         case "CreateModelVersion":
             version = registry.newest.get(name, 0) + 1
+            metrics = _last_metrics(db, message.run_id, getattr(message, "model_id", ""))
             (source,) = db.column(
                 f"SELECT storage_location FROM model_versions WHERE {_VERSION}", name, version
             )
@@ -113,7 +121,9 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
                 f"UPDATE model_versions SET storage_location = ? WHERE {_VERSION}",
                 (_address(name, version), name, version),
             )
-            return RegistryChange(request, name, version, source=_resolve(db, source))
+            return RegistryChange(
+                request, name, version, source=_resolve(db, source), metrics=metrics
+            )
         case "DeleteRegisteredModel" if all(each[0] != name for each in registry.versions):
             return None
         case "DeleteRegisteredModelAlias" if all(
@@ -121,6 +131,15 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
         ):
             return None
     return RegistryChange(request, name, int(getattr(message, "version", 0)), alias)
+
+
+def _last_metrics(db: Database, run: str, model: str) -> dict[str, float]:
+    """Returns the last values of the run that has made a model, as far as a version takes them."""
+    runs = [run] if run else db.column(_SOURCE_RUN, model)
+    rows = db.sql.execute(_METRICS, (runs[0] if runs else "",)).fetchall()
+    # `best_loss` matters more than `trial-7/loss`.
+    rows.sort(key=lambda row: row[0].count("/"))
+    return dict(rows[:MAX_METRICS])
 
 
 def _resolve(db: Database, source: str) -> str:

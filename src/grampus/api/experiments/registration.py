@@ -101,6 +101,6 @@ async def registry_command(
     return commands.AddModelVersion(
         at=at, model=model, manifest=await write_blob(backend, manifest.content()),
         format=manifest.format, files=len(manifest.own_files), size=manifest.size,
-        blobs=bytes.fromhex("".join(manifest.blobs)), base=None, learned=False, metrics={},
-        origin=origin, alias="", if_version=None, by=by,
+        blobs=bytes.fromhex("".join(manifest.blobs)), base=None, learned=False,
+        metrics=asked.metrics, origin=origin, alias="", if_version=None, by=by,
     )  # fmt: skip
