@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader, join_attempts
-from grampus.domain.tracking.mlflow_address import ATTEMPT_TAG
+from grampus.domain.tracking.mlflow_address import ATTEMPT_TAG, LEFT_OPEN_TAG
 from grampus.domain.training.outcome import Summary
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS
@@ -21,11 +21,12 @@ from grampus.ledger.experiments.queries import Curves
 
 _STATUS = {"SUCCEEDED": "FINISHED", "CANCELLED": "KILLED"}
 _POINT = "(run_uuid, key, step, timestamp, value, is_nan) VALUES (?, ?, ?, ?, ?, ?)"
-_OPEN_RUNS = """
+_OPEN_RUNS = f"""
 SELECT run_uuid FROM tags r INDEXED BY grampus_tags_by_job CROSS JOIN tags t USING (run_uuid)
 CROSS JOIN tags a USING (run_uuid) CROSS JOIN runs USING (run_uuid)
 WHERE r.key = 'grampus.run' AND r.value = ? AND t.key = 'grampus.task' AND t.value = ?
-    AND a.key = ? AND a.value = ? AND status = 'RUNNING'
+    AND a.key = ? AND a.value = ? AND (status = 'RUNNING' OR a.value IN (
+        SELECT value FROM tags WHERE run_uuid = r.run_uuid AND key = '{LEFT_OPEN_TAG}'))
 """
 
 

@@ -12,3 +12,5 @@ ARTIFACT_ROUTE = "/api/2.0/mlflow-artifacts/artifacts"
 KEY_HEADER = "Idempotency-Key"
 #: The tag with the number of the attempt that has started a run, or resumed it last.
 ATTEMPT_TAG = "grampus.attempt"
+#: The attempt whose process has exited without ending the run.
+LEFT_OPEN_TAG = "grampus.left_open"

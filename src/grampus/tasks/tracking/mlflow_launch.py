@@ -84,18 +84,25 @@ def _read_secrets() -> dict[str, str]:
 
 
 def _run_with_relay(relay: TaskRelay, artifacts: str, command: list[str]) -> NoReturn:
+    import shutil
+    import tempfile
+
+    from grampus.tasks.tracking.relay import exit_plugin
     from grampus.tasks.tracking.relay.server import RelayServer
 
     os.makedirs(artifacts, exist_ok=True)
     server = RelayServer(relay, os.path.dirname(artifacts))
+    plugin = tempfile.mkdtemp(prefix="grampus-mlflow-")
+    variables = server.variables() | exit_plugin.install(plugin)
     if not (child := os.fork()):
-        _become(command, server.variables())
+        _become(command, variables)
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
         signal.signal(number, signal.SIG_IGN)
     for work in (server.serve_forever, relay.outbox.keep_sending):
         threading.Thread(target=work, daemon=True).start()
     code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
     relay.close()
+    shutil.rmtree(plugin, ignore_errors=True)
     if code < 0:
         if -code != signal.SIGKILL:
             signal.signal(-code, signal.SIG_DFL)

@@ -88,8 +88,10 @@ class Handler(BaseHTTPRequestHandler):
             self.send_json(error.status, {"error_code": error.code, "message": str(error)})
 
     def respond(self) -> None:
-        fields = dict(parse_qsl(urlsplit(self.path).query)) | self._read_body()
-        self.send_json(200, self.server.answer(self.command, self.path, fields))
+        self.send_json(200, self.server.answer(self.command, self.path, self.read_fields()))
+
+    def read_fields(self) -> Fields:
+        return dict(parse_qsl(urlsplit(self.path).query)) | self._read_body()
 
     def send_json(self, status: int, answer: Fields) -> None:
         data = json.dumps(answer).encode()

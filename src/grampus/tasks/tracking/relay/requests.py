@@ -12,7 +12,7 @@ from typing import IO, Any
 from urllib.parse import unquote, urlencode, urlsplit
 
 from grampus.domain.tracking.metric_lines import WITHDRAWN_FIELD
-from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, ATTEMPT_TAG
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, ATTEMPT_TAG, LEFT_OPEN_TAG
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
@@ -47,6 +47,9 @@ class Relay:
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
         return self.servers.ask(method, target, self._masked(fields))
+
+    def note_left_open(self, run: str) -> None:
+        """Called before MLflow's exit hook finishes a run that the code hasn't ended itself."""
 
     def upload(self, target: str, file: IO[bytes]) -> None:
         file.seek(0)
@@ -122,6 +125,12 @@ class TaskRelay(Relay):
             if error.status in (403, 404) and route in _HELD:
                 return self._mirror.answer(method, path, fields)  # It warns.
             raise
+
+    def note_left_open(self, run: str) -> None:
+        """If the attempt doesn't succeed, the cluster corrects the status of such a run."""
+        if self._mirror.knows(run) and not self._is_local:
+            tag = {LEFT_OPEN_TAG: self._attempt[ATTEMPT_TAG]}
+            self.outbox.add(run, {"tags": as_pairs(tag)})
 
     def _hold(self, run: str, batch: Fields) -> None:
         """A killed process can't warn, so this warns in advance, and `close` takes it back."""

@@ -11,6 +11,7 @@ from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 from grampus.tasks.tracking.mlflow_server import USER, Handler, LoopbackServer
+from grampus.tasks.tracking.relay.exit_plugin import CRASHED, EXIT_HEADER
 from grampus.tasks.tracking.relay.requests import Relay
 from grampus.tasks.tracking.relay.servers import Servers
 
@@ -52,6 +53,14 @@ class _Handler(Handler):
                     400, "BAD_REQUEST", f"the artifact can't be stored: {error}"
                 ) from None
             self.send_json(200, {})
+
+    def read_fields(self) -> Fields:
+        fields, exit = super().read_fields(), self.headers.get(EXIT_HEADER)
+        if exit and self.path.endswith("/runs/update") and fields.get("status") == "FINISHED":
+            if exit == CRASHED:
+                return fields | {"status": "FAILED"}
+            self.server.relay.note_left_open(str(fields.get("run_id")))
+        return fields
 
     def _download(self) -> None:
         with self.server.relay.servers.download(self.path) as response:

@@ -1,0 +1,41 @@
+"""Gives MLflow's client a plugin that says when a request comes from its exit hook.
+
+That hook reports every open run as FINISHED, even after a crash, and nothing else tells it from a
+call of `end_run`.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+#: Its value is CRASHED after an uncaught exception.
+EXIT_HEADER, CRASHED = "X-Grampus-Exit", "crashed"
+_NAME = "grampus_mlflow_exit"
+#: It runs in the task's Python, which may be old. Without a list of files, MLflow doesn't add the
+#: package to the requirements of a model.
+_SOURCE = f"""\
+import sys
+import threading
+
+
+class Headers:
+    def in_context(self):
+        return not threading.main_thread().is_alive() and (
+            threading.current_thread() is threading.main_thread()
+        )
+
+    def request_headers(self):
+        return {{"{EXIT_HEADER}": "{CRASHED}" if hasattr(sys, "last_value") else "exit"}}
+"""
+
+
+def install(folder: str) -> dict[str, str]:
+    """Writes the plugin into an empty folder, and returns the variables that activate it."""
+    Path(folder, f"{_NAME}.py").write_text(_SOURCE)
+    package = Path(folder, f"{_NAME}-1.dist-info")
+    package.mkdir()
+    (package / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {_NAME}\nVersion: 1\n")
+    entry_point = f"[mlflow.request_header_provider]\ngrampus = {_NAME}:Headers\n"
+    (package / "entry_points.txt").write_text(entry_point)
+    return {"PYTHONPATH": os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), folder]))}
