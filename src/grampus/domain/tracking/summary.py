@@ -40,22 +40,14 @@ def _chosen(values: dict[str, T]) -> dict[str, T]:
     return {name: value for name, value in values.items() if name in kept}
 
 
-def find_omissions(reader: StreamReader, summary: Summary) -> Iterator[str]:
-    """Yields a warning for each kind of thing in a stream that curves or summary lack."""
+def find_omissions(reader: StreamReader) -> Iterator[str]:
+    """Yields a warning for each kind of thing in a stream that is not recorded."""
     if reader.invalid_lines:
         yield f"skipped {reader.invalid_lines:,} of the lines in $GRAMPUS_METRICS: not JSON objects"
     if reader.skipped_names:
         yield (
             f"has no curve for {_listed(list(reader.skipped_names))}: values must be numbers, and"
             f" an attempt can log {MAX_NAMES} metrics"
-        )
-    missing = [name for name in reader.names if name not in summary.metrics]
-    missing += [name for name in reader.params if name not in summary.params]
-    if missing:
-        yield (
-            f"the comparison table lacks {_listed(missing)}: it holds {MAX_SUMMARY_NAMES} metrics"
-            f" and {MAX_SUMMARY_NAMES} params, with names of up to {MAX_SUMMARY_NAME} characters."
-            " To compare by any name, use `grampus experiment runs`"
         )
 
 

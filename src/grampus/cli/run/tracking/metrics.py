@@ -95,6 +95,8 @@ def metrics(
     names = _metric_names(rows)
     if any(len(row.metrics) >= MAX_SUMMARY_NAMES for row in rows):
         note(f"the table has only the first {MAX_SUMMARY_NAMES} metrics of a task; -o csv has all")
+    if any(len(row.params) >= MAX_SUMMARY_NAMES for row in rows):
+        note(f"the table has only {MAX_SUMMARY_NAMES} params of a task; its experiment has all")
     for name in metric or ():
         if rows and name not in names:
             raise UsageError(f"no task has the metric {name!r}{did_you_mean(name, names)}")
