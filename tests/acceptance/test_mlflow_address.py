@@ -147,6 +147,7 @@ def test_the_quickstart_ends_in_a_served_model(ground):
     assert serve(ground, "iris", "tracking-quickstart@prod", FLOWERS) == [0, 2]
     with ground.client() as client:
         assert client.models.show("tracking-quickstart").origin.run == run
+        assert client.models.show("tracking-quickstart").metrics.keys() == {"accuracy"}
         assert b"flavors" in client.read_file(run, "fit", "artifacts/iris_model/MLmodel")
         assert len(client.curves(run, "fit")["accuracy"]) == 1
 
@@ -193,7 +194,9 @@ with mlflow.start_run():
 @pytest.mark.timeout(1800)
 def test_a_hugging_face_trainer_ends_in_a_served_model(ground):
     requires = ["mlflow-skinny", "pandas", "transformers", "accelerate", "torch", "torchvision"]
-    train(ground, "trainer", TRAINER, requires=requires, env={"HF_HUB_OFFLINE": "1"})
+    job = train(ground, "trainer", TRAINER, requires=requires, env={"HF_HUB_OFFLINE": "1"})
+    with ground.client() as client:
+        assert not client.run(job).warnings
     (run,) = search(ground, "bert", "--sort", "params.seed", "--filter", "metrics.eval_loss < 0.5")
     assert run["params"]["seed"] == "7"
     assert len(run["params"]) > 100
@@ -359,6 +362,48 @@ def test_a_task_that_crashes_fails_as_usual_and_keeps_its_last_points(ground, en
         assert found.metrics == {"loss": 0.5}
         assert found.status == "FAILED"
         assert not client.run(run.id).warnings
+
+
+LEFT_OPEN = """
+import os, sys, mlflow
+
+with mlflow.start_run(run_name="ended"):
+    pass
+mlflow.start_run(run_name=sys.argv[1])
+if sys.argv[1] == "crash":
+    1 / 0
+with open("weights.bin", "wb") as file:
+    file.write(bytes(range(256)) * 12_345)
+mlflow.log_artifact("weights.bin")
+mlflow.log_params({f"p{n}": n for n in range(150)})
+"""
+
+
+def test_a_run_that_the_script_leaves_open_has_the_outcome_of_its_task(ground):
+    script = ground.write("left_open.py", LEFT_OPEN)
+    read = (
+        "cd {{ tasks.fit.files }} && cmp weights.bin artifacts/*/weights.bin && wc -c weights.bin"
+    )
+    fit = {"shell": f"python {script} good", "mlflow": True, "files": ["weights.bin"]}
+    tasks = {
+        "fit": fit,
+        "read": {"shell": read},
+        "crash": {"shell": f"python {script} crash 2> /dev/null || true", "mlflow": True},
+        "exit": fit | {"shell": f"python {script} exit; exit 3"},
+    }
+    file = ground.write("left.yaml", json.dumps({"workflow": "left", "tasks": tasks}))
+    with ground.client() as client:
+        run = client.start(file, wait=True)
+        found = client.experiments.runs("Default", filter=f"tags.grampus.run = '{run.id}'")
+        assert {(each.name, each.status) for each in found} == {
+            ("ended", "FINISHED"), ("good", "FINISHED"), ("crash", "FAILED"), ("exit", "FAILED"),
+        }  # fmt: skip
+        assert client.task(run, "read").state == "SUCCEEDED"
+        assert not client.run(run.id).warnings
+        weights = client.read_file(run, "fit", "weights.bin")
+    assert weights == bytes(range(256)) * 12_345
+    copies = [each for each in ground.folder.rglob("blobs/??/*") if weights in each.read_bytes()]
+    assert len(copies) == 1
 
 
 def start_and_hang(ground, client, script, **options):

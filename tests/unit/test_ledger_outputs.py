@@ -1,13 +1,16 @@
 """Lists keep the results that they refer to, and `keep` releases outputs early."""
 
 import pickle
+from unittest.mock import Mock
 
 import pytest
 
 from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
+from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.workflow import Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
+from grampus.ledger.apply_versions import SPLIT_VERSION
 from grampus.ledger.notes.sync_queries import released_blobs
 from grampus.ledger.outputs.commands import (
     KeepListed,
@@ -19,7 +22,10 @@ from grampus.ledger.outputs.queries import next_release
 from grampus.ledger.runs.commands import CancelRun, DeleteRun, RetryRun
 from grampus.ledger.runs.events import TaskReady
 from grampus.ledger.runs.flow_commands import SubmitPart
+from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.work.tracking import file_archives, files_of_attempt
+from grampus.protocol import Report
+from grampus.scheduler.workers.reports import ReportWriter
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.value import readable_part
 from grampus.tasks.values.reading import ResultReader
@@ -53,6 +59,25 @@ def test_a_list_keeps_its_elements_as_long_as_any_run_has_it():
     assert needed_at(book, 100) == [LIST, ELEMENT]
     book.do(DeleteRun(101, "copy"))
     assert needed_at(book, 102) == []
+
+
+def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
+    reader = Task("b", Shell("ls {{ tasks.a.files }}"), after=("a",))
+    book = Book(Task("a", Shell("x"), mlflow=True), reader, Task("c", Shell("x"), after=("a",)))
+    book.submit("r1")
+    book.start("r1")
+    files = KeptFiles(FILES, 2_000_000, 1)
+    report = Report(1, 1, AttemptState.SUCCEEDED, 5, 0, files=files, parts=bytes.fromhex(ELEMENT))
+    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
+    book.do(writer._keep_parts(report))
+    book.do(writer._command(report, 5))
+    assert needed_at(book, 100) == [ELEMENT, FILES]
+    # Workers of earlier releases can't read it.
+    graph, db = book.queries.graph(*book.queries.run_inputs("r1")[:2]), book.queries.database
+    assert [definitions_for(db, graph, "r1", n) == SPLIT_VERSION for n in (1, 2)] == [True, False]
+    book.do(CancelRun(101, "r1", "ada"))
+    book.do(DeleteRun(102, "r1"))
+    assert needed_at(book, 103) == []
 
 
 def test_a_list_that_is_being_collected_keeps_its_elements():

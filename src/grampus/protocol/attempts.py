@@ -16,7 +16,7 @@ from grampus.domain.cache.entries import CacheOffer, CacheUse
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
-from grampus.domain.training.outcome import Cause, KeptFiles, Summary, Usage
+from grampus.domain.training.outcome import MAX_ARCHIVE_PARTS, Cause, KeptFiles, Summary, Usage
 from grampus.protocol.endpoints import EndpointContext
 from grampus.protocol.packages import PinScope
 
@@ -117,6 +117,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     later_uses: bytes = b""
     #: If the folder `checkpoints` doesn't exist yet, it begins as a copy of this one.
     checkpoint_origin: str = ""
+    #: Whether the large files that it keeps become blobs of their own.
+    splits_files: bool = False
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.
@@ -214,6 +216,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     #: The ms until its Python function was called, if that was slow, and why it started cold.
     startup: Count = 0
     cold_reason: Annotated[str, Meta(max_length=1_000)] = ""
+    #: The blobs that the archive of `files` needs, as 32 bytes each.
+    parts: Annotated[bytes, Meta(max_length=32 * MAX_ARCHIVE_PARTS)] = b""
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

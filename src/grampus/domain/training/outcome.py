@@ -21,6 +21,8 @@ Cause = Literal["", "asked", "worker", "memory", "gpu", "stall"]
 MAX_SUMMARY_NAMES = 50
 #: Maximum lengths in characters.
 MAX_SUMMARY_NAME, MAX_PARAM_TEXT, MAX_LEFT_OUT = 120, 200, 1_000
+#: Maximum number of blobs with the large files of one archive (`storage.split_archive`).
+MAX_ARCHIVE_PARTS = 1_000
 
 _Name = Annotated[str, Meta(max_length=MAX_SUMMARY_NAME)]
 _ParamText = Annotated[str, Meta(max_length=MAX_PARAM_TEXT)]

@@ -6,9 +6,10 @@ from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
 from grampus.ledger.outputs.commands import ReleaseListed, ReleaseOutputs
 from grampus.ledger.runs.queries.queries import RunQueries
 
-#: The lists that are no output, and aren't about to become one.
+#: The lists that are no output, and aren't about to become one, and archives that no attempt has.
 UNUSED_LISTS = (
     "SELECT hash FROM result_list l WHERE NOT EXISTS (SELECT 1 FROM output WHERE blob = l.hash)"
+    " AND NOT EXISTS (SELECT 1 FROM outcome WHERE hash = l.hash)"
     " AND NOT EXISTS (SELECT 1 FROM result_list s JOIN work w ON w.run = s.run AND w.idx = s.task"
     " WHERE s.hash = l.hash)"
 )

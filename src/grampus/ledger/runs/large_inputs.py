@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.parking import SUSPENDS
+from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT
 from grampus.domain.workflow import Python, Task
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION, PARKING_VERSION
+from grampus.ledger.apply_versions import LARGE_VALUE_VERSION, PARKING_VERSION, SPLIT_VERSION
 from grampus.ledger.runs.graph import Graph
 from grampus.storage.sqlite import Database
 
@@ -14,6 +16,10 @@ _ELEMENT_SIZE = (
     "SELECT size FROM output WHERE blob ="
     " (SELECT hash FROM blob_ref WHERE owner = ? ORDER BY hash LIMIT 1) LIMIT 1"
 )
+_SPLIT_ARCHIVE = (
+    "SELECT 1 FROM outcome o CROSS JOIN result_list l ON l.hash = o.hash"
+    " WHERE o.run = ? AND (o.task = ? OR o.task >= ? AND o.task < ?) LIMIT 1"
+)
 
 
 def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
@@ -21,11 +27,22 @@ def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     needed = graph.definitions_of(index)
     if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:
         return max(needed, PARKING_VERSION)
+    for up in graph.inputs_of(index):
+        if graph.tasks[up].mlflow and _reads_split_files(db, graph, run, index, up):
+            return max(needed, SPLIT_VERSION)
     if needed < LARGE_VALUE_VERSION:
         for up in graph.inputs_of(index):
             if _is_large(db, run, up):
                 return LARGE_VALUE_VERSION
     return needed
+
+
+def _reads_split_files(db: Database, graph: Graph, run: str, index: int, up: int) -> bool:
+    if _version(db) < SPLIT_VERSION:
+        return False
+    if graph.tasks[up].name not in references_of(graph.task(index)).folders:
+        return False
+    return bool(db.one(_SPLIT_ARCHIVE, (run, up, element_index(up, 0), element_index(up + 1, 0))))
 
 
 def _is_new_driver(task: Task) -> bool:

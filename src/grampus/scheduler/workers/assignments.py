@@ -40,7 +40,7 @@ from grampus.errors import SecretMissing, TooLarge, VaultLocked
 from grampus.ids import content_hash
 from grampus.ledger.access.queries import has_users
 from grampus.ledger.airflow.queries import read_position
-from grampus.ledger.apply_versions import OUTLINE_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import OUTLINE_VERSION, SPLIT_VERSION, TRIAL_VERSION
 from grampus.ledger.bookings.queries import read_membership
 from grampus.ledger.calls.queries import CallArguments, read_arguments
 from grampus.ledger.models.queries import explain_rejection, run_model, version_files
@@ -249,6 +249,7 @@ class AssignmentBuilder:
                 files=files,
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
+                splits_files=self._splits_files(task),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
@@ -262,6 +263,10 @@ class AssignmentBuilder:
             offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
             assign = replace(assign, invocation=replace(assign.invocation, cache=offer))
         return self._with_booking(assign, order, run) if run.graph.booked else assign
+
+    def _splits_files(self, task: Task) -> bool:
+        """Only these tasks tend to store the same weights as an artifact or a model too."""
+        return bool(task.mlflow or max_kept(task.env)) and self._queries.has_version(SPLIT_VERSION)
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:
         """Adds what was booked for the attempt. Returns None if it has ended meanwhile."""

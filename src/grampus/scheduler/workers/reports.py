@@ -17,6 +17,7 @@ from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.run_warnings import within_limits
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
+from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import ReportAttempt
@@ -77,9 +78,10 @@ class ReportWriter:
             if not self._waiting:
                 self._wake.clear()
             annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
+            kept = [parts for _, report, _ in batch if (parts := self._keep_parts(report))]
             try:
                 answers = await self.propose(
-                    *annotations, *(self._command(report, when) for _, report, when in batch)
+                    *kept, *annotations, *(self._command(report, when) for _, report, when in batch)
                 )
             except GrampusError as error:
                 log.warning(
@@ -90,8 +92,16 @@ class ReportWriter:
                 await asyncio.sleep(0.1)
                 continue
             self._acknowledge(
-                [(peer, report) for peer, report, _ in batch], answers[len(annotations) :]
+                [(peer, report) for peer, report, _ in batch],
+                answers[len(kept) + len(annotations) :],
             )
+
+    def _keep_parts(self, report: Report | ReportHealth) -> KeepListed | None:
+        """Keeps the parts of a split archive for as long as any attempt has that archive."""
+        if isinstance(report, ReportHealth) or not (report.parts and report.files):
+            return None
+        hashes = tuple(report.parts[at : at + 32].hex() for at in range(0, len(report.parts), 32))
+        return KeepListed(self._clock.now(), "", 0, report.files.blob or "", hashes)
 
     def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
         if isinstance(report, ReportHealth):

@@ -72,7 +72,7 @@ class LocalTracking:
     def _keep_files(self, name: str, sources: list[Source]) -> list[LeftOut]:
         """Returns the files that would fail the task on a worker."""
         with tempfile.TemporaryFile(dir=self._folder) as file:
-            _, left_out = pack(sources, file)
+            left_out = pack(sources, file).left_out
             with zipfile.ZipFile(file) as archive:
                 archive.extractall(self.files_of(name))
         for line in describe(left_out).splitlines():

@@ -66,6 +66,8 @@ class Packed(NamedTuple):
     #: The paths of the files in the archive.
     kept: list[str]
     left_out: list[LeftOut]
+    #: The blobs with its large files, if the archive was split.
+    parts: tuple[str, ...] = ()
 
 
 def pack(

@@ -168,6 +168,8 @@ class ResultRead(Struct, frozen=True):
     files: KeptFiles | None = None
     warnings: tuple[str, ...] = ()
     cache: CacheUse | None = None
+    #: As in `Report`.
+    parts: bytes = b""
 
 
 class WardenReady(Struct, frozen=True):

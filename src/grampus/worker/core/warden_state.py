@@ -191,6 +191,7 @@ class WardenState:
             partial=read.partial,
             summary=read.summary,
             files=read.files,
+            parts=read.parts,
             warnings=read.warnings,
             cache=read.cache,
             ended=attempt.ended,

@@ -26,6 +26,7 @@ from grampus.domain.training.member_variables import CHECKPOINTS_VARIABLE
 from grampus.domain.training.outcome import Summary
 from grampus.domain.workflow import Task
 from grampus.protocol import Invocation
+from grampus.storage import split_archive
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.system.side_work import contained
 from grampus.tasks.launch import Process
@@ -51,8 +52,7 @@ CAP_INTERVAL_S = 5.0
 #: No task has these names.
 _RECORD, _ARCHIVE, _EARLIER = "kept.json", "kept.zip", "earlier.files"
 _PIECE_BYTES = 1024 * 1024
-_JOB = "job.json"
-_unpack = partial(unpack_archive, limits=(MAX_FILES, MAX_BYTES))
+_JOB, _SPLIT = "job.json", "split.mark"
 
 
 class AttemptTracking:
@@ -85,9 +85,8 @@ class AttemptTracking:
                     f"the files of {name} are lost: no server has them any more. To make them"
                     f" again, run: grampus run retry {invocation.run} --from {task}"
                 )
-                await fetch(NeededBlob(hash, f"the files of {name}", lost))
-                archive = Path(path_of(hash))
-                await asyncio.to_thread(_unpack, archive, root / "next.aside", target)
+                needed = NeededBlob(hash, f"the files of {name}", lost)
+                await _unpack(needed, fetch, path_of, root / "next.aside", target)
             path = msgspec.json.encode(str(root / task))
             inputs[task + FILES_INPUT] = Value("json", path, None, len(path))
         if hash := invocation.earlier_files:
@@ -96,9 +95,8 @@ class AttemptTracking:
                 f" over, run: grampus run retry {invocation.run}"
                 f" --from {invocation.task.partition('.')[0]}"
             )
-            await fetch(NeededBlob(hash, "the files of its earlier attempts", lost))
-            archive = Path(path_of(hash))
-            await asyncio.to_thread(_unpack, archive, root / "next.aside", root / _EARLIER)
+            needed = NeededBlob(hash, "the files of its earlier attempts", lost)
+            await _unpack(needed, fetch, path_of, root / "next.aside", root / _EARLIER)
         return replace(invocation, inputs=inputs, files={}, earlier_files="")
 
     def prepare(self, stem: str, task: Task, process: Process, folder: str, rank: int = 0) -> None:
@@ -114,6 +112,10 @@ class AttemptTracking:
             job = JobFiles(limit, own, checkpoints, task.preemptible is not None)
             (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
+
+    def allow_split(self, stem: str) -> None:
+        """Call it after `prepare`. Raises OSError."""
+        (self.folder_of(stem) / _SPLIT).touch()
 
     def keeps_files(self, stem: str) -> bool:
         """Returns True if `prepare` was called for an attempt, also by an earlier process."""
@@ -165,7 +167,10 @@ class AttemptTracking:
             packed.left_out.extend(too_large)
             if not packed.kept:
                 return None, 0, packed
-            size, hash = path.stat().st_size, blobs.adopt(str(path))
+            size = path.stat().st_size
+            if (root / _SPLIT).exists() and (split := split_archive.split(path, blobs)):
+                return split[0], size, packed._replace(parts=tuple(split[1]))
+            hash = blobs.adopt(str(path))
             blobs.remove_source(str(path), hash)
             return hash, size, packed
         finally:
@@ -210,3 +215,20 @@ class AttemptTracking:
 
     def folder_of(self, stem: str) -> Path:
         return self._folder / stem.replace("/", ".")
+
+
+async def _unpack(
+    archive: NeededBlob,
+    fetch: Callable[[NeededBlob], Awaitable[None]],
+    path_of: Callable[[str], str],
+    aside: Path,
+    target: Path,
+) -> None:
+    await fetch(archive)
+    path = Path(path_of(archive.hash))
+    with await asyncio.to_thread(lambda: path.open("rb")) as frame:
+        for span in await asyncio.to_thread(split_archive.read_spans, frame):
+            if span.part:
+                await fetch(archive._replace(hash=span.part, size=span.size))
+        whole = split_archive.open_whole(frame, path_of)
+        await asyncio.to_thread(unpack_archive, path, aside, target, (MAX_FILES, MAX_BYTES), whole)

@@ -19,6 +19,7 @@ import zipfile
 import zlib
 from contextlib import suppress
 from pathlib import Path, PurePosixPath
+from typing import IO
 
 from grampus.errors import GrampusError
 from grampus.system.disk_space import require_room
@@ -150,14 +151,18 @@ def _is_intact(archive: Path, folder: Path) -> bool:
 
 
 def unpack_archive(
-    archive: Path, aside: Path, final: Path, limits: tuple[int, int] | None = None
+    archive: Path,
+    aside: Path,
+    final: Path,
+    limits: tuple[int, int] | None = None,
+    content: IO[bytes] | None = None,
 ) -> None:
     """Unpacks the zip file in `aside` and renames the result to `final`. `limits` are the most
-    files and bytes; by default those of a bundle."""
+    files and bytes; by default those of a bundle. With `content`, it reads that instead."""
     max_files, max_bytes = limits or (MAX_FILES, MAX_UNPACKED_BYTES)
     old = aside.with_suffix(".old")
     try:
-        with zipfile.ZipFile(archive) as file:
+        with zipfile.ZipFile(content or archive) as file:
             members = check(file, max_files, max_bytes)
             if limits is not None:
                 require_room(archive, sum(member.file_size for member in members))

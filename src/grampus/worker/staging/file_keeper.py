@@ -81,9 +81,10 @@ class FileKeeper:
             os.rename(self._held, self._folder.path)
         self._carried = await asyncio.to_thread(_carried_paths, read.output, blobs)
         files, packed = await self._pack_patiently(blobs)
-        while files is not None and files.blob is not None and not await upload(files.blob):
+        while files and files.blob and not await _upload_all([*packed.parts, files.blob], upload):
             files, packed = await self._pack_patiently(blobs)
-        return await asyncio.to_thread(self._settle, replace(read, files=files), packed, returned)
+        read = replace(read, files=files, parts=bytes.fromhex("".join(packed.parts)))
+        return await asyncio.to_thread(self._settle, read, packed, returned)
 
     async def _pack_patiently(self, blobs: LocalBlobStore) -> tuple[KeptFiles | None, Packed]:
         """Waits for room on the disk, unless the attempt has failed anyway."""
@@ -201,6 +202,13 @@ class FileKeeper:
             for given, path in paths.items()
             if (found := self._names.match(path))
         }
+
+
+async def _upload_all(hashes: list[str], upload: Callable[[str], Awaitable[bool]]) -> bool:
+    for hash in hashes:
+        if not await upload(hash):
+            return False
+    return True
 
 
 def _carried_paths(output: Value | None, blobs: LocalBlobStore) -> frozenset[PurePath]:

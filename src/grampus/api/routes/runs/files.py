@@ -19,7 +19,7 @@ from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, TheBackend, TheState, new_router, wait_until_current
 from grampus.api.http.request_guard import PAGES
 from grampus.api.problems import responses
-from grampus.api.routes.runs.archive_index import index_of, open_member
+from grampus.api.routes.runs.archive_index import index_of, read_archive
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
 from grampus.api.signed_pages import PAGE_HEADERS, read_page_token, sign_page
@@ -30,7 +30,6 @@ from grampus.ledger.runs.queries.work.tracking import files_of_attempt
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 _KIND = "files"
-_PIECE_BYTES = 1024 * 1024
 _TEXTS = "txt log md rst csv tsv json jsonl yaml yml toml ini cfg xml py sql sh out err diff"
 #: By suffix. The types of the operating system would differ from server to server.
 _MEDIA_TYPES = {
@@ -134,9 +133,8 @@ async def _send(
                 raise NotFound(f"the task has kept no file {name[:200]}")
             sent["Content-Length"] = str(index[name].file_size)
             yield b""
-            with await asyncio.to_thread(open_member, file, index[name]) as member:
-                while piece := await asyncio.to_thread(member.read, _PIECE_BYTES):
-                    yield piece
+            async for piece in read_archive(backend.blobs, file, index[name]):
+                yield piece
 
     sent, pieces = dict(headers), read()
     await anext(pieces)  # Before the status is sent, because it can raise NotFound.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator
 from typing import Annotated, Literal
 
 import msgspec
@@ -9,8 +10,10 @@ from fastapi import Query, Response
 from msgspec.structs import replace
 from starlette.responses import StreamingResponse
 
+from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
+from grampus.api.routes.runs.archive_index import read_archive
 from grampus.api.routes.runs.results import raw_result
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.errors import NotFound
@@ -50,4 +53,11 @@ async def get_inputs(
     if not archive:
         raise NotFound(f"{task} has no {part} {name}".strip())
     (await backend.blobs.open_file(archive)).close()  # Raises NotFound before the status is sent.
-    return StreamingResponse(backend.blobs.open(archive), media_type=RAW)
+    pieces = backend.blobs.open(archive) if part == "code" else _read_files(backend, archive)
+    return StreamingResponse(pieces, media_type=RAW)
+
+
+async def _read_files(backend: Backend, hash: str) -> AsyncIterator[bytes]:
+    with await backend.blobs.open_file(hash) as archive:
+        async for piece in read_archive(backend.blobs, archive):
+            yield piece

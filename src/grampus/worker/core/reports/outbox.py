@@ -156,5 +156,5 @@ def _size(report: Report) -> int:
     if (use := report.cache) is not None:
         size += 160 + 4 * len(use.reason) + sum(40 + 4 * len(name) for name in use.key)
     if report.files is not None:
-        size += 100 + 4 * len(report.files.left_out)
+        size += 100 + 4 * len(report.files.left_out) + len(report.parts)
     return size

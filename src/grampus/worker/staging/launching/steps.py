@@ -224,6 +224,8 @@ class LaunchSteps:
         staged.keeps_files = staged.has_files_folder = True
         rank = attempt.invocation.rank
         self.tracking.prepare(staged.stem, attempt.task, process, attempt.folder, rank)
+        if attempt.invocation.splits_files:
+            self.tracking.allow_split(staged.stem)
         return process
 
     def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:
