@@ -15,6 +15,7 @@ import os
 import select
 import socket
 import time
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -119,7 +120,7 @@ class WardenAttempts:
         #: ms.
         self._start_error = ""
         self._start_error_at = 0
-        self._make_probe_slot = lambda number: Slot(number, attempts, cap, instance)
+        self._make_probe_slot = partial(Slot, attempts=attempts, cap=cap, mark=instance)
         probe_slot = self._make_probe_slot(FIRST_ENDPOINT_NUMBER - 1)  # No attempt has its files.
         self._shim_health = ShimHealth(lambda: check_shims(containment, probe_slot, lock))
         self._is_checking_shims = False
