@@ -27,6 +27,7 @@ from grampus.protocol import (
     RedirectToLeader,
     Register,
 )
+from grampus.rpc.client import ForeignServer
 from grampus.rpc.server import Server
 from grampus.rpc.wire.codec import Codec
 from grampus.scheduler.core.inputs import SchedulerInput, WorkerConnected, WorkerGone
@@ -222,6 +223,20 @@ def any_connection_lasts(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def blobs(tmp_path: Path) -> LocalBlobStore:
     return LocalBlobStore(tmp_path / "blobs")
+
+
+def test_a_server_of_a_restored_cluster_counts_as_a_rejection(
+    blobs: LocalBlobStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def connect(*args: object, **options: object) -> None:
+        raise ForeignServer("its certificate was issued by another authority")
+
+    async def scenario(cluster: FakeCluster) -> None:
+        link = cluster.link(0)
+        await until(lambda: link.rejected_ms > 0)
+
+    monkeypatch.setattr(server_link, "connect", connect)
+    play(blobs, scenario)
 
 
 def test_another_server_names_the_leader(blobs: LocalBlobStore) -> None:

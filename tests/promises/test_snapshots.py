@@ -1,10 +1,13 @@
 """The snapshot of a single node restores to `grampus up` without Rust, or to a cluster."""
 
+import json
+
 import pytest
 
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
 from tests.promises.test_folders import NEWEST, check_all, prepare, unpack, with_marks
+from tests.waiting import PATIENCE, until
 
 
 def without_rust(folder):
@@ -64,3 +67,33 @@ def test_a_single_node_restores_to_a_cluster_and_back(tmp_path):
     restore(ground, tmp_path / "cluster.tar")
     with ground.up(), ground.client() as client:
         assert client.result(run.id, "send") == {"order": "3"}
+
+
+def test_held_work_waits_for_a_decision_and_a_snapshot_is_recorded(tmp_path):
+    ground, gate = without_rust(tmp_path / "first"), tmp_path / "gate"
+    shell = f"until [ -e {gate} ]; do sleep 0.1; done"
+    ground.write("w.yaml", f"workflow: w\noverlap: allow\ntasks:\n  a:\n    shell: '{shell}'\n")
+    with ground.up(), ground.client() as client:
+        assert ground.cli("workflow", "apply", f"{tmp_path}/first/w.yaml").returncode == 0
+        done, wanted = client.submit("w").id, client.submit("w").id
+        client.set_snapshot_age(0.001)
+        until(lambda: "no snapshot was taken" in client.cluster().advice[-1])
+        client.save_snapshot(tmp_path / "backup.tar")
+        until(lambda: client.expiry().last_snapshot)
+        assert "doesn't use TLS" in ground.cli("cluster", "renew-ca").stderr
+        gate.touch()
+
+    ground = without_rust(tmp_path / "second")
+    printed = ground.cli(
+        "cluster", "restore", f"{tmp_path}/backup.tar", "--hold", "--yes", "-o", "json"
+    )
+    runs = json.loads(printed.stdout)["may_run_twice"]["runs"]
+    assert [run["id"] for run in runs] == [done, wanted]
+    with ground.up(), ground.client() as client:
+        assert "held after a restore" in ground.cli("run", "explain", wanted).stdout
+        assert "isn't held" in ground.cli("cluster", "held", "cancel", wanted, "typo").stderr
+        assert [each.id for each in client.cancel_held([done])] == [done]
+        assert "released 1," in ground.cli("cluster", "held", "release", "--all").stderr
+        states = [client.wait(run, PATIENCE).state for run in (done, wanted)]
+        assert states == ["CANCELLED", "SUCCEEDED"]
+        assert "may run twice" in ground.cli("run", "show", wanted).stdout

@@ -19,9 +19,11 @@ TESTS = Path(__file__).parents[1]
 UNRELEASED = [
     "unit/test_ledger_callees.py",
     "unit/test_ledger_dag_rules.py",
+    "unit/test_ledger_expiry.py",
     "unit/test_ledger_packages.py",
     "unit/test_ledger_parking.py",
     "unit/test_ledger_repairs.py",
+    "unit/test_ledger_restores.py",
     "unit/test_ledger_service_requests.py",
     "unit/test_ledger_worker_trouble.py",
 ]

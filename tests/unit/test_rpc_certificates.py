@@ -18,6 +18,7 @@ from grampus.errors import FolderError
 from grampus.rpc import certificates
 from grampus.rpc.certificates import (
     AUTHORITY_LIFETIME_MS,
+    AUTHORITY_SKEW_MS,
     CLOCK_SKEW_MS,
     NODE_LIFETIME_MS,
     Authority,
@@ -87,7 +88,7 @@ def test_validity_and_time_of_renewal(
     start, end = validity(pem)
     assert (start, end) == (NOW - CLOCK_SKEW_MS, NOW + NODE_LIFETIME_MS)
     assert renewal_due(pem) == start + (end - start) * 2 // 3
-    assert validity(authority.pem) == (NOW - CLOCK_SKEW_MS, NOW + AUTHORITY_LIFETIME_MS)
+    assert validity(authority.pem) == (NOW - AUTHORITY_SKEW_MS, NOW + AUTHORITY_LIFETIME_MS)
 
 
 def test_no_certificate_outlives_its_authority(authority: Authority) -> None:
@@ -207,7 +208,7 @@ def test_rejects_certificates_without_exactly_one_subject() -> None:
 
     def self_signed(*uris: str) -> bytes:
         name = x509.Name([])
-        builder = certificates._builder("x", name, key.public_key(), NOW, certificates._time(NOW))
+        builder = certificates._builder(name, name, key.public_key(), NOW, certificates._time(NOW))
         if uris:
             names = x509.SubjectAlternativeName(map(x509.UniformResourceIdentifier, uris))
             builder = builder.add_extension(names, critical=False)

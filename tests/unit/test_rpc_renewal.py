@@ -126,7 +126,7 @@ def test_logs_a_failure_and_retries_with_longer_pauses(
     assert waits[-1] == CHECK_INTERVAL_MS
     assert scene.told == 0
     first = caplog.records[0].getMessage()
-    assert "was not renewed, the one in use is valid for 121 days" in first
+    assert "was not renewed, the one in use is valid for 122 days" in first
     assert first.endswith("the next try is in 1 min: no server is connected")
     scene.clock.time = NOW + NODE_LIFETIME_MS + 1
     scene.renew_if_due()
@@ -229,7 +229,7 @@ BAD_ANSWERS: dict[str, tuple[Callable[[TlsFolder], bytes], str]] = {
     "that has ended": (
         lambda folder: own(folder, DUE - 2 * NODE_LIFETIME_MS), "it expired on .*are the clocks",
     ),
-    "of tomorrow": (lambda folder: own(folder, DUE + DAY), "is not valid before .*the clocks"),
+    "too early": (lambda folder: own(folder, DUE + 2 * DAY), "is not valid before .*the clocks"),
     "of yesteryear": (lambda folder: own(folder, NOW - DAY), "it expires before the one in use"),
     "for callers only": (without_uses, "its purposes do not include those of a server"),
     "signed in a strange way": (unknown_signature, "compare tls/ca.pem on all servers"),
@@ -251,7 +251,7 @@ def test_keeps_the_old_certificate_after_an_invalid_answer(
     NodeTls(folder)
     (record,) = caplog.records
     assert re.search(
-        f"the one in use is valid for 121 days.*cannot be used: .*{why}", record.message
+        f"the one in use is valid for 122 days.*cannot be used: .*{why}", record.message
     )
     scene.answer = None  # the next server answers correctly
     assert scene.renew_if_due() == CHECK_INTERVAL_MS
@@ -288,7 +288,7 @@ def test_uses_a_new_certificate_later_if_loading_failed(
     assert scene.renew_if_due() == FIRST_RETRY_MS
     assert folder.ends() == DUE + NODE_LIFETIME_MS
     # The log names the validity of the certificate that other nodes still see.
-    assert "the one in use is valid for 121 days" in caplog.records[-1].message
+    assert "the one in use is valid for 122 days" in caplog.records[-1].message
     assert "Too many open files" in caplog.records[-1].message
     scene.mute = None
     assert scene.renew_if_due() == CHECK_INTERVAL_MS

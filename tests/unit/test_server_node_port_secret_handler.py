@@ -33,7 +33,7 @@ class Cluster:
         standing = Standing("host", b"authority", "cluster")
         replica = self.replica = SimpleNamespace(read_barrier=self.read_barrier)
         replica.members = self.members
-        self.handler = SecretHandler(self, standing, replica, self, self.make_token)
+        self.handler = SecretHandler(self, lambda: standing, replica, self, self.make_token)
 
     def read_worker_secret(self, group):
         if group != "gpu":

@@ -193,6 +193,10 @@ export interface components {
             items: components["schemas"]["AuditAnswer"][];
             next: string | null;
         };
+        AuthorityAnswer: {
+            certificate: string;
+            expires: string;
+        };
         BackfillAnswer: {
             active: number;
             by: string;
@@ -689,6 +693,17 @@ export interface components {
         } & {
             [key: string]: unknown;
         };
+        ExpiryAnswer: {
+            items: components["schemas"]["ExpiryLine"][];
+            last_snapshot: string | null;
+            snapshot_max_age: number | null;
+        };
+        ExpiryLine: {
+            expires: string;
+            kind: string;
+            name: string;
+            warning: string;
+        };
         ExplanationAnswer: {
             reasons: components["schemas"]["ReasonAnswer"][];
             run: string;
@@ -850,6 +865,21 @@ export interface components {
             every: number;
             /** @default null */
             http: string | null;
+        };
+        HeldLine: {
+            id: string;
+            kind: string;
+            tick: string | null;
+            workflow: string;
+        };
+        HeldList: {
+            items: components["schemas"]["HeldLine"][];
+        };
+        HeldRequest: {
+            /** @default false */
+            all: boolean;
+            /** @default [] */
+            ids: string[];
         };
         HolderAnswer: {
             run: string | null;
@@ -2509,6 +2539,9 @@ export interface components {
             duration: number;
             /** @enum {unknown} */
             type: "sleep";
+        };
+        SnapshotAgeRequest: {
+            max_age: number;
         };
         SourceAnswer: {
             commit: string;

@@ -42,6 +42,8 @@ from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,
     cluster,
+    expiry,
+    held,
     login,
     mlflow,
     overview,
@@ -166,7 +168,7 @@ MODULES = (
     models, model_rollback, model_files, mlflow,
     secrets, passwords, variables, attempts, rest,
     alerts,
-    packages, pools, questions, quotas, reservations, storage,
+    packages, pools, questions, quotas, reservations, storage, expiry, held,
     topics,
     users, tokens, audit,
 )  # fmt: skip

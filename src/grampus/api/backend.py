@@ -19,6 +19,7 @@ from grampus.api.service_calls import ServiceCall, ServiceReply
 from grampus.clock import Clock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
+from grampus.domain.cluster.expiry import Expiring
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
 from grampus.errors import NotFound, Refused, ServerUnreachable
@@ -62,6 +63,38 @@ class _NoStorage:
 
     async def save_snapshot(self) -> tuple[str, int, int]:
         raise Refused("this node can't use a bucket")
+
+
+class Expiries(Protocol):
+    """What expires, as this server sees it."""
+
+    async def list(self) -> Sequence[Expiring]: ...
+
+    def on_snapshot(self) -> None:
+        """Records that a snapshot is complete."""
+        ...
+
+    def reissue_authority(self) -> bytes:
+        """Returns a new certificate of the authority, and stores nothing. Raises Refused."""
+        ...
+
+    async def adopt_authority(self) -> None:
+        """Starts using the certificate of the authority that the ledger has."""
+        ...
+
+
+class _NoExpiries:
+    async def list(self) -> Sequence[Expiring]:
+        return ()
+
+    def on_snapshot(self) -> None:
+        return
+
+    def reissue_authority(self) -> bytes:
+        raise Refused("this node has no certificate authority")
+
+    async def adopt_authority(self) -> None:
+        return
 
 
 class BlobStore(Protocol):
@@ -417,6 +450,7 @@ class Backend:
     keep_alive: Callable[[int], Awaitable[None]]
     vault: Vault
     storage: Storage = field(default_factory=_NoStorage)
+    expiries: Expiries = field(default_factory=_NoExpiries)
     #: Time in ms since this server last heard from the leader; 0 on the leader.
     unheard: Callable[[], int] = lambda: 0
     gateway: Callable[[], GatewayStatus] = GatewayStatus

@@ -196,6 +196,11 @@ def describe_failure(address: Address, error: ExchangeFailed) -> str:
             return f"{address.url}: the server does not use TLS: write http://"
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
             why = str(error).rpartition("failed: ")[2].partition(" (_ssl")[0]
+            if "has expired" in why or "not yet valid" in why:
+                return (
+                    f"{address.url}: its certificate is not trusted ({why}): check the clocks of"
+                    " both machines. If you use a copy of a server's tls/ca.pem, copy it again"
+                )
             return (
                 f"{address.url}: its certificate is not trusted ({why}): give the file tls/ca.pem"
                 " of a server's data folder with --ca or GRAMPUS_CA"

@@ -88,3 +88,5 @@ PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets i
 SPLIT_VERSION = 10  # The large files of a job or a task with `mlflow` are blobs of their own.
 RERUN_VERSION = 10  # Reruns match calls by function and arguments, in every kind of workflow.
 DAG_RULES_VERSION = 10  # DAGs catch up after a pause, and their run ids and dates are unique.
+RESTORE_VERSION = 10  # A restore warns about the work that may run twice, and can hold it.
+EXPIRY_VERSION = 10  # Alerts about expiry and old snapshots, and renewals of the authority.

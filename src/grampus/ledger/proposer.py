@@ -21,6 +21,7 @@ from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.elastic.commands import ElasticCommand
 from grampus.ledger.experiments.commands import ExperimentCommand
+from grampus.ledger.expiry.commands import ExpiryCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.models.commands import ModelCommand
@@ -31,6 +32,7 @@ from grampus.ledger.pools.commands import PoolCommand
 from grampus.ledger.publishing.commands import PublishingCommand
 from grampus.ledger.quotas.commands import QuotaCommand
 from grampus.ledger.reservations.commands import ReservationCommand
+from grampus.ledger.restores.commands import RestoreCommand
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
 from grampus.ledger.runs.commands import COMMAND_LIMIT, Command
 from grampus.ledger.services.commands import ServiceCommand
@@ -58,6 +60,7 @@ AnyCommand = (
     | DeadlineCommand
     | DeploymentCommand
     | ExperimentCommand
+    | ExpiryCommand
     | ElasticCommand
     | FireFollower
     | LoginCommand
@@ -69,6 +72,7 @@ AnyCommand = (
     | PublishingCommand
     | ReportHeartbeat
     | ReservationCommand
+    | RestoreCommand
     | ServiceCommand
     | TopicCommand
     | VaultCommand

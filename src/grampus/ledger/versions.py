@@ -36,6 +36,7 @@ from grampus.ledger.dependents.handlers import DEPENDENTS
 from grampus.ledger.deployments import handlers as deployments
 from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.experiments import handlers as experiments
+from grampus.ledger.expiry.handlers import EXPIRIES
 from grampus.ledger.following import handlers as following
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
@@ -49,6 +50,7 @@ from grampus.ledger.pools import handlers as pools
 from grampus.ledger.publishing import handlers as publishing
 from grampus.ledger.quotas import handlers as quotas
 from grampus.ledger.reservations import handlers as reservations
+from grampus.ledger.restores.handlers import RESTORES
 from grampus.ledger.run_warnings import handlers as run_warnings
 from grampus.ledger.runs.apply import handlers as runs_handlers
 from grampus.ledger.services import handlers as services
@@ -84,6 +86,7 @@ SUBJECTS: tuple[Subject, ...] = (
     experiments.CURVES,
     elastic.EPHEMERAL,
     packages.PACKAGES,
+    RESTORES,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -102,6 +105,7 @@ SUBJECTS: tuple[Subject, ...] = (
     alerts.GPUS, alerts.TROUBLE,
     bucket.BUCKET,
     quotas.QUOTAS,
+    EXPIRIES,
     airflow.AIRFLOW,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
@@ -181,6 +185,8 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.calls", "schema_10_parking.sql"),
         ("grampus.ledger.airflow", "schema_10.sql"),
         ("grampus.ledger.airflow", "schema_10_rules.sql"),
+        ("grampus.ledger.restores", "schema_10.sql"),
+        ("grampus.ledger.expiry", "schema_10.sql"),
     ),
 }
 

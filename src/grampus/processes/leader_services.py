@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from grampus.api.backend import Backend, BlobStore, Cluster, Storage
+from grampus.api.backend import Backend, BlobStore, Cluster, Expiries, Storage
 from grampus.api.run_counts import RunCounts
 from grampus.api.run_notifier import RunNotifier
 from grampus.auth.node_token import NodeToken
@@ -331,6 +331,7 @@ class LeaderServices:
         cluster: Cluster,
         blobs: BlobStore,
         storage: Storage,
+        expiries: Expiries,
         keys: ClusterServer,
         keep_alive: Callable[[int], Awaitable[None]],
         clock_is_own: Callable[[], bool],
@@ -354,6 +355,7 @@ class LeaderServices:
             reads=self._connections.run_readers,
             blobs=blobs,
             storage=storage,
+            expiries=expiries,
             read_log=ForwardedLogs(status, self.logs, leader, SystemClock(), self.log_copies),
             explain=ForwardedExplainer(status, self.explainer, leader),
             connected_workers=ForwardedWorkers(status, leader),

@@ -64,8 +64,10 @@ from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.bucket_handover import BucketHandover
 from grampus.server.maintenance.disk_alert import DiskAlert
+from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.server.maintenance.ledger_audit import Audit, AuditRounds
 from grampus.server.maintenance.lifecycle import ServerLifecycle, with_advice
+from grampus.server.maintenance.peers_note import note_peers
 from grampus.server.maintenance.tls import ServerTls
 from grampus.server.maintenance.worker_search import WorkerSearch
 from grampus.server.node_port.admission_setup import (
@@ -82,6 +84,7 @@ from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.generation import Generation
+from grampus.system.side_work import keep_running
 
 if TYPE_CHECKING:
     from grampus.api.http.listener import ApiServer
@@ -127,6 +130,10 @@ class ClusterNode:
         self._disk_alert = DiskAlert(
             blobs, reads, Proposer(replica), SystemClock(), identity.me.name
         )
+        self._expiries = ExpiryWatch(reads, Proposer(replica), SystemClock())
+        self._expiries.tls = encryption
+        peer_list = () if peer_options is None else peer_options.addresses
+        noting = partial(note_peers, reads, Proposer(replica), SystemClock(), peer_list)
         transfers = Transfers(
             blobs, reads, Proposer(replica), SystemClock(), identity.history, config.bucket_file
         )
@@ -156,6 +163,7 @@ class ClusterNode:
             logs_of=(identity.node, ""),
             leader=PeerLeaderClient(replica, peers),
             make_services=self._make_services,
+            background_tasks=[partial(keep_running, "recording the peers", noting)],
             directory=MemberDirectory(replica),
             log_peers=ServerLogPeers(replica, peers),
         )  # fmt: skip
@@ -318,6 +326,7 @@ class ClusterNode:
             in_background("maintaining the bucket", self._bucket.run),
             in_background("handing over for the bucket", self._bucket_handover.run),
             in_background("watching the disk", self._disk_alert.run),
+            in_background("watching what expires", self._expiries.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )
@@ -366,6 +375,7 @@ class ClusterNode:
             ),
             blobs=self._bucket.blobs,
             storage=self._bucket,
+            expiries=self._expiries,
             keys=self._keys,
             keep_alive=self._keep_alives.keep_alive,
             clock_is_own=self._services.status.leads,

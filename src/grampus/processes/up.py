@@ -68,6 +68,7 @@ from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.disk_alert import DiskAlert
+from grampus.server.maintenance.expiry_watch import ExpiryWatch
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
@@ -145,6 +146,7 @@ class StandaloneNode:
         self._disk_alert = DiskAlert(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(), config.name
         )
+        self._expiries = ExpiryWatch(connections.run_readers, Proposer(replica), SystemClock())
         transfers = Transfers(
             self._blobs, connections.run_readers, Proposer(replica), SystemClock(),
             folder.identity.bucket_folder(ledger.history or folder.identity.history),
@@ -212,7 +214,7 @@ class StandaloneNode:
     ) -> None:
         """Runs the node until it is cancelled or a component fails."""
         services, state = self._services, self._config.state
-        encryption = self._make_tls()
+        encryption = self._expiries.tls = self._make_tls()
         api = self._make_api(encryption)
         await api.start()
         # With port 0 the system has chosen one.
@@ -235,6 +237,7 @@ class StandaloneNode:
             in_background("removing old versions of notes", services.released_blobs.run),
             in_background("maintaining the bucket", self._bucket.run),
             in_background("watching the disk", self._disk_alert.run),
+            in_background("watching what expires", self._expiries.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )
@@ -323,6 +326,7 @@ class StandaloneNode:
             cluster=self._cluster,
             blobs=self._bucket.blobs,
             storage=self._bucket,
+            expiries=self._expiries,
             keys=self._keys,
             keep_alive=self._keys.keep_alive,
             clock_is_own=lambda: True,

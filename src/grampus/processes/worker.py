@@ -44,10 +44,11 @@ from grampus.worker.departure import Departure
 from grampus.worker.driver import Worker
 from grampus.worker.endpoints.relay import Relay
 from grampus.worker.installed_kernels import account_id, installed_kernels
-from grampus.worker.joining import ClusterAccess, ensure_joined
+from grampus.worker.joining import ClusterAccess, ensure_joined, make_rejoin
 from grampus.worker.last_options import LastOptionsFile
 from grampus.worker.offer import Offer
 from grampus.worker.ready_file import ReadyFile
+from grampus.worker.rejoining import keep_valid, rejoin_if_invalid
 from grampus.worker.seen_history import load_histories
 from grampus.worker.server_selection import Address
 
@@ -82,6 +83,9 @@ async def run_worker(
         access = await ensure_joined(
             folder, config.name, servers, credential, os.urandom(32), departure.ephemeral
         )
+        rejoin = make_rejoin(folder, config.name, servers, credential, departure.ephemeral)
+        if access.tls and await rejoin_if_invalid(access.tls.folder, rejoin, SystemClock().now()):
+            access.tls.reload()
         config = _with_group(config, access.group)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)
         worker = Worker(
@@ -104,6 +108,15 @@ async def run_worker(
                 if ready_file is not None:
                     update = partial(ready_file.run, partial(_can_run_tasks, worker))
                     background.append(group.create_task(keep_running("the ready file", update)))
+                if access.tls is not None:
+                    checking = partial(
+                        keep_valid,
+                        access.tls.folder,
+                        rejoin,
+                        partial(worker.reload_tls, access.tls),
+                        SystemClock(),
+                    )
+                    background.append(group.create_task(keep_running("checking dates", checking)))
                 try:
                     await _work(
                         worker, group, ready, config.kill_grace, detach, departure, presence

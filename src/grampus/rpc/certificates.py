@@ -37,7 +37,10 @@ _DAY_MS = 86_400_000
 AUTHORITY_LIFETIME_MS = 3650 * _DAY_MS
 NODE_LIFETIME_MS = 365 * _DAY_MS
 #: Validity begins this long before a certificate is issued, because clocks of machines differ.
-CLOCK_SKEW_MS = 3_600_000
+#: A day covers a clock that was set to local time instead of UTC.
+CLOCK_SKEW_MS = _DAY_MS
+#: The same for the authority, because clients keep their copies of it.
+AUTHORITY_SKEW_MS = 365 * _DAY_MS
 #: Names and addresses of a node on its own machine.
 LOCAL_HOSTS = ("localhost", "127.0.0.1", "::1")
 #: Longest certificate request in bytes, and longest list of hosts.
@@ -69,6 +72,11 @@ class Authority:
     def hash(self) -> str:
         """The `key_hash` of the authority, which join tokens contain."""
         return key_hash(self._certificate.public_key())
+
+    def reissue(self, now: int) -> bytes:
+        """Returns a certificate of the authority with new dates. Name and key stay, so whoever
+        trusts the old one or the new one accepts all that either has issued."""
+        return _sign_authority(self._certificate.subject, self._key, now)
 
     def issue(
         self, request: bytes, cluster: str, role: str, name: str, hosts: Sequence[str], now: int
@@ -109,8 +117,9 @@ class Authority:
         end = min(_time(now + NODE_LIFETIME_MS), self._certificate.not_valid_after_utc)
         if end <= _time(now):
             raise BadCertificate(f"the certificate of the authority expired on {end:%Y-%m-%d}")
+        subject = _common_name(name)
         built = (
-            _builder(name, self._certificate.subject, public, now, end)
+            _builder(subject, self._certificate.subject, public, now - CLOCK_SKEW_MS, end)
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
             .add_extension(_key_usage(signs_certificates=False), critical=True)
             .add_extension(x509.ExtendedKeyUsage(uses), critical=False)
@@ -127,15 +136,18 @@ class Authority:
 def create_authority(cluster: str, now: int) -> tuple[bytes, bytes]:
     """Returns certificate and private key of a new authority, as PEM."""
     key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"grampus {cluster}"[:64])])
+    return _sign_authority(_common_name(f"grampus {cluster}"), key, now), _key_pem(key)
+
+
+def _sign_authority(name: x509.Name, key: ec.EllipticCurvePrivateKey, now: int) -> bytes:
     end = _time(now + AUTHORITY_LIFETIME_MS)
     certificate = (
-        _builder(f"grampus {cluster}", name, key.public_key(), now, end)
+        _builder(name, name, key.public_key(), now - AUTHORITY_SKEW_MS, end)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_key_usage(signs_certificates=True), critical=True)
         .sign(key, hashes.SHA256())
     )
-    return certificate.public_bytes(Encoding.PEM), _key_pem(key)
+    return certificate.public_bytes(Encoding.PEM)
 
 
 def new_key() -> bytes:
@@ -188,6 +200,34 @@ def first_certificate(certificate: bytes) -> bytes:
     return _load(certificate).public_bytes(Encoding.PEM)
 
 
+def attached_authority(chain: bytes) -> bytes:
+    """Returns the certificate that follows the first one in a PEM, or b"". It isn't checked."""
+    try:
+        found = x509.load_pem_x509_certificates(chain)
+    except (ValueError, UnsupportedAlgorithm):
+        return b""
+    return found[1].public_bytes(Encoding.PEM) if len(found) > 1 else b""
+
+
+def is_same_authority(renewed: bytes, known: bytes) -> bool:
+    """Returns True if `renewed` has the name and key of the authority `known`, and its
+    signature."""
+    try:
+        check_issued(renewed, known)
+        is_named_alike = _load(renewed).subject == _load(known).subject
+        return is_named_alike and authority_hash(renewed) == authority_hash(known)
+    except BadCertificate:
+        return False
+
+
+def date_problem(certificate: bytes, now: int) -> str:
+    """Returns why the first certificate in a PEM isn't valid now, or ""."""
+    start, end = validity(certificate)
+    if now < start:
+        return f"it is not valid before {_time(start):%Y-%m-%d %H:%M} UTC"
+    return f"it expired on {_time(end):%Y-%m-%d %H:%M} UTC" if now >= end else ""
+
+
 def check_issued(certificate: bytes, authority: bytes) -> None:
     """Raises BadCertificate unless the authority has signed the certificate."""
     try:
@@ -201,16 +241,8 @@ def check_issued(certificate: bytes, authority: bytes) -> None:
 
 def check_usable(certificate: bytes, role: str, now: int) -> None:
     """Raises BadCertificate unless a node of that role can use the certificate now."""
-    start, end = validity(certificate)
-    if now < start:
-        raise BadCertificate(
-            f"it is not valid before {_time(start):%Y-%m-%d %H:%M} UTC: are the clocks of both"
-            " machines right?"
-        )
-    if now >= end:
-        raise BadCertificate(
-            f"it expired on {_time(end):%Y-%m-%d %H:%M} UTC: are the clocks of both machines right?"
-        )
+    if problem := date_problem(certificate, now):
+        raise BadCertificate(f"{problem}: are the clocks of both machines right?")
     try:
         uses = set(
             _load(certificate).extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
@@ -270,21 +302,24 @@ def renewal_due(certificate: bytes) -> int:
     return start + (end - start) * 2 // 3
 
 
+def _common_name(name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name[:64])])
+
+
 def _builder(
-    name: str,
+    subject: x509.Name,
     issuer: x509.Name,
     key: ec.EllipticCurvePublicKey,
-    now: int,
+    start: int,
     end: datetime,
 ) -> x509.CertificateBuilder:
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name[:64])])
     return (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
         .public_key(key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(_time(now - CLOCK_SKEW_MS))
+        .not_valid_before(_time(start))
         .not_valid_after(end)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
     )

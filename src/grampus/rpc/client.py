@@ -11,7 +11,7 @@ from grampus.errors import GrampusError, ProtocolError, ServerUnreachable
 from grampus.rpc.address import address, resolve
 from grampus.rpc.connection import Connection, Handler
 from grampus.rpc.limits import Limits
-from grampus.rpc.tls_errors import tls_fault
+from grampus.rpc.tls_errors import is_foreign, tls_fault
 from grampus.rpc.wire.calls import ConnectionLost
 from grampus.rpc.wire.codec import Codec
 from grampus.rpc.wire.send_buffer import LINGER_S
@@ -62,6 +62,10 @@ class HelloExchange(Generic[M]):
         self.answer.set_exception(error)
         # marks the exception as retrieved, in case the caller was just cancelled
         self.answer.exception()
+
+
+class ForeignServer(ServerUnreachable):
+    """The server at an address has another authority, as it does after a restore."""
 
 
 class ResponsesOnly(Generic[M]):
@@ -140,4 +144,5 @@ async def connect(
             why = os.strerror(error.errno) if error.errno else str(error)
         else:
             raise
-        raise ServerUnreachable(f"no server responds at {where}: {why}") from error
+        kind = ForeignServer if is_foreign(error) else ServerUnreachable
+        raise kind(f"no server responds at {where}: {why}") from error

@@ -83,9 +83,12 @@ class NodeTls(Tls):
         self.reload()
 
     def reload(self) -> None:
-        """Uses the certificate that is in the folder now for all later connections."""
+        """Uses the certificates that are in the folder now for all later connections. OpenSSL keeps
+        the earlier certificate of the authority too, and picks one that is valid."""
+        authority = self.folder.authority_certificate().decode("ascii")
         for context in (self.client, self.server):
             if context is not None:
+                context.load_verify_locations(cadata=authority)
                 _load_chain(context, self.folder)
 
 

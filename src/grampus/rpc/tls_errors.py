@@ -11,6 +11,7 @@ _FOREIGN = (
 )
 #: Explanations by OpenSSL's code, for certificates that this process rejected.
 _VERIFY = {
+    7: _FOREIGN,
     9: "its certificate is not valid yet: are the clocks of both machines right?",
     10: "its certificate has expired",
     18: _FOREIGN,
@@ -36,6 +37,12 @@ _REASONS = {
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "it does not accept this node's certificate",
     "UNEXPECTED_EOF_WHILE_READING": "it closed the connection unexpectedly",
 }
+
+
+def is_foreign(error: BaseException) -> bool:
+    """Returns True if the other side's certificate comes from another authority."""
+    is_rejected = isinstance(error, ssl.SSLCertVerificationError)
+    return is_rejected and _VERIFY.get(getattr(error, "verify_code", 0)) is _FOREIGN
 
 
 def client_fault(error: OSError) -> str:

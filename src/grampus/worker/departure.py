@@ -56,7 +56,7 @@ class Departure:
             if self.ephemeral and worker.rejected_ms() >= MAX_REJECTED_MS:
                 return Unauthorized(
                     "the cluster no longer knows this ephemeral worker, because it was removed or"
-                    " was unreachable for too long: start a new one"
+                    " was unreachable for too long, or the cluster was restored: start a new one"
                 )
             if worker.was_busy():
                 busy_at = loop.time()

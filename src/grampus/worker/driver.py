@@ -407,12 +407,15 @@ class Worker:
         from grampus.cluster.certificate_issuers import by_server
         from grampus.rpc.renewal import Renewal
 
-        def on_renewed() -> None:
-            tls.reload()
-            self._relay.renew_certificate()
-
-        renewal = Renewal(tls.folder, by_server(self._request), on_renewed, self._clock)
+        renewal = Renewal(
+            tls.folder, by_server(self._request), partial(self.reload_tls, tls), self._clock
+        )
         await keep_running("renewing the certificate", renewal.run)
+
+    def reload_tls(self, tls: NodeTls) -> None:
+        """Starts using the certificate that the worker's folder has now."""
+        tls.reload()
+        self._relay.renew_certificate()
 
     def cluster_size(self) -> int:
         """Returns the number of workers in the cluster; 0 if it is not known."""

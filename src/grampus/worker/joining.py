@@ -49,6 +49,7 @@ from grampus.rpc.wire.codec import Codec
 from grampus.rpc.wire.remote_errors import RemoteError
 from grampus.storage import secret_file
 from grampus.storage.data_folder import DataFolder
+from grampus.worker.rejoining import Rejoin
 from grampus.worker.server_selection import Address
 
 log = logging.getLogger("grampus.worker")
@@ -126,6 +127,20 @@ async def ensure_joined(
     if TlsFolder(folder.path).ready:
         return ClusterAccess(folder.cluster, "", NodeTls(TlsFolder(folder.path)), group)
     return ClusterAccess(folder.cluster, read_credentials(folder.path).worker, None, group)
+
+
+def make_rejoin(
+    folder: DataFolder,
+    name: str,
+    servers: Sequence[Address],
+    shown: str | SharedSecret,
+    ephemeral: bool,
+) -> Rejoin:
+    """Returns how a worker with a certificate joins again with its key, if it can."""
+    if isinstance(shown, str) and not shown.startswith(_TOKEN):
+        return None
+    newcomer = Newcomer(folder.path, WORKER, name, ephemeral=ephemeral)
+    return lambda: _join_patiently(servers, shown, newcomer, b"")
 
 
 async def _join_patiently(

@@ -61,7 +61,7 @@ from grampus.protocol.handshake import DEPOSED
 from grampus.protocol.session import MAX_UNREACHABLE
 from grampus.rpc.address import address as address_text
 from grampus.rpc.address import host_and_port
-from grampus.rpc.client import connect
+from grampus.rpc.client import ForeignServer, connect
 from grampus.rpc.connection import Connection
 from grampus.rpc.wire.calls import ConnectionLost, RequestTimedOut
 from grampus.rpc.wire.codec import Codec
@@ -233,7 +233,7 @@ class ServerLink:
                 self._servers.mark_failed(address, answered=isinstance(error, NotLeader))
                 if isinstance(error, NotLeader):
                     level = logging.INFO
-                elif isinstance(error, Unauthorized | WrongCluster):
+                elif isinstance(error, Unauthorized | WrongCluster | ForeignServer):
                     now = self._ticks()
                     self._rejected = self._rejected[0] if self._rejected else now, now
                 elif isinstance(error, ServerUnreachable):

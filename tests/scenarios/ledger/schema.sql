@@ -269,6 +269,11 @@ CREATE TABLE experiment_file (
     path TEXT PRIMARY KEY, size INTEGER NOT NULL, parts TEXT NOT NULL
 ) WITHOUT ROWID;
 
+CREATE TABLE expiry_notice (
+    key TEXT NOT NULL, channel TEXT NOT NULL, at INTEGER NOT NULL, PRIMARY KEY (key, channel)
+) WITHOUT ROWID;
+CREATE INDEX expiry_notice_by_time ON expiry_notice (at);
+
 CREATE TABLE failing (
     workflow TEXT PRIMARY KEY, run TEXT NOT NULL, since INTEGER NOT NULL
 ) WITHOUT ROWID;
@@ -293,6 +298,8 @@ CREATE TABLE former_author (
 CREATE TABLE heartbeat_failure (
     connection TEXT PRIMARY KEY, since INTEGER NOT NULL, error TEXT NOT NULL
 ) WITHOUT ROWID;
+
+CREATE TABLE held_run (run TEXT PRIMARY KEY) WITHOUT ROWID;
 
 CREATE TABLE hook (
     name TEXT PRIMARY KEY, scheme TEXT NOT NULL, token BLOB NOT NULL, secret TEXT NOT NULL,
@@ -536,6 +543,12 @@ CREATE TABLE restart (
     setbacks INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (run, idx)
 ) WITHOUT ROWID;
+
+CREATE TABLE restore (
+    id INTEGER PRIMARY KEY, revision INTEGER NOT NULL, started INTEGER, holds INTEGER NOT NULL
+);
+
+CREATE TABLE restored_backfill (id TEXT PRIMARY KEY) WITHOUT ROWID;
 
 CREATE TABLE result_list (
     hash TEXT NOT NULL, run TEXT NOT NULL, task INTEGER NOT NULL,

@@ -13,6 +13,7 @@ from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.publishing.commands import SubmitTrialGroup
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.reservations.commands import ReserveGroups, UnreserveGroups
+from grampus.ledger.restores.commands import DecideHeld
 from grampus.ledger.runs.commands import SubmitRun, SubmitTrial
 from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.services.commands import RenewServiceToken
@@ -53,6 +54,8 @@ def target_of(command: object) -> str:
             limits = {"slots": command.slots, "gpus": command.gpus, "priority": command.priority}
             changed = [f"{name}={limit}" for name, limit in limits.items() if limit is not None]
             return " ".join([command.pattern, *changed])
+        case DecideHeld():
+            return f"{command.name} {'released' if command.release else 'cancelled'}"
         case DeleteQuota():
             return command.pattern
         case CreateReusableToken():

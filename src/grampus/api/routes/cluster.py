@@ -6,6 +6,7 @@ from the ledger of the server that answers.
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator, Callable
 from enum import StrEnum
 from typing import Annotated, Literal
 
@@ -32,12 +33,14 @@ from grampus.api.schemas.cluster import (
 )
 from grampus.api.stale_header import mark_stale_without_leader
 from grampus.cluster.join_token import LONGEST_LIFE, REUSABLE_LIFE
+from grampus.domain.cluster.expiry import find_notice
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.alerts.queries import list_troubled
 from grampus.ledger.elastic.queries import list_reusable_tokens
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.reservations.queries import list_token_groups
+from grampus.ledger.restores.queries import list_held
 
 router = new_router("/api/v1", tags=["cluster"])
 
@@ -85,6 +88,11 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
         f" another URL: grampus connection put {name} heartbeat"
         for name, since, error in await backend.reads.query(list_failures)
     ]
+    now = backend.clock.now()
+    notices = (find_notice(item, now) for item in await backend.expiries.list())
+    advice += [notice.text for notice in notices if notice is not None]
+    if held := await backend.reads.query(list_held):
+        advice.append(f"work is held after a restore ({len(held)}): grampus cluster held")
     return advice
 
 
@@ -217,7 +225,19 @@ async def get_snapshot(backend: TheBackend) -> Response:
     await record(backend, "cluster")
     size, pieces = await backend.cluster.snapshot()
     headers = {"Content-Length": str(size)}
+    pieces = _report_end(pieces, size, backend.expiries.on_snapshot)
     return StreamingResponse(pieces, media_type="application/x-tar", headers=headers)
+
+
+async def _report_end(
+    pieces: AsyncIterator[bytes], size: int, on_end: Callable[[], None]
+) -> AsyncIterator[bytes]:
+    """Calls `on_end` before the last piece, because the client may hang up right after it."""
+    async for piece in pieces:
+        size -= len(piece)
+        if not size:
+            on_end()
+        yield piece
 
 
 def _json(body: bytes) -> Response:

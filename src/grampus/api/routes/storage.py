@@ -69,4 +69,5 @@ async def delete_storage(
 async def post_snapshot(backend: TheBackend) -> BucketSnapshotAnswer:
     await record(backend, "cluster")
     url, size, missing = await backend.storage.save_snapshot()
+    backend.expiries.on_snapshot()
     return BucketSnapshotAnswer(url=url, size=size, missing=missing)

@@ -9,6 +9,7 @@ from fastapi import Depends, Path, Query, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
+from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import render_demand, render_runs
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
@@ -32,6 +33,7 @@ from grampus.domain.resources.demand import Demand
 from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
 from grampus.ledger.elastic.demand import read_demand
+from grampus.ledger.expiry.queries import read_snapshot_rule
 from grampus.ledger.runs.commands import DrainWorker
 from grampus.ledger.runs.queries.measures import read_measures
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -224,6 +226,8 @@ async def get_metrics(shared: TheState) -> Response:
     )
     text += render_runs(run_counts, measures, now).encode()
     text += render_demand(await backend.reads.query(read_demand, now)).encode()
+    last_snapshot = (await backend.reads.query(read_snapshot_rule)).last
+    text += render_expiry(await backend.expiries.list(), last_snapshot).encode()
     # Only the leader has workers. Others don't ask it, so that they respond while it is down.
     if backend.status.connected():
         views = await backend.reads.query(RunQueries.workers)

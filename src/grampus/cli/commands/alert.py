@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.commands.expiry import snapshot
 from grampus.cli.label_options import Owners, Tags, split_commas
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import ago, escape, note, print_json, print_table
@@ -36,7 +37,8 @@ def add(
             metavar="KINDS",
             help="Comma-separated or repeated: failed, succeeded, recovered (the first success"
             " after a failure), retry, lost, late, warning (a success with warnings or a failed"
-            " optional task), worker (unreachable, or a broken GPU).",
+            " optional task), worker (an unreachable worker, a broken GPU, or a token or"
+            " certificate that expires).",
         ),
     ],
     to: Annotated[
@@ -219,6 +221,9 @@ def send_test(
             note(f"  {escape(address)}: {escape(answer)}")
     if found.state != "sent" or found.error:
         raise typer.Exit(1)
+
+
+app.command()(snapshot)
 
 
 @app.command()

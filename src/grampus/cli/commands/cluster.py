@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.commands.expiry import expiry, renew_ca
+from grampus.cli.commands.held import held as decide_held
 from grampus.cli.commands.safe_stop import wait_to_stop
 from grampus.cli.commands.storage import snapshot_to_bucket, storage
 from grampus.cli.drill.command import drill
@@ -286,6 +288,8 @@ def revoke(
     note(f"the join token {id} is revoked")
 
 
+app.command()(expiry)
+app.command("renew-ca")(renew_ca)
 app.command()(storage)
 
 
@@ -391,6 +395,13 @@ def restore(
             help="Key that decrypts its secrets (default: FILE.key next to the snapshot).",
         ),
     ] = None,
+    hold: Annotated[
+        bool,
+        typer.Option(
+            "--hold",
+            help="Hold unfinished runs and due ticks until you decide with `grampus cluster held`.",
+        ),
+    ] = False,
     quiet: Annotated[
         bool,
         typer.Option(
@@ -408,14 +419,16 @@ def restore(
         ),
     ] = None,
     yes: Yes = False,
+    output: Output = Format.text,
 ) -> None:
     """Restore a snapshot into an empty folder.
 
     You get a single node for `grampus up`. To restore the first server of a cluster, add --name and
-    --listen. The command prints how to start it.
+    --listen. The command prints how to start it, and lists the work that may run twice.
 
     Without the key, secrets and connections are locked until `grampus secret unlock`."""
     from grampus.cli.commands.recovery import check_snapshot, restore_folder, restore_from_bucket
+    from grampus.cli.commands.restore_report import print_repeated_work
 
     is_url = "://" in file
     if not is_url:
@@ -428,11 +441,19 @@ def restore(
         yes,
     )
     if is_url:
-        restore_from_bucket(file, data, name, listen, key, quiet, bucket_credentials)
+        report = restore_from_bucket(file, data, name, listen, key, quiet, bucket_credentials, hold)
     else:
-        restore_folder(
-            Path(file), data, name, listen, key, quiet=quiet, credentials=bucket_credentials
-        )
+        report = restore_folder(
+            Path(file), data, name, listen, key, quiet=quiet, credentials=bucket_credentials,
+            hold=hold,
+        )  # fmt: skip
+    if output is Format.json:
+        print_json(report)
+    else:
+        print_repeated_work(report.may_run_twice, hold=hold)
+
+
+app.command("held")(decide_held)
 
 
 def _change_member(connect: Connect, name: str, action: str) -> ClusterInfo:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from msgspec import Struct
 
+from grampus.cli.commands.restore_report import RestoreReport
 from grampus.cli.output import note
 from grampus.clock import SystemClock
 from grampus.config import BUCKET_FILE, Config, load_config
@@ -34,8 +35,14 @@ from grampus.server.bootstrap.founding import (
     recover,
     restore,
 )
+from grampus.server.bootstrap.identity import with_public_key
 from grampus.server.bootstrap.live_servers import find_live_servers
-from grampus.server.bootstrap.restore_steps import steps_after_restore, steps_for_single_node
+from grampus.server.bootstrap.repeated_work import mark_repeated_work, upgrade_ledger
+from grampus.server.bootstrap.restore_steps import (
+    original_peers,
+    steps_after_restore,
+    steps_for_single_node,
+)
 from grampus.server.bootstrap.restored_node import (
     end_worker_sessions,
     is_from_single_node,
@@ -131,12 +138,15 @@ def restore_from_bucket(
     key: Path | None,
     quiet: bool,
     credentials: Path | None,
-) -> None:
+    hold: bool = False,
+) -> RestoreReport:
     """Like `restore_folder`, for a snapshot in a bucket."""
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, "snapshot.tar")
         download_snapshot(url, credentials or load_config({"data": data}).bucket_file, file)
-        restore_folder(file, data, name, listen, key, quiet=quiet, credentials=credentials, url=url)
+        return restore_folder(
+            file, data, name, listen, key, quiet=quiet, credentials=credentials, url=url, hold=hold
+        )
 
 
 def restore_folder(
@@ -149,7 +159,8 @@ def restore_folder(
     quiet: bool = False,
     credentials: Path | None = None,
     url: str = "",
-) -> None:
+    hold: bool = False,
+) -> RestoreReport:
     """Restores a snapshot into an empty folder. Raises UsageError, Refused and FolderError.
 
     `grampus server start` can start the folder if it has a `name` and `listen`. `grampus up` can if
@@ -157,7 +168,8 @@ def restore_folder(
 
     `key` is the file with the backup key. By default it is FILE.key, if that exists. With `quiet`,
     no alerts are raised, and heartbeats are deleted. `credentials` for the bucket are copied into
-    the folder. `url` is where the file was downloaded from."""
+    the folder. `url` is where the file was downloaded from. With `hold`, the work that may run
+    twice waits for an admin."""
     config = load_config({"data": data, "name": name, "listen": listen})
     check_snapshot(file)
     backup_key = _read_key(file, key)
@@ -175,12 +187,13 @@ def restore_folder(
         me, now = None, SystemClock().now()
         if name:
             me = Member(raft_id(folder.identity.node), name, at.host, at.port, at.node_port)
-            create_credentials(folder, me, now)
         aside = folder.path / "restoring"
         shutil.rmtree(aside, ignore_errors=True)
         aside.mkdir(mode=0o700)
         try:
             found = unpack(file, aside / LEDGER, LocalBlobStore(folder.blobs))
+            peers = original_peers(aside / LEDGER)
+            is_upgraded = upgrade_ledger(aside / LEDGER, now)
             about_bucket = settle_bucket(
                 aside / LEDGER, found, credentials or config.bucket_file, now, keep=bool(url)
             )
@@ -190,7 +203,8 @@ def restore_folder(
             heartbeats = drop_old_alerts(aside / LEDGER, author(), quiet=quiet)
             if credentials is not None:
                 secret_file.write(folder.path / BUCKET_FILE, credentials.read_bytes())
-            steps = _install(folder, aside / LEDGER, me, now) + about_bucket
+            work = mark_repeated_work(aside / LEDGER, now, hold=hold)
+            steps = _install(folder, aside / LEDGER, me, peers, now) + about_bucket
         finally:
             shutil.rmtree(aside)
     if found.missing:
@@ -209,15 +223,24 @@ def restore_folder(
     note(f"{config.data} contains the state of {source}. Start it: {steps[0]}")
     for line in steps[1:]:
         note(line)
+    if is_upgraded:
+        note("The copy needs this release. To run an older one, restore with that release instead.")
     note("A snapshot doesn't include the logs and metric curves of earlier runs.")
+    return RestoreReport(str(config.data), steps[0], hold, work)
 
 
-def _install(folder: DataFolder, ledger: Path, me: Member | None, now: int) -> list[str]:
+def _install(
+    folder: DataFolder, ledger: Path, me: Member | None, peers: tuple[str, ...] | None, now: int
+) -> list[str]:
     """Makes `ledger` that of the folder. Returns the command that starts it, followed by the lines
     that describe the other steps."""
     options = f"--data {folder.path}"
     if me is not None:
         options += f" --name {me.name} --listen {me.address}"
+        # At another address, the old command doesn't fit.
+        peers = peers if peers is None or me.address in peers else ()
+        create_credentials(folder, me, now, always_tls=bool(peers))
+        me = with_public_key(folder.path, me)
     server = f"grampus server start {options}"
     if me is None or is_from_single_node(ledger):
         interrupted = end_worker_sessions(ledger, now)
@@ -227,7 +250,9 @@ def _install(folder: DataFolder, ledger: Path, me: Member | None, now: int) -> l
             write_founder(folder.path, me)
             steps.append(f"To start it as the first server of a cluster instead: {server}")
     else:
-        steps = [server, "Then:", *steps_after_restore(ledger, folder.path, me)]
+        if peers:
+            server += f" --peers {','.join(peers)} --secret-file FILE"
+        steps = [server, "Then:", *steps_after_restore(ledger, folder.path, me, peers)]
         made = restore(folder.path, ledger, me, _new_history())
     folder.adopt(folder.identity.cluster, made.history)
     return steps

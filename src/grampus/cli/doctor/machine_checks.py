@@ -22,6 +22,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 from typing import NoReturn
 
+from grampus.cli.doctor.expiry_checks import check_expiry
 from grampus.cli.doctor.finding import Finding
 from grampus.cli.doctor.image_checks import check_images
 from grampus.cli.doctor.node_checks import check_node, check_ports, check_roles
@@ -49,6 +50,7 @@ def check_machine(config: Config) -> list[Finding]:
         *(_warm, _packages, _serving, _workbench, _mlflow),
         *(_clock, _disk, _working_copies, _fsync, _files),
         *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
+        check_expiry,
     ]
     return [_run_check(probe, config) for probe in probes]
 

@@ -25,7 +25,7 @@ def check_node(config: Config) -> Finding:
     """Reports the address of the node, how it contains attempts, and its alarms."""
     from grampus.sdk.http.discovery import running_nodes
 
-    url = _own_node(config)
+    url = own_node(config)
     if url is None:
         found = f"you run none at {config.listen}"
         if elsewhere := ", ".join(n.url for n in running_nodes(config.state)):
@@ -59,7 +59,7 @@ def check_roles(config: Config) -> Finding:
     """Warns if the code of authors can read the files of a server that has users."""
     from grampus.sdk.client import Client
 
-    url = _own_node(config)
+    url = own_node(config)
     if url is None:
         return Finding("roles", "ok", "no node to check")
     with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
@@ -115,7 +115,7 @@ def _query(config: Config, url: str) -> tuple[list[Worker], list[str]]:
         return client.workers(), client.alarms()
 
 
-def _own_node(config: Config) -> str | None:
+def own_node(config: Config) -> str | None:
     """Returns the URL of the node that this user runs at the configured address, or None. If no
     address is configured, the only node at the default port is meant."""
     from grampus.sdk.http.discovery import canonical, running_nodes
@@ -132,7 +132,7 @@ def _own_node(config: Config) -> str | None:
 def check_ports(config: Config) -> Finding:
     if config.listen.port == 0:
         return Finding("ports", "ok", "port 0: the system chooses free ports")
-    if _own_node(config):
+    if own_node(config):
         return Finding("ports", "ok", f"{config.listen} is used by your node")
     host, gateway = config.listen.host, config.gateway_port
     ports = [config.listen.port, config.listen.node_port]

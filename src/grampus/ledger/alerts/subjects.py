@@ -16,6 +16,8 @@ SUB_RUN, SERVICE = "sub-run", "service"
 RUN_SUBJECTS = ("", SUB_RUN)
 #: Subject of an alert about a rejected version of a service.
 UPDATE = "update"
+#: Subject of a `worker` alert about a token, a certificate or an old snapshot.
+EXPIRY = "expiry"
 #: Prefix for a run that could not be created. The name of its schedule follows, such as `load/eu`.
 START = "start "
 #: Prefix for a backfill. Its id follows.

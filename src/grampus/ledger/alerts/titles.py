@@ -21,7 +21,7 @@ APPROVAL = "approval"
 #: Word for each kind of alert, as it follows a number.
 KIND_TEXTS = {
     "failed": "failed", "succeeded": "succeeded", "recovered": "recovered",
-    "retry": "tried again", "lost": "interrupted", "late": "late", "worker": "about workers",
+    "retry": "tried again", "lost": "interrupted", "late": "late", "worker": "about the cluster",
     "channel": "undeliverable", APPROVAL: "to approve", "warning": "with warnings",
 }  # fmt: skip
 #: Kinds after which the cluster continues by itself. Titles name them after the others.

@@ -107,6 +107,8 @@ class RunResumed(Event, frozen=True, tag="run.resumed", kw_only=True):
     """A run was resumed. A `task.ready` event follows for every task that can start."""
 
     by: str
+    #: When it times out, if a restore had stopped its timeout.
+    expires: int | UnsetType = UNSET
 
 
 class RunRetried(Event, frozen=True, tag="run.retried", kw_only=True):

@@ -243,6 +243,8 @@ class Scheduler:
                 self.queue.remove_run(event.run, but_looking=True)
             case RunResumed():
                 self.paused.pop(event.run, None)
+                if isinstance(event.expires, int):
+                    self.run_timeouts.set(event.run, event.expires)
             case RunCancelling():
                 self.paused.pop(event.run, None)
                 self.run_timeouts.cancel(event.run)

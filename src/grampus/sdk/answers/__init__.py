@@ -110,6 +110,7 @@ from grampus.sdk.answers.tasks import (
     TaskRun,
 )
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFile, TaskFiles
+from grampus.sdk.answers.upkeep import ExpiryInfo, ExpiryItem, HeldWork, RenewedAuthority
 from grampus.sdk.answers.workflows import Applied, Origin, WorkflowInfo, WorkflowVersion
 
 __all__ = [
@@ -129,11 +130,14 @@ __all__ = [
     "DependentRun",
     "Deployment",
     "DeploymentChange",
+    "ExpiryInfo",
+    "ExpiryItem",
     "Explanation",
     "FailedTick",
     "Failure",
     "FileDiff",
     "GpuInfo",
+    "HeldWork",
     "Holder",
     "HookInfo",
     "Interpreter",
@@ -175,6 +179,7 @@ __all__ = [
     "Reason",
     "RenderedInput",
     "RenderedInputs",
+    "RenewedAuthority",
     "RepairGroup",
     "Replica",
     "RerunPlan",

@@ -16,8 +16,11 @@ from grampus.http_client.transport import BACKUP_KEY, SNAPSHOT, create_private
 from grampus.sdk.answers import (
     BucketSnapshot,
     ClusterInfo,
+    ExpiryInfo,
+    HeldWork,
     JoinToken,
     LedgerCheck,
+    RenewedAuthority,
     Reservation,
     Reservations,
     ResourceQueue,
@@ -157,6 +160,35 @@ class ClusterOperations(Operations):
             self._save_backup_key(key)
         return msgspec.json.decode(response.content, type=BucketSnapshot)
 
+    def held(self) -> list[HeldWork]:
+        """Returns the runs and backfills that `cluster restore --hold` has held."""
+        return self._api.items("/cluster/held", HeldWork)
+
+    def release_held(self, ids: Sequence[str] | None) -> list[HeldWork]:
+        """Lets held runs and backfills continue, or all of them for None. Raises NotFound."""
+        return self._decide_held("release", ids)
+
+    def cancel_held(self, ids: Sequence[str] | None) -> list[HeldWork]:
+        """Like `release_held`, but cancels them without running their cleanup tasks."""
+        return self._decide_held("cancel", ids)
+
+    def _decide_held(self, action: str, ids: Sequence[str] | None) -> list[HeldWork]:
+        body = {"all": True} if ids is None else {"ids": ids}
+        return self._api.post(f"/cluster/held/{action}", _HeldList, body, idempotent=False).items
+
+    def expiry(self) -> ExpiryInfo:
+        """Returns when tokens and certificates expire, and when the last snapshot was taken."""
+        return self._api.get("/cluster/expiry", ExpiryInfo)
+
+    def set_snapshot_age(self, seconds: float | None) -> None:
+        """Raises an alert whenever the newest snapshot is older than this. None turns that off."""
+        body = {"max_age": round(1000 * (seconds or 0))}
+        self._transport.request("PUT", f"{API}/cluster/expiry/snapshot", body=body)
+
+    def renew_authority(self) -> RenewedAuthority:
+        """Renews the cluster's certificate authority. Raises Refused on a node without TLS."""
+        return self._api.post("/cluster/authority/renew", RenewedAuthority)
+
     def storage(self) -> StorageInfo:
         """Returns where the cluster keeps large results, files and models."""
         response = self._transport.request("GET", _STORAGE, work=60)
@@ -216,3 +248,7 @@ class _Readiness(msgspec.Struct):
 
 def _listed(names: Names) -> list[str]:
     return [names] if isinstance(names, str) else list(names)
+
+
+class _HeldList(msgspec.Struct):
+    items: list[HeldWork]

@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.api.schemas.base import time_text
-from grampus.ledger.alerts.subjects import BACKFILL, SERVICE, START, UPDATE
+from grampus.ledger.alerts.subjects import BACKFILL, EXPIRY, SERVICE, START, UPDATE
 from grampus.ledger.alerts.titles import (
     APPROVAL,
     KIND_TEXTS,
@@ -180,6 +180,8 @@ def _find_commands(alert: AlertView) -> list[tuple[str, str]]:
                 return [("Why", f"grampus run explain {alert.run}")]
             case _:
                 return [logs]
+    if alert.subject == EXPIRY:
+        return [("Dates", "grampus cluster expiry")]
     if alert.event == "worker":
         return [("Workers", "grampus worker list")]
     if alert.event == "channel":

@@ -4,25 +4,48 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
+from grampus.ledger.apply_versions import ELASTIC_VERSION, RESTORE_VERSION
 from grampus.ledger.ledger import Ledger
+from grampus.ledger.restores.queries import read_peers
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.workers.kept_attempts import commands_for_kept
 
 
-def steps_after_restore(ledger_file: Path, folder: Path, me: Member) -> list[str]:
-    """Returns the steps that follow the start of the server, as lines of text."""
+def original_peers(ledger_file: Path) -> tuple[str, ...] | None:
+    """Returns the `--peers` of the snapshot's cluster, or () if it had none. Returns None if the
+    snapshot is too old to tell."""
     ledger = Ledger(ledger_file)
     try:
-        db = ledger.database
-        workers = [name for (name,) in db.query("SELECT name FROM worker_key ORDER BY name")]
+        if ledger.apply_version >= RESTORE_VERSION:
+            return read_peers(ledger.database)
+        servers = Members.decode(ledger.members).servers
+        if any(each.key and is_local_host(each.host) for each in servers):
+            # Only `--peers` turns on TLS on loopback.
+            return tuple(sorted({each.address for each in servers}))
+        return None if any(each.key for each in servers) else ()
+    finally:
+        ledger.close()
+
+
+def steps_after_restore(
+    ledger_file: Path, folder: Path, me: Member, peers: tuple[str, ...] | None = ()
+) -> list[str]:
+    """Returns the steps that follow the start of the server, as lines of text. `peers` is the
+    result of `original_peers`."""
+    ledger = Ledger(ledger_file)
+    try:
+        db, ephemeral = ledger.database, set[str]()
+        if ledger.apply_version >= ELASTIC_VERSION:
+            ephemeral = {name for (name,) in db.query("SELECT name FROM ephemeral_worker")}
+        names = [name for (name,) in db.query("SELECT name FROM worker_key ORDER BY name")]
         kept = commands_for_kept(db, GraphCache(), only_unreachable=False)
     finally:
         ledger.close()
-    join = f"--join {me.address} --token-file FILE"
     clients = f"Give clients the new API token, {folder / 'token'}"
-    if not is_local_host(me.host):
+    if peers or not is_local_host(me.host):
         clients += f", and the new certificate authority, {folder / 'tls' / 'ca.pem'}"
     steps = [
         [
@@ -30,6 +53,44 @@ def steps_after_restore(ledger_file: Path, folder: Path, me: Member) -> list[str
             " unfinished tasks and schedules will run twice. That also applies to a test copy."
         ],
         [f"{clients}."],
+    ]
+    workers = [name for name in names if name not in ephemeral]
+    steps += _join_with_secrets(workers) if peers else _join_with_tokens(me, workers)
+    if ephemeral and not peers:
+        steps.append([
+            "Give ephemeral workers a new token, unless they join with a secret:",
+            "grampus cluster token --role worker --reusable",
+        ])  # fmt: skip
+    if peers is None:
+        steps.append([
+            "If the servers ran with --peers, start them all with their usual commands instead, the"
+            " others with empty folders. They need no tokens."
+        ])  # fmt: skip
+    if kept:
+        steps.append([
+            "These attempts wait for their old worker, whose name is taken until then. When their"
+            " processes are gone, let them start again:",
+            *(command for commands in kept.values() for command in commands),
+        ])  # fmt: skip
+    return _numbered(steps)
+
+
+def _join_with_secrets(workers: list[str]) -> list[list[str]]:
+    steps = [
+        ["Start the other servers with their usual commands and empty folders."],
+        ["Start ephemeral workers as usual. The old ones exit by themselves."],
+    ]
+    if workers:
+        steps.append([
+            "Free the names of the other workers, then start them as usual, with empty folders:",
+            *(f"grampus worker remove {name}" for name in workers),
+        ])  # fmt: skip
+    return steps
+
+
+def _join_with_tokens(me: Member, workers: list[str]) -> list[list[str]]:
+    join = f"--join {me.address} --token-file FILE"
+    return [
         [
             "Join more servers, each with an empty folder and a token of its own:",
             "grampus cluster token > FILE",
@@ -44,13 +105,6 @@ def steps_after_restore(ledger_file: Path, folder: Path, me: Member) -> list[str
             f"grampus worker start --data EMPTY_DIR --name NAME {join}",
         ],
     ]
-    if kept:
-        steps.append([
-            "These attempts wait for their old worker, whose name is taken until then. When their"
-            " processes are gone, let them start again:",
-            *(command for commands in kept.values() for command in commands),
-        ])  # fmt: skip
-    return _numbered(steps)
 
 
 def steps_for_single_node(folder: Path, interrupted: int) -> list[str]:

@@ -171,11 +171,13 @@ async def _found(folder: DataFolder, me: Member, now: int) -> ServerIdentity:
     return read_identity(folder, made.history, me)
 
 
-def create_credentials(folder: DataFolder, me: Member, now: int) -> None:
+def create_credentials(
+    folder: DataFolder, me: Member, now: int, *, always_tls: bool = False
+) -> None:
     """Creates the certificate authority of a new cluster, or the shared secret of a cluster on one
-    machine. Does nothing if they exist."""
+    machine. Does nothing if they exist. `--peers` needs `always_tls`."""
     path = folder.path
-    if not is_local_host(me.host):
+    if always_tls or not is_local_host(me.host):
         if not TlsFolder(path).ready:
             TlsFolder(path).found(folder.identity.cluster, me.name, names_of(me.host), now)
         return

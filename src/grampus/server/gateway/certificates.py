@@ -12,7 +12,7 @@ from grampus.clock import Clock
 from grampus.errors import GrampusError
 from grampus.gateway.messages import Certificate
 from grampus.rpc.address import names_of
-from grampus.rpc.certificates import certificate_request, new_key, renewal_due
+from grampus.rpc.certificates import certificate_request, date_problem, new_key, renewal_due
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.maintenance.browser_certificate import BrowserCertificate
 
@@ -53,7 +53,7 @@ class GatewayCertificates:
         """Returns the present certificates. Makes a new one when two thirds of the validity have
         passed. Raises FolderError."""
         now = self._clock.now()
-        if self._own is None or now >= self._own_due:
+        if self._own is None or now >= self._own_due or date_problem(self._own.chain, now):
             key, hosts = new_key(), [*self._wildcard, *names_of(self._host, self._more_names)]
             chain = self._folder.authority().issue_for_pages(
                 certificate_request(key), f"gateway {self._name}", hosts, now

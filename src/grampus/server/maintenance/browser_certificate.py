@@ -19,7 +19,9 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.x509 import DNSName, SubjectAlternativeName
 
+from grampus.domain.cluster.expiry import Expiring
 from grampus.errors import UsageError
+from grampus.rpc.certificates import validity
 
 log = logging.getLogger("grampus.server")
 
@@ -34,12 +36,18 @@ class BrowserCertificate:
         self._certificate = certificate
         self._key = key
         self._versions = self._read_versions()
-        self._context, self._names = self._load()
+        self._context, self._names, self._validity = self._load()
 
     @property
     def names(self) -> frozenset[str]:
         """The host names in the certificate, in lower case."""
         return frozenset(self._names)
+
+    @property
+    def expiring(self) -> Expiring:
+        """The dates of the certificate in use, which isn't the file's if that can't be used."""
+        name = min(self._names, default=self._certificate.name)
+        return Expiring("certificate", name, *self._validity)
 
     def covers(self, host: str) -> bool:
         """Returns True if the certificate names this host. A `*` stands for one label."""
@@ -66,7 +74,7 @@ class BrowserCertificate:
         if versions == self._versions:
             return
         try:
-            self._context, self._names = self._load()
+            self._context, self._names, self._validity = self._load()
         except UsageError as error:
             log.warning("the API keeps its present certificate for browsers: %s", error)
         else:
@@ -85,14 +93,15 @@ class BrowserCertificate:
                 found.append((0, 0, 0))
         return found
 
-    def _load(self) -> tuple[ssl.SSLContext, set[str]]:
-        """Returns a new context and the names of the certificate. Raises UsageError."""
+    def _load(self) -> tuple[ssl.SSLContext, set[str], tuple[int, int]]:
+        """Returns a new context, and the names and dates of the certificate. Raises UsageError."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         try:
             # The password prevents a question on the terminal if the key is encrypted.
             context.load_cert_chain(self._certificate, self._key, password="")
-            read = x509.load_pem_x509_certificate(self._certificate.read_bytes())
+            pem = self._certificate.read_bytes()
+            read = x509.load_pem_x509_certificate(pem)
             names = read.extensions.get_extension_for_class(SubjectAlternativeName).value
         except (OSError, ValueError, x509.ExtensionNotFound) as error:
             raise UsageError(
@@ -100,4 +109,4 @@ class BrowserCertificate:
                 f" the key in {self._key or self._certificate} (tls_key): {error}. Both have to be"
                 " PEM, and the key must have no password"
             ) from error
-        return context, {name.lower() for name in names.get_values_for_type(DNSName)}
+        return context, {name.lower() for name in names.get_values_for_type(DNSName)}, validity(pem)

@@ -3,24 +3,30 @@ nodes.
 
 The server creates a new certificate at each start, for the names and addresses that the machine has
 then, and renews it while it runs. So a server that was off for years can start. Clients trust the
-certificate authority in DATA/tls/ca.pem, which never changes. The first server creates this
-authority, and the other servers get its key when they join.
+certificate authority in DATA/tls/ca.pem, whose key never changes. The first server creates this
+authority, and the other servers get its key when they join. So each of them can renew it.
 """
 
 from __future__ import annotations
 
 import asyncio
 import ssl
+from functools import partial
 from pathlib import Path
 
 from grampus.clock import Clock
 from grampus.cluster.certificate_issuers import by_own_authority
+from grampus.domain.cluster.expiry import Expiring
 from grampus.rpc.address import names_of
+from grampus.rpc.certificates import validity
 from grampus.rpc.renewal import Renewal
 from grampus.rpc.tls import Https, NodeTls
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.maintenance.browser_certificate import BrowserCertificate
 from grampus.system.side_work import keep_running
+
+#: Time between two checks of the dates, in seconds. The clock may be corrected at any time.
+CHECK_S = 10.0
 
 
 class ServerTls:
@@ -40,6 +46,8 @@ class ServerTls:
         with its `key`. Raises FolderError and UsageError."""
         folder = TlsFolder(data)
         folder.found(cluster, name, names_of(host, more_names), clock.now())
+        self._folder, self._clock = folder, clock
+        self._issue_own = partial(folder.issue_own, cluster, name, names_of(host, more_names))
         #: TLS of all connections to nodes. They share this object, so that a renewed certificate is
         #: used by all of them.
         self.nodes = NodeTls(folder)
@@ -62,10 +70,46 @@ class ServerTls:
         """Runs until it is cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(keep_running("renewing the certificate", self._renewal.run))
+            tasks.create_task(keep_running("checking certificates", self._keep_valid))
             if self._browser_certificate is not None:
                 reloading = self._browser_certificate.run
                 tasks.create_task(keep_running("reloading the certificate", reloading))
 
+    def expiring(self) -> list[Expiring]:
+        """Returns the certificates whose end needs an admin."""
+        found = list_authorities(self._folder)
+        if self._browser_certificate is not None:
+            found.append(self._browser_certificate.expiring)
+        return found
+
+    def reissue_authority(self) -> bytes:
+        return self._folder.authority().reissue(self._clock.now())
+
+    def adopt_authority(self, renewed: bytes) -> None:
+        if self._folder.adopt_authority(renewed, self._clock.now()):
+            self._replace_own()
+
+    def check_dates(self) -> None:
+        now = self._clock.now()
+        if self._folder.refresh_authority(now) or self._folder.date_problem(now):
+            self._replace_own()
+
+    async def _keep_valid(self) -> None:
+        while True:
+            await asyncio.sleep(CHECK_S)
+            self.check_dates()
+
+    def _replace_own(self) -> None:
+        self._issue_own(self._clock.now())
+        self._reload()
+
     def _reload(self) -> None:
         self.nodes.reload()
         self._https.reload()
+
+
+def list_authorities(folder: TlsFolder) -> list[Expiring]:
+    found = [Expiring("ca", "ca.pem", *validity(folder.authority_certificate()))]
+    if old := folder.old_authority():
+        found.append(Expiring("old-ca", "ca.pem", *validity(old)))
+    return found

@@ -54,8 +54,11 @@ def make_join_handler(
 ) -> JoinHandler:
     answer_secret = None
     if peers is not None:
-        authority = TlsFolder(identity.folder).authority_certificate()
-        standing = Standing(identity.me.address, authority, identity.cluster)
+
+        def standing() -> Standing:
+            authority = TlsFolder(identity.folder).authority_certificate()
+            return Standing(identity.me.address, authority, identity.cluster)
+
         tokens = make_token_admin(identity, replica, readers, clock)
         answer_secret = SecretHandler(peers, standing, replica, controller, tokens.make).answer
 

@@ -31,7 +31,7 @@ class SecretHandler:
     def __init__(
         self,
         options: PeerOptions,
-        standing: Standing,
+        standing: Callable[[], Standing],
         replica: RaftReplica,
         controller: MembershipController,
         make_token: MakeToken,
@@ -47,8 +47,8 @@ class SecretHandler:
         secret = await self._find_secret(request.group)
         if isinstance(request, GetStanding):
             ids = tuple(member.id for member in self._replica.members.servers)
-            return secret.answer(request, replace(self._standing, members=ids))
-        secret.verify(request.proof, "token", self._standing.authority)
+            return secret.answer(request, replace(self._standing(), members=ids))
+        secret.verify(request.proof, "token", self._standing().authority)
         if request.group:
             text, _ = await self._make_token(WORKER, "", TOKEN_LIFE_MS, request.group)
         elif request.member is not None:

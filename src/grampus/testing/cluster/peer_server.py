@@ -68,7 +68,9 @@ class PeerServer(SimServer):
         assert self.replica is not None
         assert self.membership is not None
         standing = Standing(self.machine.member.address, cluster=CLUSTER)
-        secrets = SecretHandler(self._options, standing, self.replica, self.membership, _make_token)
+        secrets = SecretHandler(
+            self._options, lambda: standing, self.replica, self.membership, _make_token
+        )
         return _SecretLane(peer_handler, secrets)
 
 

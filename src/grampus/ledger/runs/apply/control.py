@@ -11,6 +11,8 @@ that was checked, and applies to exactly this attempt, if it is not finished.
 
 from __future__ import annotations
 
+from msgspec import UNSET
+
 from grampus.domain.flow.elements import element_index, task_index
 from grampus.domain.reruns.plan import describe_cancelled
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
@@ -28,6 +30,7 @@ from grampus.ledger.runs.apply.reruns.mapped_groups import forget_dependent_elem
 from grampus.ledger.runs.apply.reruns.old_rounds import plan_old_round
 from grampus.ledger.runs.apply.reruns.rounds import plan_round
 from grampus.ledger.runs.apply.rows.booking_rows import reset_restarts
+from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, restart_timeout
 from grampus.ledger.runs.apply.rows.partial_rows import delete_partials
 from grampus.ledger.runs.apply.rows.rerun_rows import link_child, unlink_children
 from grampus.ledger.runs.apply.rows.run_rows import (
@@ -80,7 +83,9 @@ def resume_run(tx: RunTransaction, command: ResumeRun) -> RunState | Refusal:
     if row.state != RunState.PAUSED:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a PAUSED run is resumed")
     row = set_run_state(tx, row, RunState.RUNNING)
-    tx.emit(RunResumed, at=command.at, run=row.id, by=command.by)
+    end_hold_of(tx, row.id)
+    expires = restart_timeout(tx, command.at, row)
+    tx.emit(RunResumed, at=command.at, run=row.id, by=command.by, expires=expires or UNSET)
     mark_passing(tx, row)
     graph = tx.graph(row.workflow, row.version)
     announce_ready_tasks(tx, command.at, row, graph)

@@ -26,6 +26,7 @@ from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.flow import BY_RULE, End, Flow
 from grampus.ledger.runs.apply.maps import MapEnd, end_element
 from grampus.ledger.runs.apply.overlap import Overlapping, count_overlapping, overlapping
+from grampus.ledger.runs.apply.rows.held_rows import end_hold_of, is_held, pause_held
 from grampus.ledger.runs.apply.rows.partial_rows import (
     copy_exception,
     copy_partial,
@@ -59,11 +60,17 @@ _ACTIVE = (RunState.RUNNING, RunState.PAUSED)
 
 def start_run(tx: RunTransaction, at: int, row: RunRow, why: str = "") -> bool:
     """Starts a round of the run: the run becomes RUNNING, and tasks without upstream tasks become
-    READY. A sub-run becomes PAUSED if the run that waits for it is PAUSED.
+    READY. A held run becomes PAUSED, and so does a sub-run if the run that waits for it is PAUSED.
 
     `why` is the reason why the run leaves the queue. Returns True if the run has ended immediately,
     because users have set the states of all its tasks."""
-    is_over = _start(tx, at, row, why)
+    held = is_held(tx, row.id)
+    is_over = _start(tx, at, row, why, held=held)
+    if held and not is_over:
+        started = read_run(tx, row.id)
+        assert started is not None
+        pause_held(tx, at, started)
+        return False
     waiting = None if is_over or tx.version < FLOW_VERSION else _find_waiting(tx, row.id)
     if waiting is None:
         return is_over
@@ -76,10 +83,10 @@ def start_run(tx: RunTransaction, at: int, row: RunRow, why: str = "") -> bool:
     return False
 
 
-def _start(tx: RunTransaction, at: int, row: RunRow, why: str) -> bool:
+def _start(tx: RunTransaction, at: int, row: RunRow, why: str, *, held: bool) -> bool:
     graph = tx.graph(row.workflow, row.version)
     timeout = graph.workflow.timeout
-    expires = None if timeout is None else at + timeout
+    expires = None if timeout is None or held else at + timeout
     tx.db.execute(
         "UPDATE run SET state = ?, reason = '', started = ?, expires = ? WHERE id = ?",
         (run_step(row.state, RunState.RUNNING), at, expires, row.id),
@@ -231,6 +238,7 @@ def end_run(tx: RunTransaction, at: int, row: RunRow, state: RunState, reason: s
     tx.emit(RunFinished, at=at, run=row.id, state=state, reason=reason)
     if tx.version < FLOW_VERSION:
         return
+    end_hold_of(tx, row.id)
     if state == RunState.SUCCEEDED and tx.version >= LARGE_VALUE_VERSION:
         _plan_expiry(tx, at, row)
     waiting = _find_waiting(tx, row.id)

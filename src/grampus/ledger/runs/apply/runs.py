@@ -31,6 +31,7 @@ from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
 from grampus.ledger.runs.apply.rows.callee_rows import bind_run
+from grampus.ledger.runs.apply.rows.held_rows import mark_new_run
 from grampus.ledger.runs.apply.rows.run_rows import (
     RunRow,
     finish_tasks,
@@ -155,6 +156,8 @@ def create_run(
         passed = tx.db.value("SELECT passed FROM called_run WHERE run = ?", (command.run,)) or ""
         for text in within_limits(warnings_for(graph.workflow, passed.split())):
             add_warning(tx, command.run, text)
+    tick = command.tick if planned and not by_user else None
+    mark_new_run(tx, command.run, tick, None if event is None else event[0], backfill)
     if part is not None:
         part.take_over()
     if not reason:

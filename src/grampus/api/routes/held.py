@@ -1,0 +1,70 @@
+"""Routes for the runs and backfills that are held after a restore."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from fastapi import Path
+
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.problems import WRITES, responses, unwrap_answer
+from grampus.api.requests.author import TheAuthor
+from grampus.api.requests.bodies import json_body
+from grampus.api.requests.version_support import propose_newer
+from grampus.api.schemas.base import time_text
+from grampus.api.schemas.upkeep import HeldLine, HeldList, HeldRequest
+from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.ledger.restores.commands import DecideHeld, EndHold
+from grampus.ledger.restores.queries import Held, list_held
+
+router = new_router("/api/v1", wait_until_current, tags=["cluster"])
+
+#: Number of decisions in one log entry.
+BATCH = 50
+
+
+def _line(held: Held) -> HeldLine:
+    return HeldLine.of(held, tick=None if held.tick is None else time_text(held.tick))
+
+
+@router.get("/cluster/held", operation_id="listHeld", summary="List what is held after a restore")
+async def get_held(backend: TheBackend) -> HeldList:
+    return HeldList(items=[_line(each) for each in await backend.reads.query(list_held)])
+
+
+@router.post(
+    "/cluster/held/{action}",
+    operation_id="decideHeld",
+    summary="Release or cancel what is held after a restore",
+    description="Returns what it has changed. `cancel` also skips cleanup tasks.",
+    responses=responses(*WRITES, "not-found", "conflict", "version-mismatch"),
+)
+async def decide_held(
+    backend: TheBackend,
+    author: TheAuthor,
+    action: Annotated[Literal["release", "cancel"], Path(description="The decision.")],
+    asked: Annotated[HeldRequest, json_body()],
+) -> HeldList:
+    if asked.all == bool(asked.ids):
+        raise InvalidInput([Problem("pass either `ids` or `all`", field="ids")])
+    release = action == "release"
+    if asked.all and release:
+        ending = EndHold(backend.clock.now())
+        await propose_newer(backend, ending, lambda version: "holds need a newer version")
+        await backend.barrier()
+    held = {each.id: each for each in await backend.reads.query(list_held)}
+    if unknown := [id for id in asked.ids if id not in held]:
+        raise NotFound(
+            f"{unknown[0]:.100} isn't held, so nothing was changed: grampus cluster held"
+        )
+    chosen = [each for each in held.values() if asked.all or each.id in asked.ids]
+    changed: list[HeldLine] = []
+    for start in range(0, len(chosen), BATCH):
+        batch, now = chosen[start : start + BATCH], backend.clock.now()
+        answers = await backend.propose(*(DecideHeld(now, e.id, release, author) for e in batch))
+        changed += (
+            _line(each)
+            for each, answer in zip(batch, answers, strict=True)
+            if unwrap_answer([answer])
+        )
+    return HeldList(items=changed)

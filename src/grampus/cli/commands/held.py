@@ -1,0 +1,65 @@
+"""`grampus cluster held`: decides about the work that `cluster restore --hold` has held."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+import typer
+
+from grampus.cli.options import Connect, Format, Output
+from grampus.cli.output import note, print_json, print_table
+from grampus.errors import UsageError
+
+
+class Action(StrEnum):
+    list = "list"
+    release = "release"
+    cancel = "cancel"
+
+
+def held(
+    connect: Connect,
+    action: Annotated[
+        Action, typer.Argument(metavar="ACTION", help="list (the default), release or cancel.")
+    ] = Action.list,
+    ids: Annotated[
+        list[str] | None, typer.Argument(metavar="ID...", help="IDs of runs or backfills.")
+    ] = None,
+    everything: Annotated[
+        bool, typer.Option("--all", help="Release or cancel everything that is held.")
+    ] = False,
+    output: Output = Format.text,
+) -> None:
+    """List, release or cancel what is held after a restore.
+
+    Cancel what the original cluster has finished, and release the rest. Cancelling runs no cleanup
+    tasks.
+
+    \b
+    Examples:
+      grampus cluster held cancel RUN_ID
+      grampus cluster held release --all
+    """
+    if action is Action.list and (ids or everything):
+        raise UsageError("`held list` shows everything: IDs and --all are for release and cancel")
+    if action is not Action.list and bool(ids) == everything:
+        raise UsageError(f"pass either the IDs to {action}, or --all")
+    with connect() as client:
+        if action is Action.list:
+            found = client.held()
+        else:
+            decide = client.release_held if action is Action.release else client.cancel_held
+            found = decide(ids or None)
+            done = "released" if action is Action.release else "cancelled"
+            note(f"{done} {len(found)}, and {len(client.held())} still held")
+    if output is Format.json:
+        print_json(found)
+    elif action is Action.list and not found:
+        note("nothing is held")
+    elif action is Action.list:
+        rows = [
+            (e.id, e.kind, e.workflow, f"{e.tick:%Y-%m-%d %H:%M:%SZ}" if e.tick else "")
+            for e in found
+        ]
+        print_table(("ID", "KIND", "WORKFLOW", "TICK"), rows)

@@ -1,0 +1,1 @@
+"""Alerts about tokens and certificates that expire, and about old snapshots."""

@@ -1,0 +1,1 @@
+"""The work that may run twice after a restore, and how it is held."""

@@ -1,0 +1,106 @@
+"""Warns about the work of a restored snapshot, holds it, and applies an admin's decisions.
+
+A held run is PAUSED, or becomes so when it leaves the queue. A tick that was due creates its run as
+usual, and that run is held (`rows.held_rows`). What was paused in the snapshot is never held, so
+releasing doesn't resume it.
+"""
+
+from __future__ import annotations
+
+from grampus.domain.run import RunState
+from grampus.ledger.apply_versions import RESTORE_VERSION
+from grampus.ledger.backfills.apply import steer_backfill
+from grampus.ledger.backfills.commands import SteerBackfill
+from grampus.ledger.commands import Refusal
+from grampus.ledger.restores.commands import DecideHeld, EndHold, MarkRestored, NotePeers
+from grampus.ledger.restores.queries import HELD_BACKFILL, unfinished_runs
+from grampus.ledger.runs.apply.control import pause_run, resume_run
+from grampus.ledger.runs.apply.rows import held_rows
+from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.runs import end_cleanup
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import BeginLeadership, PauseRun, ResumeRun
+from grampus.ledger.runs.flow_commands import EndCleanup
+from grampus.ledger.subject import Subject, after
+
+
+def mark_restored(tx: RunTransaction, command: MarkRestored) -> None:
+    at = command.at
+    tx.db.execute(
+        "INSERT OR REPLACE INTO restore VALUES (1, ?, NULL, ?)",
+        (tx.batch.revision, int(command.hold)),
+    )
+    for run in unfinished_runs(tx.db):
+        held_rows.warn_of_repetition(tx, run.id, "it was unfinished in the restored snapshot")
+        if command.hold and run.state in (RunState.QUEUED, RunState.RUNNING):
+            _hold_run(tx, at, run.id, run.parent)
+    tx.db.execute("DELETE FROM restored_backfill")
+    for id, state in tx.db.query("SELECT id, state FROM backfill WHERE ended IS NULL ORDER BY seq"):
+        tx.db.execute("INSERT INTO restored_backfill VALUES (?)", (id,))
+        if command.hold and state == "RUNNING":
+            steer_backfill(tx, SteerBackfill(at, id, "pause", held_rows.RESTORE))
+
+
+def _hold_run(tx: RunTransaction, at: int, run: str, parent: str) -> None:
+    """A sub-run follows its parent, which is older, and so is paused by now."""
+    row = read_run(tx, run)
+    assert row is not None
+    held_rows.stop_timeout(tx, run)
+    if parent:
+        pause_run(tx, PauseRun(at, run, f"run {parent}"))
+        return
+    held_rows.hold(tx, run)
+    if row.state == RunState.RUNNING:
+        held_rows.pause_held(tx, at, row)
+
+
+def decide_held(tx: RunTransaction, command: DecideHeld) -> bool | Refusal:
+    at, name, by = command.at, command.name, command.by
+    answer: object = None
+    if tx.db.one(f"SELECT 1 FROM backfill WHERE id = ? AND {HELD_BACKFILL}", (name,)):
+        if not command.release:
+            _cancel_held_runs(tx, command)
+        steer = SteerBackfill(at, name, "resume" if command.release else "cancel", by)
+        answer = steer_backfill(tx, steer)
+    elif not held_rows.is_held(tx, name):
+        return False
+    elif not command.release:
+        # The original cluster has cleaned up after its own run.
+        answer = end_cleanup(tx, EndCleanup(at, name, by))
+    elif tx.db.value("SELECT state FROM run WHERE id = ?", (name,)) == RunState.PAUSED:
+        answer = resume_run(tx, ResumeRun(at, name, by))
+    held_rows.end_hold_of(tx, name)
+    return answer if isinstance(answer, Refusal) else True
+
+
+def _cancel_held_runs(tx: RunTransaction, command: DecideHeld) -> None:
+    """Cancels those of a backfill, which would let them clean up."""
+    sql = "SELECT run FROM held_run CROSS JOIN origin USING (run) WHERE owner = ? ORDER BY run"
+    for (run,) in tx.db.query(sql, (command.name,)):
+        end_cleanup(tx, EndCleanup(command.at, run, command.by))
+
+
+def end_hold(tx: RunTransaction, command: EndHold) -> None:
+    tx.db.execute("UPDATE restore SET holds = 0")
+
+
+def note_start(tx: RunTransaction, command: BeginLeadership, answer: object) -> None:
+    if not isinstance(answer, Refusal):
+        tx.db.execute("UPDATE restore SET started = ? WHERE started IS NULL", (command.at,))
+
+
+def note_peers(tx: RunTransaction, command: NotePeers) -> None:
+    sql = "INSERT OR REPLACE INTO meta (key, value) VALUES ('peers', ?)"
+    tx.db.execute(sql, (",".join(command.peers),))
+
+
+RESTORES = Subject(
+    RESTORE_VERSION,
+    commands={
+        MarkRestored: mark_restored,
+        DecideHeld: decide_held,
+        EndHold: end_hold,
+        NotePeers: note_peers,
+    },
+    wraps=[after(note_start, BeginLeadership)],
+)

@@ -1,0 +1,46 @@
+"""Answers about held work and about what expires."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from msgspec import Struct
+
+
+class HeldWork(Struct, frozen=True):
+    """A run or a backfill that `cluster restore --hold` has held."""
+
+    id: str
+    #: `run` or `backfill`.
+    kind: str
+    workflow: str
+    #: The planned tick of a run that a schedule has started.
+    tick: datetime | None = None
+
+
+class ExpiryItem(Struct, frozen=True):
+    """A token or a certificate, or the date by which the next snapshot is due."""
+
+    #: `ca`, `old-ca`, `certificate`, `token`, `join-token` or `snapshot`.
+    kind: str
+    name: str
+    expires: datetime
+    #: What to do about it; empty while there is enough time.
+    warning: str = ""
+
+
+class ExpiryInfo(Struct, frozen=True):
+    """What expires, soonest first."""
+
+    items: tuple[ExpiryItem, ...]
+    last_snapshot: datetime | None = None
+    #: In milliseconds.
+    snapshot_max_age: int | None = None
+
+
+class RenewedAuthority(Struct, frozen=True):
+    """The cluster's certificate authority after a renewal."""
+
+    #: The new `ca.pem`.
+    certificate: str
+    expires: datetime

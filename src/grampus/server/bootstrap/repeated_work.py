@@ -1,0 +1,104 @@
+"""Finds and marks what may run twice in a ledger that is being restored."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+from msgspec import Struct
+
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
+from grampus.ledger.apply_versions import RESTORE_VERSION
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.ledger import Ledger
+from grampus.ledger.restores.commands import MarkRestored
+from grampus.ledger.restores.queries import UnfinishedRun, unfinished_runs
+from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.schedules import read_schedules
+from grampus.ledger.runs.views import ScheduleView
+from grampus.ledger.topics.queries import waiting_schedules
+from grampus.scheduler.starts.tick_calendar import has_time_zone
+
+_ALL = 2**31
+
+
+class DueTicks(Struct, frozen=True):
+    """The ticks of one schedule between the snapshot and the restore."""
+
+    schedule: str
+    count: int
+    first: datetime
+    last: datetime
+    #: The schedule's option, which decides how many of them get a run.
+    missed: str
+
+
+class UnfinishedBackfill(Struct, frozen=True):
+    id: str
+    workflow: str
+    state: str
+
+
+class RepeatedWork(Struct, frozen=True):
+    """What the original cluster may have run after the snapshot. States are the snapshot's."""
+
+    runs: list[UnfinishedRun]
+    ticks: list[DueTicks]
+    backfills: list[UnfinishedBackfill]
+    #: The schedules with events that haven't started their runs yet.
+    events: list[str]
+
+
+def upgrade_ledger(path: Path, now: int) -> bool:
+    """Raises an old snapshot to a version that has warnings and holds. Its first server would do
+    that too, but only after it has begun to start tasks. Returns False if it had that version."""
+    ledger = Ledger(path)
+    try:
+        is_older = ledger.apply_version < RESTORE_VERSION
+        _apply(ledger, RaiseVersion(now, RESTORE_VERSION))
+        return is_older
+    finally:
+        ledger.close()
+
+
+def mark_repeated_work(path: Path, now: int, *, hold: bool) -> RepeatedWork:
+    ledger = Ledger(path)
+    try:
+        db, graphs = ledger.database, GraphCache()
+        schedules = read_schedules(db, graphs, _ALL, "", ALL_NAMES)
+        sql = "SELECT id, workflow, state FROM backfill WHERE ended IS NULL ORDER BY seq"
+        found = RepeatedWork(
+            runs=unfinished_runs(db),
+            ticks=[due for view in schedules if (due := _due_ticks(view, now))],
+            backfills=[UnfinishedBackfill(*row) for row in db.query(sql)],
+            events=list(waiting_schedules(RunQueries(db, graphs))),
+        )
+        _apply(ledger, MarkRestored(now, hold))
+        return found
+    finally:
+        ledger.close()
+
+
+def _due_ticks(view: ScheduleView, now: int) -> DueTicks | None:
+    schedule = view.schedule
+    if view.paused or view.workflow_paused:
+        return None
+    if not (is_planned(schedule) and has_time_zone(schedule.tz)):
+        return None
+    first = view.next_tick if view.since is None else next_tick(schedule, view.since)
+    if first is None or first > now:
+        return None
+    later, newest = ticks_between(schedule, first + 1, now, 1)
+    last = newest[0] if newest else first
+    return DueTicks(view.workflow, 1 + later, _time(first), _time(last), schedule.missed)
+
+
+def _time(ms: int) -> datetime:
+    return datetime.fromtimestamp(ms / 1000, UTC)
+
+
+def _apply(ledger: Ledger, command: RaiseVersion | MarkRestored) -> None:
+    ledger.apply(ledger.applied_index + 1, ledger.applied_term, [msgspec.msgpack.encode(command)])
