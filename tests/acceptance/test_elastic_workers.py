@@ -118,3 +118,15 @@ def test_the_replicas_of_a_killed_worker_end(ground):
     assert descendants
     worker.process.kill()
     until(lambda: not {each.pid for each in descendants} & set(ground.processes()))
+
+
+def test_a_worker_whose_folder_is_deleted_exits_so_that_it_gets_replaced(ground):
+    with ground.client() as client:
+        ground.env["GRAMPUS_JOIN_TOKEN"] = client.reusable_join_token("cleaned").token
+    before = set(ground.tmp.glob("grampus-worker-*"))
+    worker = launch(ground).ready(pattern=r"ready pod-[0-9a-f]{8}\n")
+    (folder,) = set(ground.tmp.glob("grampus-worker-*")) - before
+    folder.rename(ground.folder / "deleted")
+    code, said = worker.ended()
+    assert code != 0
+    assert "the folder of this ephemeral worker has been deleted" in said

@@ -225,9 +225,8 @@ class Worker:
         self._waiting_results = WaitingResults(
             self._staged.running, self._tracking.scratch_folder, transfer, self._shared.set_waiting
         )
-        self._health = WorkerHealth(
-            preparation.trouble, FolderCheck(folder, preparation.write_error).trouble
-        )
+        self._folder_check = FolderCheck(folder, preparation.write_error)
+        self._health = WorkerHealth(preparation.trouble, self._folder_check.trouble)
         self._journal = Journal.open(folder / JOURNAL_FILE)
         self._supervisor = WardenSupervisor(
             folder,
@@ -585,7 +584,12 @@ class Worker:
     def _repair(self) -> None:
         """Replaces a warden that hangs, and the files that the next worker needs to take over."""
         self._supervisor.check()
-        if self._is_stopping or not self._folder.is_dir():
+        is_gone = self._folder_check.is_gone()
+        if is_gone and self._is_ephemeral and self._core.idle:
+            # Nobody will put it back, and its platform starts a new worker.
+            self._failure = StorageFailed("the folder of this ephemeral worker has been deleted")
+            self._stopped.set()
+        if is_gone or self._is_stopping or not self._folder.is_dir():
             return
         if not (self._folder / JOURNAL_FILE).exists():
             self._journal.rewrite(self._journal_state())

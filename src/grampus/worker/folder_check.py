@@ -28,9 +28,12 @@ class FolderCheck:
         self._identity = _identify(self._data)
         self._parts = [str(folder / part) for part in _PARTS if (folder / part).is_dir()]
 
+    def is_gone(self) -> bool:
+        return _identify(self._data) != self._identity
+
     def trouble(self) -> str:
         """Repairs what it can, and returns why attempts can't use the folder, or ""."""
-        if _identify(self._data) != self._identity:
+        if self.is_gone():
             return f"its data folder {self._data} is gone: put it back, or restart the worker"
         try:
             for path in self._parts:
