@@ -11,6 +11,8 @@ from grampus.ledger.runs.commands import ExpireRun, PauseRun, ResumeRun
 from grampus.ledger.runs.events import RunResumed
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
 from tests.backfill_world import BackfillWorld, day
+from tests.unit.deadline_world import HOUR
+from tests.unit.following_world import Flows
 from tests.unit.runs_book import Book
 from tests.unit.test_ledger_sub_runs import begun
 
@@ -99,6 +101,27 @@ def test_ticks_until_the_first_start_are_marked_and_later_ones_are_not(hold):
     assert warned(world.ledger) == set(old)
     assert held(world.queries) == (old if hold else [])
     assert [state for _, _, state in new] == ["RUNNING"]
+
+
+def test_a_schedule_that_the_snapshot_lacks_is_never_held():
+    world = BackfillWorld(schedule=None)
+    world.propose(MarkRestored(world.now, True))
+    world.publish()
+    world.now = day("2026-12-03")
+    world.lead()
+    world.settle()
+    assert (len(world.runs("RUNNING")), warned(world.ledger)) == (1, set())
+
+
+def test_the_follower_of_a_released_run_is_held_too():
+    world = Flows()
+    world.go("2026-11-21 12:00", HOUR)
+    world.propose(MarkRestored(world.now, True))
+    load = world.runs("load")[0].id
+    world.propose(release(load, world.now))
+    world.turn()
+    world.end("load")
+    assert world.runs("report")[0].id in held(world.queries())
 
 
 def test_a_backfill_is_held_as_a_whole_unless_it_was_paused():

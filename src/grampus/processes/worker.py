@@ -84,7 +84,9 @@ async def run_worker(
             folder, config.name, servers, credential, os.urandom(32), departure.ephemeral
         )
         rejoin = make_rejoin(folder, config.name, servers, credential, departure.ephemeral)
-        if access.tls and await rejoin_if_invalid(access.tls.folder, rejoin, SystemClock().now()):
+        # A certificate that isn't valid yet doesn't stop the start: the clock may be set soon.
+        if access.tls and access.tls.folder.ends() <= (now := SystemClock().now()):
+            await rejoin_if_invalid(access.tls.folder, rejoin, now)
             access.tls.reload()
         config = _with_group(config, access.group)
         blobs, histories = LocalBlobStore(folder.blobs), load_histories(folder.path)

@@ -550,6 +550,8 @@ CREATE TABLE restore (
 
 CREATE TABLE restored_backfill (id TEXT PRIMARY KEY) WITHOUT ROWID;
 
+CREATE TABLE restored_schedule (name TEXT PRIMARY KEY, first INTEGER NOT NULL) WITHOUT ROWID;
+
 CREATE TABLE result_list (
     hash TEXT NOT NULL, run TEXT NOT NULL, task INTEGER NOT NULL,
     PRIMARY KEY (hash, run, task)

@@ -45,7 +45,8 @@ def _read_certificates(config: Config, now: int) -> list[Expiring]:
     advice = "check the clock, then restart the server, which renews it"
     if not folder.has_authority:
         advice = "check the clock, then start the worker with its secret or a new join token"
-    for path in (folder.ca, folder.certificate):
+    # A server replaces its own certificate at each start.
+    for path in (folder.ca,) if folder.has_authority else (folder.ca, folder.certificate):
         start, end = validity(path.read_bytes())
         if not start <= now < end:
             raise _NotValid(f"{path} is only valid from {_day(start)} to {_day(end)}", advice)

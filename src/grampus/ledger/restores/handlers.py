@@ -12,6 +12,7 @@ from grampus.ledger.apply_versions import RESTORE_VERSION
 from grampus.ledger.backfills.apply import steer_backfill
 from grampus.ledger.backfills.commands import SteerBackfill
 from grampus.ledger.commands import Refusal
+from grampus.ledger.following.apply import UNSEEN
 from grampus.ledger.restores.commands import DecideHeld, EndHold, MarkRestored, NotePeers
 from grampus.ledger.restores.queries import HELD_BACKFILL, unfinished_runs
 from grampus.ledger.runs.apply.control import pause_run, resume_run
@@ -34,11 +35,31 @@ def mark_restored(tx: RunTransaction, command: MarkRestored) -> None:
         held_rows.warn_of_repetition(tx, run.id, "it was unfinished in the restored snapshot")
         if command.hold and run.state in (RunState.QUEUED, RunState.RUNNING):
             _hold_run(tx, at, run.id, run.parent)
+    _note_schedules(tx)
     tx.db.execute("DELETE FROM restored_backfill")
     for id, state in tx.db.query("SELECT id, state FROM backfill WHERE ended IS NULL ORDER BY seq"):
         tx.db.execute("INSERT INTO restored_backfill VALUES (?)", (id,))
         if command.hold and state == "RUNNING":
             steer_backfill(tx, SteerBackfill(at, id, "pause", held_rows.RESTORE))
+
+
+def _note_schedules(tx: RunTransaction) -> None:
+    """A schedule with `after` has no next tick. It takes those of the runs that it follows."""
+    db = tx.db
+    db.execute("DELETE FROM restored_schedule")
+    db.execute(
+        "INSERT INTO restored_schedule SELECT workflow, coalesce(next_tick, since) FROM schedule"
+        " WHERE coalesce(next_tick, since) IS NOT NULL"
+    )
+    planned = db.value("SELECT min(first) FROM restored_schedule")
+    running = db.value(
+        "SELECT min(tick) FROM run WHERE state IN ('QUEUED', 'RUNNING', 'PAUSED')"
+        " AND request NOT GLOB 'service *'"
+    )
+    for (name,) in db.query("SELECT schedule FROM follower ORDER BY schedule"):
+        unseen = db.value(f"SELECT min(d.tick) {UNSEEN}", (name,))
+        if ticks := [tick for tick in (planned, running, unseen) if tick is not None]:
+            db.execute("INSERT OR REPLACE INTO restored_schedule VALUES (?, ?)", (name, min(ticks)))
 
 
 def _hold_run(tx: RunTransaction, at: int, run: str, parent: str) -> None:

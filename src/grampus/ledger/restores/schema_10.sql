@@ -5,6 +5,10 @@ CREATE TABLE restore (
     id INTEGER PRIMARY KEY, revision INTEGER NOT NULL, started INTEGER, holds INTEGER NOT NULL
 );
 
+-- The schedules of that snapshot. first: their earliest tick that the original cluster may have run
+-- since.
+CREATE TABLE restored_schedule (name TEXT PRIMARY KEY, first INTEGER NOT NULL) WITHOUT ROWID;
+
 -- The backfills that were unfinished in a snapshot.
 CREATE TABLE restored_backfill (id TEXT PRIMARY KEY) WITHOUT ROWID;
 

@@ -157,7 +157,7 @@ def create_run(
         for text in within_limits(warnings_for(graph.workflow, passed.split())):
             add_warning(tx, command.run, text)
     tick = command.tick if planned and not by_user else None
-    mark_new_run(tx, command.run, tick, None if event is None else event[0], backfill)
+    mark_new_run(tx, command.run, schedule, tick, None if event is None else event[0], backfill)
     if part is not None:
         part.take_over()
     if not reason:

@@ -18,7 +18,7 @@ def warn_of_repetition(tx: RunTransaction, run: str, cause: str) -> None:
 
 
 def mark_new_run(
-    tx: RunTransaction, run: str, tick: int | None, event: int | None, backfill: str
+    tx: RunTransaction, run: str, schedule: str, tick: int | None, event: int | None, backfill: str
 ) -> None:
     """Warns about a new run if its planned tick, event or backfill is older than the restored
     cluster. A backfill is held as a whole, so its runs aren't."""
@@ -34,12 +34,18 @@ def mark_new_run(
         return
     if event is not None and event <= revision:
         warn_of_repetition(tx, run, "its event was waiting in the restored snapshot")
-    elif event is None and tick is not None and (started is None or tick <= started):
+    elif event is None and tick is not None and _was_due(tx, schedule, tick, started):
         warn_of_repetition(tx, run, "its tick was due before the restored cluster started")
     else:
         return
     if holds:
         hold(tx, run)
+
+
+def _was_due(tx: RunTransaction, schedule: str, tick: int, started: int | None) -> bool:
+    """Returns False for the old ticks of new work, such as a DAG that catches up."""
+    first = tx.db.value("SELECT first FROM restored_schedule WHERE name = ?", (schedule,))
+    return first is not None and first <= tick and (started is None or tick <= started)
 
 
 def hold(tx: RunTransaction, run: str) -> None:
