@@ -178,3 +178,52 @@ def test_three_servers_outlast_a_stopped_s3_server_and_a_killed_leader(tmp_path,
         for server in three.servers.values():
             assert "Traceback" not in server.said()
             assert SECRET not in server.said()
+
+
+WIDE = """
+from grampus import task, workflow
+
+@task
+def letters(text: str):
+    return list(text)
+
+@task
+def make(letter: str):
+    return letter.encode() * 40_000_000
+
+@task(group="reader")
+def count(data):
+    return data.count(data[:1])
+
+@workflow
+def wide(text: str):
+    count.map(make.map(letters(text)))
+"""
+
+
+@pytest.mark.peers
+@pytest.mark.raft
+@pytest.mark.timeout(1200)
+@pytest.mark.skipif(not WEED, reason="needs SeaweedFS: put `weed` on PATH, or its path in WEED")
+def test_results_bypass_the_servers_while_the_leader_changes(tmp_path, s3):
+    credentials = tmp_path / "bucket.toml"
+    credentials.write_text(s3.credentials())
+    with site(tmp_path) as three:
+        three.env = {name: value for name, value in three.env.items() if "AWS_" not in name}
+        three.env["GRAMPUS_BUCKET_CREDENTIALS"] = str(credentials)
+        three.grow()
+        workers = three.worker("maker"), three.worker("reader", "--group", "reader")
+        with three.client(timeout=60) as client:
+            client.apply(three.write("wide.py", WIDE))
+            assert "read and write directly" in cli(three, "storage", "set", "s3://team/grampus")
+            run = client.submit("wide", {"text": "abcdeff"}).id
+            until(lambda: client.storage().objects, 120)
+            three.kill(three.leader())
+            assert client.wait(run, 300).state == "SUCCEEDED"
+            assert client.result(run, "count") == [40_000_000] * 7
+            assert "bytes" in three.cli("run", "result", run, "make[0]").stdout
+            assert (client.storage().objects, client.storage().worker_problems) == (6, {})
+        assert not large_copies(*map(three.folder_of, "abc"))
+        for node in (*three.servers.values(), *workers):
+            assert "Traceback" not in node.said()
+            assert "X-Amz" not in node.said()

@@ -17,6 +17,7 @@ from grampus.errors import InvalidInput, NotFound
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.quotas.commands import SetQuota
 from grampus.protocol import Invocation
+from grampus.storage.blob_uploads import BlobFiles
 from tests.looped import looped
 
 INVOCATION = Invocation(
@@ -36,6 +37,8 @@ class Blobs:
         if hash not in BLOBS:
             raise NotFound(hash)
         return io.BytesIO(BLOBS[hash])
+
+    read_trailer = BlobFiles.read_trailer
 
 
 @pytest.fixture

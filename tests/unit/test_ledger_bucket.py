@@ -7,16 +7,25 @@ from grampus.domain.workflow import Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.bucket.commands import (
+    DETOUR_MS,
     UNUSED_MS,
     ForgetObjects,
     RecordObject,
+    RecordUpload,
     ReleaseObject,
     ReportBucket,
+    ReportDetour,
     RetireObjects,
     SetBucket,
     UnsetBucket,
 )
-from grampus.ledger.bucket.queries import find_objects, read_setting, read_storage, retired_before
+from grampus.ledger.bucket.queries import (
+    find_objects,
+    read_detours,
+    read_setting,
+    read_storage,
+    retired_before,
+)
 from tests.unit.runs_book import Book, refused
 
 A, B, C = "a" * 64, "b" * 64, "c" * 64
@@ -89,3 +98,27 @@ def test_each_outage_raises_one_alert(book):
 def test_a_ledger_of_version_8_has_no_bucket():
     queries = Book(Task("a", Shell("x")), version=8).queries
     assert (read_storage(queries, "h/").state, find_objects(queries, [A])) == ("embedded", {})
+
+
+def test_a_workers_upload_is_unverified_and_replaces_no_object(book):
+    def verified():
+        return [each.verified for each in find_objects(book.queries, [A, B]).values()]
+
+    refused(book.do(RecordUpload(1, 1, A, "h/other", 5)), "conflict")
+    book.do(RecordUpload(1, 1, B, "h/b", 5), RecordUpload(2, 1, B, "h/b", 5))
+    refused(book.do(RecordUpload(3, 1, B, "h/other", 5)), "conflict")
+    assert (verified(), trash(book)) == ([1, 0], [])
+    book.do(RecordObject(4, 1, B, "h/b", 5), RecordUpload(5, 1, B, "h/b", 5))
+    assert verified() == [1, 1]
+    book.do(ReleaseObject(6, 1, "h/b"))
+    refused(book.do(RecordUpload(7, 1, B, "h/b", 5)), "conflict")
+    refused(book.do(RecordUpload(7, 2, B, "h/new", 5)), "conflict")
+
+
+def test_a_detour_lasts_until_it_is_withdrawn_or_old(book):
+    book.do(
+        *(ReportDetour(at, f"w{at}", "no route") for at in (1, 2, 3)), ReportDetour(4, "w3", "")
+    )
+    assert read_detours(book.queries, DETOUR_MS + 2) == {"w2": "no route"}
+    book.do(ReportDetour(DETOUR_MS + 3, "w4", ""))
+    assert read_detours(book.queries, 0) == {}

@@ -18,7 +18,6 @@ from grampus.ledger.bucket.queries import read_setting, reported_problem
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.protocol import GetBlob, HasBlob
 from grampus.rpc.wire.remote_errors import from_details, to_details
-from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.server.api_backend.snapshot_source import existing_objects
 from grampus.server.bucket.blobs import SingleDisk
 from grampus.server.bucket.service import BucketService
@@ -50,7 +49,7 @@ class Server:
             server="a", cache_limit=1, leads=lambda: self.leads, clock_doubt=lambda: self.doubt,
         )  # fmt: skip
         self.blobs = self.service.blobs
-        self.answer = BlobHandler(self.local, self.blobs, self.blobs).answer
+        self.answer = self.service.blob_handler.answer
 
     def now(self):
         return SystemClock().now() + self.ahead
@@ -301,6 +300,8 @@ async def test_only_setting_a_bucket_creates_its_folder(tmp_path):
         server.bucket.rename(tmp_path / "unmounted")
         with pytest.raises(Refused, match="mount or create it"):
             await server.service.prepare(url)
+        await server.service.prepare(f"file://{server.bucket}")
+        assert (server.bucket / MARKER).is_file()
 
 
 @looped

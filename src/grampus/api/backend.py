@@ -22,6 +22,7 @@ from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.domain.cluster.expiry import Expiring
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
+from grampus.domain.values.trailer import Trailer
 from grampus.errors import NotFound, Refused, ServerUnreachable
 from grampus.ledger.bucket.queries import StorageView
 from grampus.ledger.keys.join_tokens import TokenRow
@@ -136,6 +137,10 @@ class BlobStore(Protocol):
 
     async def open_file(self, hash: str) -> BinaryIO:
         """Returns the blob as a file that the caller closes. Raises NotFound."""
+        ...
+
+    async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer:
+        """Reads the end of a pickled result, if possible without the rest. Raises NotFound."""
         ...
 
     def open(self, hash: str) -> AsyncIterator[bytes]:

@@ -76,6 +76,7 @@ BUCKET_VERSION = 9  # Large blobs can be kept in a bucket.
 ELASTIC_VERSION = 9  # Reusable join tokens, ephemeral workers, and workers that drain themselves.
 AIRFLOW_VERSION = 9  # Airflow DAGs, with their variables and connections.
 
+DIRECT_VERSION = 10  # Workers use the bucket directly, so objects can be unverified.
 PACKAGE_VERSION = 10  # The first resolution of `requires` is recorded, and later workers follow it.
 SAMPLES_VERSION = 10  # The cache keeps no result of equal calls that returned different ones.
 BOUND_CALL_VERSION = 10  # A called workflow runs in the version that came with its caller.

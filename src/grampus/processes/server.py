@@ -159,7 +159,7 @@ class ClusterNode:
             config, identity.cluster, replica, connections, blobs,
             token=self._token,
             accepts_worker=lambda hello: True,  # the node port has checked the credential
-            blob_handler=BlobHandler(blobs, peers=tiered, bucket=tiered),
+            blob_handler=self._bucket.blob_handler,
             logs_of=(identity.node, ""),
             leader=PeerLeaderClient(replica, peers),
             make_services=self._make_services,

@@ -57,7 +57,6 @@ from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Hello, Message
 from grampus.rpc.server import Server
 from grampus.rpc.wire.codec import Codec
 from grampus.scheduler.version_upgrade import VersionUpgrade
-from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.connections import StandaloneDirectory
 from grampus.sdk.http import discovery
 from grampus.server.api_backend.leader import NoLeaderClient
@@ -157,12 +156,11 @@ class StandaloneNode:
             server=config.name, cache_limit=config.bucket_cache,
             leads=lambda: True, clock_doubt=lambda: self._services.clock.doubt,
         )  # fmt: skip
-        tiered = self._bucket.blobs
         self._services = LeaderServices(
             config, self._cluster_id, replica, connections, self._blobs,
             token=self._token,
             accepts_worker=self._accepts_worker,
-            blob_handler=BlobHandler(self._blobs, peers=tiered, bucket=tiered),
+            blob_handler=self._bucket.blob_handler,
             logs_of=(self._folder_id, config.name),
             leader=NoLeaderClient(),
             make_services=lambda: [

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from grampus.protocol.direct import BucketLink, Direct
+
 
 class ReadLog(Struct, frozen=True, array_like=True, tag="read-log"):
     """Requests bytes of one output stream of an attempt, from `offset` on. Answered by LogChunk."""
@@ -59,6 +61,8 @@ class HasBlob(Struct, frozen=True, array_like=True, tag="has-blob"):
     wants_spare: bool = False
     #: True if the answer is to have `received`.
     resumes: bool = False
+    #: Set by a worker that would upload the blob to the bucket itself.
+    direct: Direct | None = None
 
 
 class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
@@ -66,6 +70,8 @@ class GetBlob(Struct, frozen=True, array_like=True, tag="get-blob"):
 
     hash: str
     offset: int
+    #: Set by a worker that would read the blob from the bucket itself.
+    direct: Direct | None = None
 
 
 class PutBlob(Struct, frozen=True, array_like=True, tag="put-blob"):
@@ -110,3 +116,5 @@ class BlobPiece(Struct, frozen=True, array_like=True, tag="blob-piece"):
     received: int = -1
     #: True if a worker should move a large blob through a follower, on the lane `blobs`.
     use_followers: bool = False
+    #: Only for a request with `direct`. It takes the place of `data`.
+    link: BucketLink | None = None

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import BinaryIO
 
+from grampus.domain.values.trailer import Trailer, read_trailer
 from grampus.errors import NotFound
 from grampus.storage.blob_store import LocalBlobStore, NewBlob
 from grampus.storage.blob_threads import on_blob_thread
@@ -82,6 +83,10 @@ class BlobFiles:
             return await on_blob_thread(lambda: self._blobs.path(hash).open("rb"))
         except FileNotFoundError:
             raise NotFound(f"there is no blob {hash}") from None
+
+    async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer:
+        with await self.open_file(hash) as file:
+            return await on_blob_thread(read_trailer, file, with_outline=with_outline)
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
         offset = 0

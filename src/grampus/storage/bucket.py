@@ -23,6 +23,8 @@ PART_BYTES = 8 << 20
 PARALLEL_PARTS = 4
 #: How long the bucket may take to say whether an object exists, in seconds.
 LOOKUP_TIMEOUT_S = 20.0
+#: How long a signed URL is valid, in seconds. It allows for a server's clock that is a bit behind.
+LINK_S = 900
 #: Most requests give up within seconds, so that an outage shows at once.
 _BRIEF_RETRIES = {"max_retries": 4, "retry_timeout": timedelta(seconds=150)}
 #: A part of an upload outlasts throttling, because its failure discards all other parts. A retry
@@ -135,6 +137,27 @@ class Bucket:
                 part = self._store.get_range(name, start=offset, end=min(offset + PART_BYTES, size))
             yield bytes(part)
 
+    async def link(self, name: str) -> str:
+        """Returns a URL with which anybody can read an object for LINK_S, or that of its file."""
+        if self._folder is not None:
+            return f"file://{self._folder / name}"
+        from obstore import sign_async
+
+        with self._explained():
+            async with asyncio.timeout(LOOKUP_TIMEOUT_S):
+                return str(await sign_async(self._store, "GET", name, timedelta(seconds=LINK_S)))
+
+    async def make_folder(self, prefix: str) -> None:
+        """Prepares a shared folder for the files that workers write below `prefix`."""
+        if (root := self._folder) is not None:
+            with self._explained():
+                await on_blob_thread((root / prefix).mkdir, parents=True, exist_ok=True)
+                await on_blob_thread(_sync_with_parents, root, Path(prefix))
+
+    async def can_read(self, name: str) -> bool:
+        """A file in a shared folder may belong to a worker's user alone."""
+        return self._folder is None or await on_blob_thread(os.access, self._folder / name, os.R_OK)
+
     async def pages(self, prefix: str, page_size: int) -> AsyncIterator[list[Listed]]:
         with self._explained():
             async for page in self._store.list(prefix, chunk_size=page_size):
@@ -167,11 +190,14 @@ class Bucket:
 
 
 def create_folder(url: str, options: BucketOptions) -> None:
-    """Creates the folder of a `file://` URL inside the shared folder. Raises Refused."""
+    """Creates the folder of a `file://` URL if its parent or the shared folder exists. Raises
+    Refused."""
     if not url.startswith("file://"):
         return
     folder, shared = Path(url.removeprefix("file://")), Path(options.config["shared_folder"])
     try:
+        if folder == shared and shared.parent.is_dir():
+            shared = shared.parent
         if not shared.is_dir():
             raise Refused(f"the shared_folder {shared} doesn't exist: mount or create it")
         if not folder.is_dir():

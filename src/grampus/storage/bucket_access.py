@@ -65,12 +65,15 @@ def read_options(url: str, file: Path) -> BucketOptions:
     except (OSError, ValueError) as error:
         raise Refused(f"{file} can't be read: {error}") from None
     uses_role = scheme != "file" and options.pop("instance_role", False)
-    if not isinstance(uses_role, bool):
-        raise Refused(f"instance_role in {file} must be true or false, without quotes")
+    direct_access = options.pop("direct_access", scheme != "file")
+    for name, flag in (("instance_role", uses_role), ("direct_access", direct_access)):
+        if not isinstance(flag, bool):
+            raise Refused(f"{name} in {file} must be true or false, without quotes")
     allowed = [*(name for group in groups for name in group), *_OTHER_OPTIONS[scheme]]
     for name, value in options.items():
         if name not in allowed:
-            raise Refused(f"{file} sets {name}, but {scheme}:// takes only {', '.join(allowed)}")
+            names = ", ".join([*allowed, "direct_access"])
+            raise Refused(f"{file} sets {name}, but {scheme}:// takes only {names}")
         if not (isinstance(value, str) and value.strip() and value.isprintable()):
             raise Refused(f"{name} in {file} must be one line of text")
     if not uses_role and not any(options.keys() >= set(group) for group in groups):
@@ -78,10 +81,11 @@ def read_options(url: str, file: Path) -> BucketOptions:
     if scheme == "file":
         if not Path(location).is_relative_to(options["shared_folder"]):
             raise Refused(f"{location} isn't inside the shared_folder that {file} names")
-        return BucketOptions(options)
+        return BucketOptions(options, direct_access=direct_access)
     ca = _read_authorities(scheme, file, options.pop("ca", ""))
     given = Sources(file, options, os.environ)
-    return replace(_PROVIDERS[scheme](location.partition("/")[0], given), ca=ca)
+    configured = _PROVIDERS[scheme](location.partition("/")[0], given)
+    return replace(configured, ca=ca, direct_access=direct_access)
 
 
 def _read_authorities(scheme: str, file: Path, path: str) -> bytes:

@@ -34,6 +34,8 @@ class BucketOptions:
     has_own_keys: bool = False
     #: Additional certificate authorities, as PEM.
     ca: bytes = field(default=b"", repr=False)
+    #: Whether workers may get links to objects.
+    direct_access: bool = False
 
 
 @dataclass(frozen=True)

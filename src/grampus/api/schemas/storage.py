@@ -27,6 +27,12 @@ class StorageAnswer(Answer):
     problems: dict[str, str] = Field(description="Why servers can't use the bucket, by server.")
     endpoint: str | None = Field(description="Where the responding server sends its requests.")
     credentials: str | None = Field(description="The kind of credential that this server uses.")
+    direct_reads: bool = Field(description="Whether workers read from the bucket themselves.")
+    direct_writes: bool = Field(description="Whether workers write to the bucket themselves.")
+    indirect_reason: str | None = Field(description="Why they don't do both.")
+    worker_problems: dict[str, str] = Field(
+        description="Why workers use the servers instead of the bucket, by worker."
+    )
 
 
 class BucketSnapshotAnswer(Answer):

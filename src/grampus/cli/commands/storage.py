@@ -72,12 +72,19 @@ def _print_storage(found: StorageInfo) -> None:
         if found.endpoint:
             print(f"endpoint {found.endpoint}")
             print(f"login    {found.credentials}")
+        if found.direct_writes:
+            print("workers  read and write directly")
+        elif found.indirect_reason:
+            route = "read directly, but write" if found.direct_reads else "read and write"
+            print(f"workers  {route} through the servers: {found.indirect_reason}")
         print(f"objects  {found.objects:,} ({short_size(found.size)})")
         print(f"to move  {found.pending:,}")
     if found.retired:
         print(f"unused   {found.retired:,}, deleted from the bucket within 14 days")
     for server, problem in found.problems.items():
         print(f"→ server {server}: {problem}")
+    for worker, problem in found.worker_problems.items():
+        print(f"→ worker {worker} uses the servers, because it {problem}")
 
 
 def snapshot_to_bucket(client: Client, key: Path | None) -> None:

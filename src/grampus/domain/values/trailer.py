@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 DESCRIPTION, OUTLINE = b"\0summary", b"\0outline"
-_FOOTER_BYTES = 16
+FOOTER_BYTES = 16
 #: A larger section is not read.
 _MAX_SECTION_BYTES = 64 * 1024 * 1024
 _TOO_LARGE = b'{"opaque":"value of more than 64 MiB"}'
@@ -92,8 +92,8 @@ def read_trailer(file: BinaryIO, *, with_outline: bool = False) -> Trailer:
 
 def _find(file: BinaryIO, end: int, mark: bytes) -> tuple[int, int]:
     """Returns start and size of the section before `end`. Without one, the size is 0."""
-    file.seek(max(end - _FOOTER_BYTES, 0))
-    footer = file.read(_FOOTER_BYTES)
+    file.seek(max(end - FOOTER_BYTES, 0))
+    footer = file.read(FOOTER_BYTES)
     size = int.from_bytes(footer[:8])
-    start = end - _FOOTER_BYTES - size
+    start = end - FOOTER_BYTES - size
     return (start, size) if footer[8:] == mark and start >= 0 else (end, 0)

@@ -1,4 +1,4 @@
-"""Commands about the bucket. They belong to apply version 9."""
+"""Commands about the bucket. They belong to apply version 9, unless they say otherwise."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ MAX_NAMES = 200
 #: How long an object without a reference stays after its last use, in ms. The command that refers
 #: to it may still be on its way.
 UNUSED_MS = 25 * 3_600_000
+#: How long a ReportDetour counts, in ms. Its worker may be gone.
+DETOUR_MS = 24 * 3_600_000
 Names = Annotated[tuple[str, ...], Meta(max_length=MAX_NAMES)]
 
 
@@ -31,13 +33,27 @@ class UnsetBucket(_Command, frozen=True, tag="unset-bucket"):
 
 
 class RecordObject(_Command, frozen=True, tag="record-object"):
-    """Records that an object holds a blob, or that it was used again. An earlier object of the blob
-    is retired. Refused if this one is retired, or if the setting has changed."""
+    """Records that a server has verified an object to hold a blob, or that it was used again. An
+    earlier object of the blob is retired. Refused if this one is retired, or if the setting has
+    changed."""
 
     generation: int
     hash: str
     name: str
     size: int
+
+
+class RecordUpload(_Command, frozen=True, tag="record-upload"):
+    """Like RecordObject, on a worker's word. So the object is unverified, and the command is
+    refused if the blob has another one. Since version 10."""
+
+    generation: int
+    hash: str
+    name: str
+    size: int
+    #: See `domain.values.tail`. The size is 0 if there is none.
+    tail_size: int = 0
+    tail_hash: str = ""
 
 
 class RetireObjects(_Command, frozen=True, tag="retire-objects"):
@@ -68,6 +84,14 @@ class ReportBucket(_Command, frozen=True, tag="report-bucket"):
     alert: bool
 
 
+class ReportDetour(_Command, frozen=True, tag="report-detour"):
+    """Records why a worker can't use the bucket directly, or with an empty `problem` that it can
+    again. Since version 10."""
+
+    worker: str
+    problem: str
+
+
 BucketCommand = (
     SetBucket
     | UnsetBucket
@@ -76,4 +100,6 @@ BucketCommand = (
     | ReleaseObject
     | ForgetObjects
     | ReportBucket
+    | RecordUpload
+    | ReportDetour
 )

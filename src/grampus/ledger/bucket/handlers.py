@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from grampus.ledger.alerts.raising import find_channels, write_alert
-from grampus.ledger.apply_versions import BUCKET_VERSION
+from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION
 from grampus.ledger.bucket.commands import (
+    DETOUR_MS,
     UNUSED_MS,
     ForgetObjects,
     RecordObject,
+    RecordUpload,
     ReleaseObject,
     ReportBucket,
+    ReportDetour,
     RetireObjects,
     SetBucket,
     UnsetBucket,
@@ -47,7 +50,7 @@ def unset_bucket(tx: RunTransaction, command: UnsetBucket) -> None:
         tx.db.execute("DELETE FROM bucket_trash")
 
 
-def record_object(tx: RunTransaction, command: RecordObject) -> Refusal | None:
+def record_object(tx: RunTransaction, command: RecordObject | RecordUpload) -> Refusal | None:
     db = tx.db
     if db.value("SELECT generation FROM bucket WHERE active") != command.generation:
         return _CHANGED
@@ -57,8 +60,24 @@ def record_object(tx: RunTransaction, command: RecordObject) -> Refusal | None:
     if earlier not in (None, command.name):
         _retire(db, earlier, command.at)
     row = command.hash, command.name, command.size, command.at
-    db.execute("INSERT OR REPLACE INTO bucket_object VALUES (?, ?, ?, ?)", row)
+    if tx.version < DIRECT_VERSION:
+        db.execute("INSERT OR REPLACE INTO bucket_object VALUES (?, ?, ?, ?)", row)
+    elif earlier == command.name:
+        sql = "UPDATE bucket_object SET used = ?, verified = verified OR ? WHERE hash = ?"
+        db.execute(sql, (command.at, int(isinstance(command, RecordObject)), command.hash))
+    else:
+        more = 1, 0, ""
+        if isinstance(command, RecordUpload):
+            more = 0, command.tail_size, command.tail_hash
+        db.execute("INSERT OR REPLACE INTO bucket_object VALUES (?, ?, ?, ?, ?, ?, ?)", row + more)
     return None
+
+
+def record_upload(tx: RunTransaction, command: RecordUpload) -> Refusal | None:
+    earlier = tx.db.value("SELECT name FROM bucket_object WHERE hash = ?", (command.hash,))
+    if earlier not in (None, command.name):
+        return Refusal("conflict", "the bucket has just got another object with this content")
+    return record_object(tx, command)
 
 
 def retire_objects(tx: RunTransaction, command: RetireObjects) -> Refusal | None:
@@ -107,6 +126,16 @@ def report_bucket(tx: RunTransaction, command: ReportBucket) -> None:
     db.execute("INSERT OR REPLACE INTO bucket_problem VALUES (?, ?, ?)", row)
 
 
+def report_detour(tx: RunTransaction, command: ReportDetour) -> None:
+    tx.db.execute(
+        "DELETE FROM bucket_detour WHERE worker = ? OR reported < ?",
+        (command.worker, command.at - DETOUR_MS),
+    )
+    if command.problem:
+        row = command.worker, command.problem, command.at
+        tx.db.execute("INSERT INTO bucket_detour VALUES (?, ?, ?)", row)
+
+
 BUCKET = Subject(
     BUCKET_VERSION,
     commands={
@@ -118,4 +147,7 @@ BUCKET = Subject(
         ForgetObjects: forget_objects,
         ReportBucket: report_bucket,
     },
+)
+DIRECT_ACCESS = Subject(
+    DIRECT_VERSION, commands={RecordUpload: record_upload, ReportDetour: report_detour}
 )

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from grampus.ledger.apply_versions import BUCKET_VERSION
-from grampus.ledger.bucket.commands import MAX_NAMES
+from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION
+from grampus.ledger.bucket.commands import DETOUR_MS, MAX_NAMES
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -24,6 +24,11 @@ class StoredObject(Struct, frozen=True):
     name: str
     size: int
     used: int
+    #: 0 while only the worker that uploaded it says that it has this hash.
+    verified: int = 1
+    #: See `domain.values.tail`. The size is 0 if it is unknown.
+    tail_size: int = 0
+    tail_hash: str = ""
 
 
 class StorageView(Struct, frozen=True):
@@ -38,6 +43,10 @@ class StorageView(Struct, frozen=True):
     problems: dict[str, str] = {}
     endpoint: str | None = None
     credentials: str | None = None
+    direct_reads: bool = False
+    direct_writes: bool = False
+    indirect_reason: str | None = None
+    worker_problems: dict[str, str] = {}
 
 
 def read_setting(queries: RunQueries) -> Setting | None:
@@ -55,15 +64,33 @@ def find_objects(queries: RunQueries, hashes: Sequence[str]) -> dict[str, Stored
     """Returns the objects of those blobs that have one, by hash."""
     if read_setting(queries) is None:
         return {}
-    sql = "SELECT hash, name, size, used FROM bucket_object WHERE hash = ?"
+    sql = f"SELECT {_columns(queries)} FROM bucket_object WHERE hash = ?"
     rows = (queries.database.one(sql, (hash,)) for hash in hashes)
     return {row[0]: StoredObject(*row) for row in rows if row is not None}
 
 
 def list_objects(queries: RunQueries, after: str) -> list[StoredObject]:
     """Returns the page of objects that follows the hash `after`."""
-    sql = "SELECT hash, name, size, used FROM bucket_object WHERE hash > ? ORDER BY hash LIMIT ?"
+    sql = f"SELECT {_columns(queries)} FROM bucket_object WHERE hash > ? ORDER BY hash LIMIT ?"
     return [StoredObject(*row) for row in queries.database.query(sql, (after, MAX_NAMES))]
+
+
+def _columns(queries: RunQueries) -> str:
+    newer = ", verified, tail_size, tail_hash" if allows_direct_access(queries) else ""
+    return f"hash, name, size, used{newer}"
+
+
+def allows_direct_access(queries: RunQueries) -> bool:
+    """Earlier releases would take an unverified object for a verified one."""
+    return queries.has_version(DIRECT_VERSION)
+
+
+def read_detours(queries: RunQueries, now: int) -> dict[str, str]:
+    """Returns why workers can't use the bucket directly, by worker."""
+    if not allows_direct_access(queries):
+        return {}
+    sql = "SELECT worker, text FROM bucket_detour WHERE reported >= ? ORDER BY worker"
+    return {row[0]: row[1] for row in queries.database.query(sql, (now - DETOUR_MS,))}
 
 
 def unknown_names(queries: RunQueries, names: Sequence[str]) -> list[str]:

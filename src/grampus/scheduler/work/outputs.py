@@ -6,7 +6,7 @@ import asyncio
 import io
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
-from typing import BinaryIO, Protocol
+from typing import Protocol
 
 from grampus.clock import Clock
 from grampus.domain.cluster.bucket import MAX_BUCKET_WAIT_MS, BucketUnavailable
@@ -26,7 +26,7 @@ class Blobs(Protocol):
 
     async def put(self, hash: str, pieces: AsyncIterator[bytes]) -> None: ...
     def open(self, hash: str) -> AsyncIterator[bytes]: ...
-    async def open_file(self, hash: str) -> BinaryIO: ...
+    async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer: ...
 
 
 class OutputLost(Exception):
@@ -66,11 +66,8 @@ class TaskOutputs:
         """Like `read`, but reads only the trailer of a pickle."""
         if value.blob is None:
             return read_trailer(io.BytesIO(value.data or b""), with_outline=True)
-        with (
-            self._reading(run, task, value.blob, max_wait),
-            await self._blobs().open_file(value.blob) as file,
-        ):
-            return await asyncio.to_thread(read_trailer, file, with_outline=True)
+        with self._reading(run, task, value.blob, max_wait):
+            return await self._blobs().read_trailer(value.blob, with_outline=True)
 
     @contextmanager
     def _reading(self, run: str, task: str, hash: str, max_wait: int) -> Iterator[None]:

@@ -25,6 +25,14 @@ class StorageInfo(Struct, frozen=True):
     endpoint: str | None = None
     #: The kind of credential that this server uses.
     credentials: str | None = None
+    #: Whether workers read from the bucket themselves.
+    direct_reads: bool = False
+    #: Whether workers write to the bucket themselves.
+    direct_writes: bool = False
+    #: Why they don't do both.
+    indirect_reason: str | None = None
+    #: Why workers use the servers instead of the bucket, by worker.
+    worker_problems: dict[str, str] = {}
 
 
 class BucketSnapshot(Struct, frozen=True):

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import BinaryIO, Protocol
 
 from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.values.trailer import Trailer
 from grampus.errors import NotFound
 from grampus.ledger.bucket.queries import find_objects, read_setting
 from grampus.scheduler.workers.blob_handler import BlobPeers
@@ -128,6 +129,14 @@ class TieredBlobs:
     async def open_file(self, hash: str) -> BinaryIO:
         await self.require(hash)
         return await self._files.open_file(hash)
+
+    async def read_trailer(self, hash: str, *, with_outline: bool = False) -> Trailer:
+        if self._local.size(hash) < 0:
+            found = await self._transfers.read_trailer(hash, with_outline=with_outline)
+            if found is not None:
+                return found
+        await self.require(hash)
+        return await self._files.read_trailer(hash, with_outline=with_outline)
 
     async def open(self, hash: str) -> AsyncIterator[bytes]:
         with await self.open_file(hash) as file:  # An open file survives its eviction.

@@ -34,7 +34,7 @@ class DiskCache:
         for hash in sorted(cached, key=used.__getitem__):
             if total <= limit or used[hash] >= before:
                 return
-            if not await transfers.exists(setting, cached[hash]):
+            if not await transfers.holds(setting, cached[hash]):
                 await transfers.upload(setting, hash)
             elif hash not in self.in_use() and not transfers.is_uploading(hash):
                 await on_blob_thread(local.remove, hash, before)

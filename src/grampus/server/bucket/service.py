@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -14,10 +14,17 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.errors import GrampusError, Refused, ServerUnreachable
-from grampus.ledger.bucket.queries import Setting, StorageView, read_setting, read_storage
+from grampus.ledger.bucket.queries import (
+    Setting,
+    StorageView,
+    read_detours,
+    read_setting,
+    read_storage,
+)
 from grampus.server.api_backend.snapshots import CopyLedger, Snapshots
 from grampus.server.bucket.blobs import ServerDisks, TieredBlobs
 from grampus.server.bucket.cache import DiskCache
+from grampus.server.bucket.direct import DirectAccess, DirectBlobHandler
 from grampus.server.bucket.health import Health
 from grampus.server.bucket.mover import Mover
 from grampus.server.bucket.transfers import Transfers
@@ -50,6 +57,8 @@ class BucketService:
         self._transfers, self._server = transfers, server
         self._leads, self._clock_doubt = leads, clock_doubt
         self.blobs = TieredBlobs(disks, transfers)
+        self.direct = DirectAccess(transfers)
+        self.blob_handler = DirectBlobHandler(transfers, self.blobs, self.direct)
         self.cache = DiskCache(transfers, cache_limit)
         self.health = Health(transfers, server)
         self.snapshots = Snapshots(
@@ -59,10 +68,11 @@ class BucketService:
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
-        async with asyncio.TaskGroup() as group:
+        async with aclosing(self.direct), asyncio.TaskGroup() as group:
             group.create_task(self._transfers.run())
             await self._wait_for_bucket()
             group.create_task(self._repeat("check the bucket", self.health.check))
+            group.create_task(self._repeat("test signed URLs", self.direct.check))
             group.create_task(self._repeat("evict cached blobs", self.cache.evict))
             group.create_task(self._repeat("move blobs", self.move))
             group.create_task(self._repeat("delete unused objects", self.clean, CLEAN_PAUSE_S))
@@ -102,6 +112,7 @@ class BucketService:
     async def clean(self, setting: Setting) -> None:
         if self._leads() and not self._clock_doubt():
             await self._mover.clean(setting)
+            await self.direct.abort_abandoned(setting)
 
     async def show(self) -> StorageView:
         view = await self._transfers.query(read_storage, self._transfers.prefix)
@@ -111,7 +122,22 @@ class BucketService:
                 view = replace(view, endpoint=options.endpoint, credentials=options.credentials)
         if view.state != "bucket":
             return view
+        with suppress(BucketUnavailable):
+            view = await self._with_direct_access(view)
         return replace(view, pending=view.pending + sum([1 async for _ in self._mover.unmoved()]))
+
+    async def _with_direct_access(self, view: StorageView) -> StorageView:
+        query, now = self._transfers.query, self._transfers.clock.now()
+        if (setting := await query(read_setting)) is None:
+            return view
+        found = (await self.direct.find(setting)).abilities
+        return replace(
+            view,
+            direct_reads=found.reads,
+            direct_writes=found.writes,
+            indirect_reason=found.reason or None,
+            worker_problems=await query(read_detours, now) if found.reads else {},
+        )
 
     async def prepare(self, url: str) -> str:
         url = check_url(url)

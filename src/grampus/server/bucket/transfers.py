@@ -7,13 +7,17 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import hashlib
 import logging
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 
 from grampus.clock import Clock
+from grampus.domain.cluster.bucket import SMALL_BYTES as SMALL_BYTES
 from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.values.tail import Tail, read_tail
+from grampus.domain.values.trailer import Trailer
 from grampus.errors import InvalidInput, NoQuorum, Overloaded, Refused
 from grampus.ledger.bucket.commands import BucketCommand, RecordObject, ReleaseObject
 from grampus.ledger.bucket.queries import Setting, StoredObject, find_objects, read_setting
@@ -27,8 +31,6 @@ from grampus.storage.bucket_access import read_options
 
 log = logging.getLogger("grampus.bucket")
 
-#: Blobs of up to this size stay on the servers.
-SMALL_BYTES = 1 << 20
 #: Number of transfers that run in each direction, and that may run or wait.
 MAX_RUNNING, MAX_TRANSFERS = 4, 2_000
 #: The use of an object is recorded at most this often, in ms.
@@ -38,7 +40,7 @@ _SENDER = "/bucket"
 
 
 class _Direction:
-    """The uploads or the downloads, at most one for each blob."""
+    """The uploads, the downloads or the verifications, at most one for each blob."""
 
     def __init__(self) -> None:
         self.tasks: dict[str, asyncio.Task[bool | Exception]] = {}
@@ -93,7 +95,7 @@ class Transfers:
         self.prefix = f"{history}/blobs/"
         self._proposer, self._credentials = proposer, credentials
         self._bucket: Bucket | None = None
-        self._uploads, self._downloads = _Direction(), _Direction()
+        self._uploads, self._downloads, self._checks = _Direction(), _Direction(), _Direction()
 
     async def setting(self) -> Setting | None:
         """Returns the current setting. A server that is behind may return None instead, which is
@@ -127,15 +129,49 @@ class Transfers:
         if isinstance(answer, Refusal):
             raise NoQuorum(f"{answer.reason}: try again")
 
+    async def try_commit(self, command: BucketCommand) -> bool:
+        """Returns False if the ledger refuses."""
+        (answer,) = await self._proposer.propose(command)
+        return not isinstance(answer, Refusal)
+
     async def exists(self, setting: Setting, stored: StoredObject) -> bool:
         return await (await self.connect(setting.url)).size(stored.name) == stored.size
+
+    async def holds(self, setting: Setting, stored: StoredObject) -> bool:
+        """Returns True if the object can take the place of another copy of its blob. If a worker
+        has uploaded it, this first reads it once to verify its hash."""
+        if not await self.exists(setting, stored):
+            return False
+        if stored.verified:
+            return True
+        return await self._checks.join(stored.name, lambda: self._verify(setting, stored))
+
+    async def _verify(self, setting: Setting, stored: StoredObject) -> bool:
+        digest = hashlib.sha256()
+        async for _, data in _read_parts(await self.connect(setting.url), stored, 0):
+            await on_blob_thread(digest.update, data)
+        if digest.hexdigest() != stored.hash:
+            await self._release_damaged(setting, stored)
+            return False
+        now = self.clock.now()
+        await self.commit(
+            RecordObject(now, setting.generation, stored.hash, stored.name, stored.size)
+        )
+        return True
+
+    async def _release_damaged(self, setting: Setting, stored: StoredObject) -> None:
+        log.error("%s/%s is damaged: it doesn't match its hash", setting.url, stored.name)
+        await self.commit(ReleaseObject(self.clock.now(), setting.generation, stored.name))
+
+    def new_name(self, hash: str) -> str:
+        return f"{self.prefix}{hash}.{os.urandom(8).hex()}"
 
     async def renew(self, setting: Setting, hash: str) -> int:
         """Returns the size of a blob in the bucket, where it then stays for a day, or -1."""
         stored = await self.find(hash)
-        if stored is None or not await self.exists(setting, stored):
+        if stored is None or not await self.holds(setting, stored):
             return -1
-        if stored.used < (now := self.clock.now()) - RENEW_MS:
+        if stored.verified and stored.used < (now := self.clock.now()) - RENEW_MS:
             await self.commit(RecordObject(now, setting.generation, hash, stored.name, stored.size))
         return stored.size
 
@@ -147,7 +183,7 @@ class Transfers:
             await bucket.require_marker()
             if (size := await on_blob_thread(self.local.renew, hash)) < 0:
                 raise NoQuorum("the server's copy was damaged before it reached the bucket")
-            name = f"{self.prefix}{hash}.{os.urandom(8).hex()}"
+            name = self.new_name(hash)
             await bucket.put(name, self.local.path(hash))
             await self.commit(RecordObject(self.clock.now(), setting.generation, hash, name, size))
             return True
@@ -172,19 +208,27 @@ class Transfers:
                 raise BucketUnavailable(text) from None
             except InvalidInput:
                 await on_blob_thread(self.local.discard_upload, stored.hash, _SENDER)
-        log.error("%s/%s is damaged: it doesn't match its hash", setting.url, stored.name)
-        await self.commit(ReleaseObject(self.clock.now(), setting.generation, stored.name))
+        await self._release_damaged(setting, stored)
         return False
 
     async def _copy_parts(self, bucket: Bucket, stored: StoredObject) -> None:
         hash, size = stored.hash, stored.size
-        offsets = range(self.local.received(hash, _SENDER), size, PART_BYTES)
-        for first in range(0, len(offsets), PARALLEL_PARTS):
-            some = offsets[first : first + PARALLEL_PARTS]
-            parts = await asyncio.gather(*(bucket.read(stored.name, each, size) for each in some))
-            for offset, data in zip(some, parts, strict=True):
-                is_last = offset == offsets[-1]
-                await on_blob_thread(self.local.append, hash, offset, data, is_last, _SENDER, size)
+        async for offset, data in _read_parts(bucket, stored, self.local.received(hash, _SENDER)):
+            is_last = offset + PART_BYTES >= size
+            await on_blob_thread(self.local.append, hash, offset, data, is_last, _SENDER, size)
+
+    async def read_trailer(self, hash: str, *, with_outline: bool) -> Trailer | None:
+        """Reads only the end of an object. Returns None if that takes the whole blob."""
+        stored, setting = await self.find(hash), await self.query(read_setting)
+        if stored is None or setting is None or not stored.tail_size:
+            return None
+        try:
+            bucket = await self.connect(setting.url)
+            data = await bucket.read(stored.name, stored.size - stored.tail_size, stored.size)
+        except BucketUnavailable:
+            return None  # The object may be missing, or another server may have a copy.
+        tail = Tail(stored.tail_size, stored.tail_hash)
+        return await on_blob_thread(read_tail, data, tail, stored.size, with_outline=with_outline)
 
     def is_uploading(self, hash: str) -> bool:
         return hash in self._uploads.tasks
@@ -198,8 +242,20 @@ class Transfers:
     async def run(self) -> None:
         """Owns the transfers until it is cancelled."""
         async with asyncio.TaskGroup() as group:
-            self._uploads.group = self._downloads.group = group
+            self._uploads.group = self._downloads.group = self._checks.group = group
             try:
                 await asyncio.Future()
             finally:
-                self._uploads.group = self._downloads.group = None
+                self._uploads.group = self._downloads.group = self._checks.group = None
+
+
+async def _read_parts(
+    bucket: Bucket, stored: StoredObject, start: int
+) -> AsyncIterator[tuple[int, bytes]]:
+    """Yields the parts of an object in order, each with its offset."""
+    offsets = range(start, stored.size, PART_BYTES)
+    for first in range(0, len(offsets), PARALLEL_PARTS):
+        some = offsets[first : first + PARALLEL_PARTS]
+        parts = await asyncio.gather(*(bucket.read(stored.name, at, stored.size) for at in some))
+        for part in zip(some, parts, strict=True):
+            yield part

@@ -14,9 +14,11 @@ from grampus.cluster.blob_upload import upload_blob
 from grampus.domain.run import BLOB_LIMIT
 from grampus.errors import NotFound, ProtocolError
 from grampus.protocol import BlobPiece, GetBlob, HasBlob, Message, PutBlob
+from grampus.protocol.direct import Direct
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.worker.link.followers import Followers
 from grampus.worker.staging.blob_cleanup import BlobCleanup
+from grampus.worker.staging.direct_transfer import DirectTransfer
 
 PIECE_BYTES = 4 * 1024 * 1024
 #: How many blobs are uploaded at a time. A server limits their number too.
@@ -39,6 +41,7 @@ class BlobTransfer:
         self._locks: dict[str, asyncio.Lock] = {}
         self._upload_slots = asyncio.Semaphore(MAX_UPLOADS)
         self._watchers: list[tuple[str, Callable[[int], None]]] = []
+        self.direct = DirectTransfer(blobs, partial(_piece, request))
         #: Set if the store belongs to the worker alone.
         self.cleanup: BlobCleanup | None = None
         #: Set once the worker has a link to the servers.
@@ -91,7 +94,7 @@ class BlobTransfer:
         self._locks.pop(hash, None)
 
     async def _fetch(self, hash: str) -> None:
-        first = await self._fetch_piece(hash, self._request)
+        first = await self._fetch_piece(hash, self._request, self.direct.request())
         fetch_rest = partial(self._fetch_rest, hash, first.size)
         if first.use_followers and self.followers is not None and not self.has(hash):
             await self.followers.transfer(hash, fetch_rest)
@@ -102,33 +105,42 @@ class BlobTransfer:
             if (await self._fetch_piece(hash, request)).size != size:
                 raise ProtocolError(f"the size of the blob {hash} has changed")
 
-    async def _fetch_piece(self, hash: str, request: SendRequest) -> BlobPiece:
-        """Fetches and stores the next piece. The last one completes the blob."""
+    async def _fetch_piece(
+        self, hash: str, request: SendRequest, direct: Direct | None = None
+    ) -> BlobPiece:
+        """Fetches and stores the next piece. The last one completes the blob, and so does a link to
+        the bucket."""
         offset = self._blobs.received(hash)
-        piece = await _piece(request, GetBlob(hash, offset))
+        piece = await _piece(request, GetBlob(hash, offset, direct))
         size = piece.size
         if size < 0:
             raise NotFound(f"the server does not have the blob {hash}")
         if size > BLOB_LIMIT:
             raise ProtocolError(f"the blob {hash} is too large")
-        if not piece.data and offset < size:
+        if piece.link is None:
+            await self._store(hash, offset, piece.data, size)
+        elif not await self.direct.fetch(hash, size, piece.link, partial(self._store, hash)):
+            return await self._fetch_piece(hash, request, self.direct.refusal())
+        return piece
+
+    async def _store(self, hash: str, offset: int, data: bytes, size: int) -> None:
+        if not data and offset < size:
             raise ProtocolError(f"the blob {hash} is shorter than its size")
-        last = offset + len(piece.data) >= size
+        last = offset + len(data) >= size
         try:
-            await asyncio.to_thread(self._blobs.append, hash, offset, piece.data, last, size=size)
+            await asyncio.to_thread(self._blobs.append, hash, offset, data, last, size=size)
         except DiskFull:
             await self.make_room(size)
             raise
         for watched, on_progress in self._watchers:
             if watched == hash:
                 on_progress(size)
-        return piece
 
     async def upload(self, hash: str) -> None:
         """Uploads a blob. When this returns, the server has stored it durably. Raises GrampusError;
         the call may then be repeated."""
         async with self._upload_slots:
-            if not await self._upload_to_follower(hash):
+            if not (await self.direct.upload(hash) or await self._upload_to_follower(hash)):
                 await self._upload(hash, self._request)
 
     async def _upload_to_follower(self, hash: str) -> bool:
@@ -147,6 +159,8 @@ class BlobTransfer:
 
     async def is_stored(self, hash: str) -> bool:
         """Returns True if the servers have a blob as durably as after an upload."""
+        if await self.direct.is_uploaded(hash):
+            return True
         return (await _piece(self._request, HasBlob(hash))).size >= 0
 
 

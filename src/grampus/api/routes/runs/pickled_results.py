@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 from collections.abc import AsyncIterator
 
@@ -22,8 +21,7 @@ async def describe(backend: Backend, value: Value) -> Description:
     if value.encoding == "pickle" and value.blob is None:
         found = read_trailer(io.BytesIO(value.data or b"")).description
     elif value.encoding == "pickle" and value.blob is not None:
-        with await backend.blobs.open_file(value.blob) as file:
-            found = (await asyncio.to_thread(read_trailer, file)).description
+        found = (await backend.blobs.read_trailer(value.blob)).description
     if found.expired:
         raise NotFound(found.expired)
     return replace(found, complete_size=found.complete_size or value.size)

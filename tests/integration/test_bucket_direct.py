@@ -1,0 +1,461 @@
+"""Workers use a mock of S3 or a shared folder directly, with a real ledger behind the leader."""
+
+import asyncio
+import logging
+import os
+import random
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.cluster.bucket import SMALL_BYTES
+from grampus.domain.values.tail import Tail
+from grampus.domain.values.trailer import Description, Trailer, encode_trailer
+from grampus.domain.workflow import Shell, Task
+from grampus.errors import GrampusError, NotFound, Refused, ServerUnreachable
+from grampus.ids import content_hash
+from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
+from grampus.ledger.bucket.queries import find_objects
+from grampus.ledger.outputs.commands import KeepListed
+from grampus.protocol import HasBlob, Message, PutBlob
+from grampus.protocol.direct import Direct, Upload
+from grampus.server.bucket import direct
+from grampus.storage.blob_store import LocalBlobStore
+from grampus.worker.staging import direct_transfer
+from grampus.worker.staging.blob_transfer import BlobTransfer
+from tests.integration.mock_s3 import KEY, SECRET, mock_s3
+from tests.looped import looped
+from tests.ports import free_ports
+from tests.unit.runs_book import Book
+from tests.unit.test_server_bucket import Server
+
+PART = SMALL_BYTES // 2
+DATA = random.Random(0).randbytes(2 * PART + 1)
+HASH = content_hash(DATA)
+FORGED = bytes(len(DATA))
+
+
+@pytest.fixture(autouse=True)
+def small_parts_and_no_delays(monkeypatch, caplog):
+    for name in list(os.environ):
+        if name.startswith("AWS_") or name.upper().endswith("_PROXY"):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    monkeypatch.setattr(direct, "UPLOAD_PART_BYTES", PART)
+    monkeypatch.setattr(direct_transfer, "UPLOAD_PART_BYTES", PART)
+    monkeypatch.setattr(direct_transfer, "READ_PART_BYTES", PART)
+    monkeypatch.setattr(direct_transfer, "RETRY_DELAYS_S", (0, 0))
+    monkeypatch.setattr(direct_transfer, "THROTTLED_DELAYS_S", (0,) * 9)
+    caplog.set_level(logging.DEBUG)
+    yield
+    logged = [record.getMessage() for record in caplog.get_records("call")]
+    assert not [line for line in logged if "X-Amz-Signature=" in line or SECRET in line]
+
+
+def on_the_wire(message):
+    return msgspec.msgpack.decode(msgspec.msgpack.encode(message), type=Message)
+
+
+class Cluster:
+    def __init__(self, folder, stack, credentials, book):
+        self.folder, self.stack, self.credentials, self.book = folder, stack, credentials, book
+        #: Bytes of blobs between the workers and the leader.
+        self.relayed = 0
+        #: They may change or fail each request, and each response.
+        self.on_request = self.on_response = lambda message: message
+
+    async def elect(self):
+        """The new leader has the same ledger, and nothing else."""
+        disk = self.folder / os.urandom(4).hex()
+        disk.mkdir()
+        self.leader = Server(disk, "first", self.book)
+        (disk / "bucket.toml").write_text(self.credentials)
+        self.stack.callback(asyncio.create_task(self.leader.transfers.run()).cancel)
+        self.stack.push_async_callback(self.leader.service.direct.aclose)
+        await asyncio.sleep(0)
+
+    def worker(self, name, data=None):
+        async def request(message, within):
+            message = self.on_request(on_the_wire(message))
+            answer = await self.leader.service.blob_handler.answer(message, name)
+            self.relayed += len(answer.data) + len(getattr(message, "data", b""))
+            assert "X-Amz" not in repr(answer)
+            return self.on_response(on_the_wire(answer))
+
+        worker = BlobTransfer(LocalBlobStore(self.folder / name), request)
+        self.stack.push_async_callback(worker.direct.close)
+        if data is not None:
+            worker.blobs.put(data)
+        return worker
+
+    def liar(self):
+        """Returns a worker that has other bytes under HASH, and doesn't notice."""
+        worker = self.worker("liar", DATA)
+        worker.blobs.path(HASH).write_bytes(FORGED)
+        worker.blobs.intact_size = worker.blobs.size
+        return worker
+
+    async def read(self, hash=HASH, name=None):
+        worker = self.worker(name or os.urandom(4).hex())
+        await worker.fetch(hash)
+        return worker.blobs.path(hash).read_bytes()
+
+    def stored(self):
+        return find_objects(self.book.queries, [HASH]).get(HASH)
+
+    async def show(self):
+        return await self.leader.service.show()
+
+
+@asynccontextmanager
+async def cluster_on(folder, credentials, url="s3://team/a=b", **book):
+    async with AsyncExitStack() as stack:
+        cluster = Cluster(folder, stack, credentials, Book(Task("a", Shell("x")), **book))
+        await cluster.elect()
+        cluster.book.do(SetBucket(0, await cluster.leader.service.prepare(url)))
+        yield cluster
+
+
+@pytest.fixture
+def s3():
+    with mock_s3() as store:
+        yield store
+
+
+def blobs_in(s3):
+    return [data for key, data in s3.objects.items() if "/blobs/" in key]
+
+
+@pytest.mark.parametrize("flaws", [(), ("unsigned headers",)])
+@pytest.mark.parametrize("uses_role", [False, True])
+@looped
+async def test_a_result_bypasses_the_leader(tmp_path, monkeypatch, flaws, uses_role):
+    with mock_s3(*flaws) as s3:
+        credentials = s3.credentials
+        if uses_role:
+            credentials = f'endpoint = "{s3.url}"\ninstance_role = true'
+            monkeypatch.setenv("AWS_ACCESS_KEY_ID", KEY)
+            monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET)
+            monkeypatch.setenv("AWS_PROFILE", "missing")
+        async with cluster_on(tmp_path, credentials) as cluster:
+            view = await cluster.show()
+            assert (view.direct_reads, view.direct_writes, view.indirect_reason) == (
+                True,
+                True,
+                None,
+            )
+            assert (list(s3.objects), s3.uploads) == (["a=b/grampus-bucket"], {})
+            maker = cluster.worker("maker", DATA)
+            await asyncio.gather(maker.upload(HASH), maker.upload(HASH))
+            assert await maker.is_stored(HASH)
+            assert await cluster.read() == DATA
+            assert (cluster.relayed, s3.read_by_servers, blobs_in(s3)) == (0, 0, [DATA])
+            assert not list(cluster.leader.local.hashes())
+
+
+@pytest.mark.parametrize(
+    ("flaws", "reason"),
+    [
+        (["no checksums"], "doesn't verify checksums"),
+        (["no signatures"], "copy any other object"),
+        (["late parts"], "doesn't keep a completed upload unchanged"),
+        (["no listing"], "403 AccessDenied"),
+    ],
+)
+@looped
+async def test_a_store_without_the_guarantees_gets_its_uploads_from_the_servers(
+    tmp_path, flaws, reason
+):
+    with mock_s3(*flaws) as s3:
+        async with cluster_on(tmp_path, s3.credentials) as cluster:
+            assert reason in (await cluster.show()).indirect_reason
+            await cluster.worker("maker", DATA).upload(HASH)
+            assert await cluster.read() == DATA
+            assert (cluster.relayed, cluster.stored().verified, s3.uploads) == (len(DATA), 1, {})
+
+
+@pytest.mark.parametrize("cause", ["option", "version", "old server", "old worker", "encryption"])
+@looped
+async def test_the_servers_relay_if_direct_access_is_off_or_unknown(
+    tmp_path, monkeypatch, s3, cause
+):
+    credentials = s3.credentials + ("direct_access = false" if cause == "option" else "")
+    book = {"version": 9} if cause == "version" else {}
+    if cause == "encryption":
+        monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "AES256")
+    async with cluster_on(tmp_path, credentials, **book) as cluster:
+        if cause.startswith("old"):
+            cluster.on_request = lambda m: m if isinstance(m, PutBlob) else replace(m, direct=None)
+        await cluster.worker("maker", DATA).upload(HASH)
+        assert await cluster.read() == DATA
+        assert cluster.relayed == len(DATA) * (1 if cause == "encryption" else 2)
+
+
+@pytest.mark.parametrize("then", ["upload", "read", "evict", "ask"])
+@looped
+async def test_a_forged_object_is_never_relied_on(tmp_path, s3, then):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.liar().upload(HASH)
+        assert blobs_in(s3) == [FORGED]
+        if then == "upload":
+            await cluster.worker("honest", DATA).upload(HASH)
+        elif then == "evict":
+            cluster.leader.local.put(DATA)
+            await cluster.leader.evict()
+        elif then == "ask":
+            assert not await cluster.worker("honest").is_stored(HASH)
+            assert not await cluster.leader.blobs.has(HASH)
+        await cluster.elect()
+        if then in ("upload", "evict"):
+            assert await cluster.read() == DATA
+        else:
+            with pytest.raises(NotFound):
+                await cluster.read()
+
+
+@pytest.mark.parametrize("liar_began_first", [False, True])
+@looped
+async def test_a_forged_object_never_replaces_another_one(tmp_path, s3, liar_began_first):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        liar = cluster.liar()
+        if liar_began_first:
+            await interrupt(cluster, liar, lambda asked: asked.etags)
+        await cluster.worker("honest", DATA).upload(HASH)
+        await liar.upload(HASH)
+        assert (blobs_in(s3), s3.uploads, cluster.stored().verified) == ([DATA], {}, 1)
+        reads = s3.read_by_servers
+        await cluster.worker("third", DATA).upload(HASH)
+        assert (s3.read_by_servers, cluster.relayed) == (reads, 0)
+
+
+@looped
+async def test_a_worker_gets_no_link_to_write_anything_else(tmp_path, s3):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        answer = cluster.leader.service.blob_handler.answer
+        asked = Direct(size=len(DATA), part=1, md5=bytes(16))
+        own = (await answer(HasBlob(HASH, direct=asked), "w")).link.upload
+        for name in ("grampus-bucket", f"{own.name}/../x", own.name.replace(HASH, "0" * 64)):
+            other = replace(asked, upload=Upload(name, own.id))
+            assert (await answer(HasBlob(HASH, direct=other), "w")).link is None
+        with pytest.raises(Refused, match="has no part 4"):
+            await answer(HasBlob(HASH, direct=replace(asked, upload=own, part=4)), "w")
+
+
+@pytest.mark.parametrize("damage", [None, "object", "short tail"])
+@looped
+async def test_the_leader_reads_a_trailer_without_the_rest_of_its_result(
+    tmp_path, monkeypatch, s3, damage
+):
+    trailer = Trailer(Description(needs=(HASH,)), b"[1]", len(DATA))
+    result = DATA + encode_trailer(trailer.description, trailer.outline)
+    if damage == "short tail":
+        short = Tail(20, content_hash(result[-20:]))
+        monkeypatch.setattr(direct_transfer, "find_tail", lambda file: short)
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.worker("maker", result).upload(hash := content_hash(result))
+        assert await cluster.leader.blobs.has(hash)  # Verifying the object keeps its tail.
+        if damage == "object":
+            (key,) = (key for key in s3.objects if hash in key)
+            s3.objects[key] = result.replace(b"[1]\0", b"[2]\0")
+            with pytest.raises(NotFound):
+                await cluster.leader.blobs.read_trailer(hash, with_outline=True)
+        else:
+            assert await cluster.leader.blobs.read_trailer(hash, with_outline=True) == trailer
+            assert (cluster.leader.local.size(hash) < 0) == (damage is None)
+
+
+async def interrupt(cluster, worker, when):
+    """Begins an upload, and loses the leader at the first request for which `when` holds."""
+
+    def fail(message):
+        if message.direct and when(message.direct):
+            raise ServerUnreachable("the leader is gone")
+        return message
+
+    cluster.on_request = fail
+    with pytest.raises(ServerUnreachable):
+        await worker.upload(HASH)
+    cluster.on_request = lambda message: message
+
+
+@pytest.mark.parametrize("moment", ["part", "end", "answer"])
+@looped
+async def test_the_next_leader_continues_an_upload(tmp_path, s3, moment):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        maker = cluster.worker("maker", DATA)
+        if moment == "answer":
+            cluster.leader.propose = lambda command: 1 / 0  # It dies after completing the object.
+            with pytest.raises(ZeroDivisionError):
+                await maker.upload(HASH)
+        else:
+            await interrupt(
+                cluster, maker, lambda at: at.part == 2 if moment == "part" else at.etags
+            )
+        assert cluster.stored() is None
+        await cluster.elect()
+        await maker.upload(HASH)
+        assert sorted(s3.by_links) == [("PUT", "1"), ("PUT", "2"), ("PUT", "3")]
+        assert (await cluster.read(), cluster.relayed) == (DATA, 0)
+
+
+@looped
+async def test_an_upload_that_outlasts_the_bucket_goes_to_the_servers(tmp_path, s3):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        maker = cluster.worker("maker", DATA)
+        await interrupt(cluster, maker, lambda asked: asked.etags)
+        cluster.book.do(UnsetBucket(0, False))
+        await maker.upload(HASH)
+        assert (cluster.stored(), cluster.leader.local.size(HASH)) == (None, len(DATA))
+
+
+@pytest.mark.parametrize("flaws", [(), ("no times",)])
+@looped
+async def test_what_a_dead_worker_has_sent_is_deleted(tmp_path, flaws):
+    with mock_s3(*flaws) as s3:
+        async with cluster_on(tmp_path, s3.credentials) as cluster:
+            await interrupt(cluster, cluster.worker("maker", DATA), lambda asked: asked.part == 3)
+            await cluster.leader.clean_after(0)
+            await cluster.leader.clean_after(1)
+            assert len(s3.uploads) == 1
+            await cluster.leader.clean_after(1)
+            assert not s3.uploads
+
+
+@pytest.mark.parametrize(("fault", "times"), [(403, 2), (500, 2), ("cut", 2), (503, 9)])
+@looped
+async def test_only_the_failed_part_is_repeated(tmp_path, s3, fault, times):
+    """S3 answers an expired URL with 403."""
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        left = [fault] * times
+
+        def on_second_part(request):
+            is_second = "partNumber=2" in request.path or f"={PART}-" in str(request.headers)
+            return left.pop() if is_second and left else None
+
+        s3.fault = on_second_part
+        await cluster.worker("maker", DATA).upload(HASH)
+        left += [fault] * times
+        assert (await cluster.read(), cluster.relayed) == (DATA, 0)
+        assert len(s3.by_links) == 2 * (3 + times)
+
+
+@pytest.mark.parametrize(
+    ("fault", "problem"), [("garbled", "doesn't match its hash"), (403, "responded with 403 No")]
+)
+@looped
+async def test_a_failed_download_comes_from_the_servers(tmp_path, s3, fault, problem):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        s3.fault = lambda request: fault
+        assert await cluster.read(name="reader") == DATA
+        assert (await cluster.show()).worker_problems["reader"].endswith(problem)
+
+
+@looped
+async def test_a_truncated_object_is_neither_recorded_nor_read(tmp_path, s3):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+
+        def drop_last_part(message):
+            if (asked := getattr(message, "direct", None)) and asked.etags:
+                return replace(message, direct=replace(asked, etags=asked.etags[:-1]))
+            return message
+
+        cluster.on_request = drop_last_part
+        await cluster.worker("maker", DATA).upload(HASH)
+        assert (cluster.relayed, cluster.stored().verified) == (len(DATA), 1)
+        await cluster.elect()
+        s3.objects[f"a=b/{cluster.stored().name}"] = DATA[:-1]
+        with pytest.raises(NotFound):
+            await cluster.read()
+        await cluster.worker("again", DATA).upload(HASH)
+        assert await cluster.read() == DATA
+
+
+@looped
+async def test_a_worker_without_a_route_uses_the_servers_for_a_while(tmp_path, monkeypatch, s3):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        closed, links = f"http://127.0.0.1:{free_ports(1)[0]}", []
+
+        def misdirect(piece):
+            if piece.link is None:
+                return piece
+            links.append(piece.link)
+            return replace(
+                piece, link=replace(piece.link, url=piece.link.url.replace(s3.url, closed))
+            )
+
+        cluster.on_response = misdirect
+        maker = cluster.worker("maker", DATA)
+        await maker.upload(HASH)
+        problem = "can't write to the bucket: Connection refused"
+        assert (await cluster.show()).worker_problems == {"maker": problem}
+        links.clear()
+        await maker.upload(maker.blobs.put(DATA + b"2"))
+        assert (links, cluster.relayed) == ([], 2 * len(DATA) + 1)
+
+        cluster.on_response, cluster.relayed = lambda piece: piece, 0
+        maker.direct._paused_until = 0
+        await maker.upload(maker.blobs.put(DATA + b"3"))
+        assert ((await cluster.show()).worker_problems, cluster.relayed) == ({}, 0)
+
+
+@pytest.mark.parametrize("is_allowed", [False, True])
+@looped
+async def test_a_shared_folder_is_used_directly_only_on_request(tmp_path, is_allowed):
+    shared = tmp_path / "shared"
+    credentials = f'shared_folder = "{shared}"\n' + "direct_access = true" * is_allowed
+    async with cluster_on(tmp_path, credentials, f"file://{shared}") as cluster:
+        await cluster.worker("maker", DATA).upload(HASH)
+        assert await cluster.read() == DATA
+        assert cluster.relayed == (0 if is_allowed else 2 * len(DATA))
+        assert [file.read_bytes() == DATA for file in shared.glob("*/blobs/*")] == [True]
+        if is_allowed:  # This worker hasn't mounted it.
+            cluster.on_response = lambda piece: replace(
+                piece, link=piece.link and replace(piece.link, url=f"file://{tmp_path}/no/file")
+            )
+            maker = cluster.worker("elsewhere")
+            await maker.upload(maker.blobs.put(DATA + b"2"))
+            assert "No such file" in (await cluster.show()).worker_problems["elsewhere"]
+
+
+@pytest.mark.parametrize("seed", range(4))
+@looped
+async def test_every_acknowledged_blob_can_be_read_after_random_faults(
+    tmp_path, monkeypatch, s3, seed
+):
+    monkeypatch.setattr(direct_transfer, "MIN_PAUSE_S", 0)
+    rng = random.Random(seed)
+    contents = {content_hash(data): data for data in (DATA, DATA + b"1", DATA + b"2")}
+
+    def sometimes_lost(message):
+        if rng.random() < 0.08:
+            raise ServerUnreachable("the connection was closed")
+        return message
+
+    async def upload(worker, hash):
+        for _ in range(rng.choice([1, 100])):  # After one try, the worker dies.
+            with suppress(GrampusError):
+                await worker.upload(hash)
+                cluster.book.do(KeepListed(0, "r", 0, hash, (hash,)))
+                return acknowledged.add(hash)
+
+    async def lie():
+        with suppress(GrampusError):
+            await liar.upload(HASH)
+
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        acknowledged, liar = set(), cluster.liar()
+        for round in range(3):
+            s3.fault = lambda request: rng.choice([None] * 8 + [403, 500, 503, "cut", "garbled"])
+            cluster.on_request = cluster.on_response = sometimes_lost
+            hashes = enumerate(rng.choices(list(contents), k=3))
+            work = [upload(cluster.worker(f"{round}-{n}", contents[h]), h) for n, h in hashes]
+            await asyncio.gather(lie(), *work)
+            cluster.on_request = cluster.on_response = lambda message: message
+            await cluster.elect()
+            await cluster.leader.clean_after(2)
+            for hash in acknowledged:
+                assert await cluster.read(hash) == contents[hash]
+        assert acknowledged
