@@ -221,7 +221,7 @@ def test_results_bypass_the_servers_while_the_leader_changes(tmp_path, s3):
             three.kill(three.leader())
             assert client.wait(run, 300).state == "SUCCEEDED"
             assert client.result(run, "count") == [40_000_000] * 7
-            assert "bytes" in three.cli("run", "result", run, "make[0]").stdout
+            assert client.result_info(run, "make.0").preview.type.endswith("bytes")
             assert (client.storage().objects, client.storage().worker_problems) == (6, {})
         assert not large_copies(*map(three.folder_of, "abc"))
         for node in (*three.servers.values(), *workers):
