@@ -17,7 +17,6 @@ from grampus.errors import InvalidInput, NotFound
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
 from grampus.ledger.quotas.commands import SetQuota
 from grampus.protocol import Invocation
-from grampus.storage.blob_uploads import BlobFiles
 from tests.looped import looped
 
 INVOCATION = Invocation(
@@ -38,7 +37,8 @@ class Blobs:
             raise NotFound(hash)
         return io.BytesIO(BLOBS[hash])
 
-    read_trailer = BlobFiles.read_trailer
+    async def read_trailer(self, hash):
+        return pickled_results.read_trailer(await self.open_file(hash))
 
 
 @pytest.fixture

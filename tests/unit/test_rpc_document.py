@@ -16,6 +16,7 @@ from grampus.domain.run import ATTEMPT_RANK, BLOB_LIMIT, INLINE_LIMIT, Value
 from grampus.ledger.keys.commands import Compare, Origin, TxnDone
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue
 from grampus.protocol import Goodbye, Invocation, LogPart, Message
+from grampus.protocol.direct import BucketLink, Direct
 from grampus.rpc.limits import Limits
 from grampus.rpc.wire.codec import Codec, OneWay
 from grampus.rpc.wire.frames import frame
@@ -24,7 +25,7 @@ DOCUMENT = (Path(__file__).parents[2] / "src/grampus/protocol/DESIGN.md").read_t
 #: Bodies of KeysRequest and KeysResponse.
 KEYS = (*get_args(messages.Request), *get_args(messages.Answer))
 TOLD_ONCE = [*get_args(Message), *(kind for kind in KEYS if kind is not TxnDone)]
-NAME = re.compile(r"`([a-z_]+)`(\??)")
+NAME = re.compile(r"`([a-z_0-9]+)`(\??)")
 
 
 def fields_of(kind: type[Struct]) -> list[tuple[str, bool]]:
@@ -52,7 +53,7 @@ def test_describes_every_message_and_its_fields(kind: type[Struct]) -> None:
     "kind",
     [
         Invocation, Value, messages.View, messages.Seen, Origin, Compare, KeyValue, KeysChanged,
-        KeyChange, LogPart,
+        KeyChange, LogPart, Direct, BucketLink,
     ],
 )  # fmt: skip
 def test_describes_nested_structures(kind: type[Struct]) -> None:

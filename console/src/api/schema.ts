@@ -2646,7 +2646,10 @@ export interface components {
         };
         StorageAnswer: {
             credentials: string | null;
+            direct_reads: boolean;
+            direct_writes: boolean;
             endpoint: string | null;
+            indirect_reason: string | null;
             objects: number;
             pending: number;
             problems: {
@@ -2656,6 +2659,9 @@ export interface components {
             size: number;
             state: string;
             url: string | null;
+            worker_problems: {
+                [key: string]: string;
+            };
         };
         StorageRequest: {
             url: string;

@@ -150,9 +150,13 @@ CREATE TABLE bucket (
     id INTEGER PRIMARY KEY, url TEXT NOT NULL, active INTEGER NOT NULL, generation INTEGER NOT NULL
 );
 
+CREATE TABLE bucket_detour (
+    worker TEXT PRIMARY KEY, text TEXT NOT NULL, reported INTEGER NOT NULL
+) WITHOUT ROWID;
+
 CREATE TABLE bucket_object (
     hash TEXT PRIMARY KEY, name TEXT NOT NULL, size INTEGER NOT NULL, used INTEGER NOT NULL
-) WITHOUT ROWID;
+, verified INTEGER NOT NULL DEFAULT 1, tail_size INTEGER NOT NULL DEFAULT 0, tail_hash TEXT NOT NULL DEFAULT '') WITHOUT ROWID;
 CREATE UNIQUE INDEX bucket_object_by_name ON bucket_object (name);
 
 CREATE TABLE bucket_problem (
