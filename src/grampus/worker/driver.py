@@ -376,6 +376,7 @@ class Worker:
                 ]
                 await self._stopped.wait()
                 self._close()
+                await self._transfer.direct.close()
         finally:
             self._close()
             self._tasks = None
