@@ -15,6 +15,7 @@ import pytest
 import typer
 
 from grampus.cli.app import app
+from grampus.cli.names import COMMAND_SECTIONS, OPTION_SECTIONS
 from tests.unit.cli_caller import Run, caller
 
 
@@ -177,6 +178,7 @@ def test_a_noun_without_a_verb_shows_its_verbs(grampus: Run, noun: str, verbs: s
             "no such command 'logs'. Did you mean 'grampus run logs', 'grampus kernel logs'",
         ),
         (["run", "hello.py"], "Did you mean 'grampus run start hello.py'?"),
+        (["backup"], "Did you mean 'grampus cluster snapshot'?"),
         (["run", "start"], "specify what to run: the name of a workflow, or a file"),
         (["run", "list", "--limit", "0"], "--limit"),
         (["run", "list", "-o", "xml"], "'--output': 'xml' is not one of 'text', 'json'"),
@@ -324,3 +326,13 @@ def test_what_children_of_a_users_module_print_is_no_data(tmp_path: Path) -> Non
 def test_a_token_file_that_is_not_there_is_told_in_words(grampus: Run) -> None:
     _, _, err = grampus("worker", "list", "--token-file", "/none")
     assert err == "error: the token file /none cannot be read: No such file or directory\n"
+
+
+def test_every_command_of_run_and_every_option_of_submit_has_a_section():
+    root = typer.main.get_command(app)
+    listed = " ".join(COMMAND_SECTIONS["run"].values()).split()
+    assert sorted(listed) == sorted(root.commands["run"].commands)
+    options = {max(each.opts, key=len) for each in root.commands["submit"].params}
+    listed = " ".join(OPTION_SECTIONS["submit"].values()).split()
+    assert set(listed) <= options
+    assert options - set(listed) == {"command", "--output", "--server", "--token-file", "--ca"}

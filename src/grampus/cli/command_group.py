@@ -17,7 +17,15 @@ from typing import Any, TypeVar
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from grampus.cli.names import ALIASES, GROUPS, SECTIONS, SYNONYMS
+from grampus.cli.names import (
+    ALIASES,
+    COMMAND_SECTIONS,
+    GROUPS,
+    OPTION_SECTIONS,
+    SECTIONS,
+    SUGGESTIONS,
+    SYNONYMS,
+)
 from grampus.cli.options import CONNECTION_OPTIONS, Connect
 from grampus.cli.repeated_options import check_repeats
 from grampus.errors import UsageError
@@ -65,9 +73,13 @@ class LeafCommand(TyperCommand):
         if arguments:
             with formatter.section("Arguments"):
                 formatter.write_dl(arguments)
-        records = [p.get_help_record(ctx) for p in parameters if p.param_type_name == "option"]
-        with formatter.section("Options"):
-            formatter.write_dl([record for record in records if record is not None])
+        records = {
+            max(option.opts, key=len): record
+            for option in parameters
+            if option.param_type_name == "option" and (record := option.get_help_record(ctx))
+        }
+        sections = OPTION_SECTIONS.get(ctx.command_path.partition(" ")[2], {})
+        _write_sections(formatter, sections, records, "Options")
 
 
 class Group(TyperGroup):
@@ -78,6 +90,14 @@ class Group(TyperGroup):
 
     def make_parser(self, ctx: Any) -> Any:
         return check_repeats(super().make_parser(ctx), self.params, ctx)
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        if (sections := COMMAND_SECTIONS.get(self.name or "")) is None:
+            super().format_commands(ctx, formatter)
+            return
+        shown = {name: each for name, each in self.commands.items() if not each.hidden}
+        rows = {name: (name, each.get_short_help_str(80)) for name, each in shown.items()}
+        _write_sections(formatter, sections, rows, "Other commands")
 
     def aliases(self) -> dict[str, str]:
         """Returns the other names of this group's commands, each with the visible name."""
@@ -159,17 +179,15 @@ class RootGroup(Group):
         self.commands: Any = _LazyCommands(self._own_commands)
 
     def commands_elsewhere(self, word: str) -> list[str]:
+        if word in SUGGESTIONS:
+            return [f"grampus {SUGGESTIONS[word]}"]
         return [f"grampus {noun} {word}" for noun in GROUPS if word in self.commands[noun].commands]
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         lines = {name: each.get_short_help_str(80) for name, each in self._own_commands.items()}
         lines |= {name: noun.help for name, noun in GROUPS.items()}
-        width = max(map(len, lines))
-        for title, names in SECTIONS.items():
-            with formatter.section(title):
-                formatter.write_dl(
-                    [(n.ljust(width), lines[n]) for n in names.split() if n in lines]
-                )
+        rows = {name: (name, line) for name, line in lines.items()}
+        _write_sections(formatter, SECTIONS, rows, "Other commands")
 
 
 class _LazyCommands(Mapping[str, Any]):
@@ -192,6 +210,20 @@ class _LazyCommands(Mapping[str, Any]):
 
     def __len__(self) -> int:
         return len(self._names)
+
+
+def _write_sections(
+    formatter: Any, sections: Mapping[str, str], rows: Mapping[str, tuple[str, str]], rest: str
+) -> None:
+    """Writes `rows` under the titles of their sections, and all others under the title `rest`."""
+    width = max(len(term) for term, _ in rows.values()) if sections else 0
+    left = {name: (term.ljust(width), text) for name, (term, text) in rows.items()}
+    for title, names in sections.items():
+        with formatter.section(title):
+            formatter.write_dl([left.pop(name) for name in names.split() if name in left])
+    if left:
+        with formatter.section(rest):
+            formatter.write_dl(list(left.values()))
 
 
 def _accept_no_options() -> None:

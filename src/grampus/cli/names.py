@@ -13,7 +13,7 @@ class Noun(NamedTuple):
 
 
 GROUPS = {
-    "import": Noun("commands.importing", "Import from cron, Airflow, DolphinScheduler or dbt."),
+    "import": Noun("commands.importing", "Import cron, DolphinScheduler, dbt or Airflow settings."),
     "workflow": Noun("commands.workflow", "Validate, publish, inspect and pause workflows."),
     "run": Noun("run.commands", "Start, inspect and retry runs, and read their logs."),
     "schedule": Noun("commands.schedule", "List, pause and resume schedules."),
@@ -50,6 +50,30 @@ SECTIONS = {
     "Machine learning": "submit workbench notebook kernel experiment model service",
     "Operate": "doctor worker server cluster user quota token audit kv config",
 }
+#: The sections of the commands of large groups, and of the options of large commands.
+COMMAND_SECTIONS = {
+    "run": {
+        "Start": "start wait",
+        "Inspect": "list show logs explain result files metrics elements history rendered-inputs",
+        "Debug": "debug exec open",
+        "Stop and repair": "retry cancel pause resume set declare-lost delete",
+        "Approve": "approvals approve decline",
+    },
+}
+OPTION_SECTIONS = {
+    "submit": {
+        "Job": "--name --description --detach --each --max-parallel",
+        "Code and packages": "--folder --no-folder --include --exclude --requires --image --mount"
+        " --env --secret --cwd --spark",
+        "Resources": "--gpu --gpu-type --gpu-memory --cpu --memory --max-memory --no-enforce"
+        " --nodes --label --group --slots --pool --priority",
+        "Results": "--mlflow --files --max-kept",
+        "Failures and restarts": "--retry --timeout --stall --grace --checkpoints --resume"
+        " --preemptible --lease --max-lost",
+    },
+}
+#: Commands that people look for under another name.
+SUGGESTIONS = {"backup": "cluster snapshot", "job": "submit", "jobs": "run list"}
 #: Other names that work too, by group. The help and the completion leave them out.
 ALIASES = {
     "": {"hook": "webhook", "interpreter": "kernel", "note": "notebook"},

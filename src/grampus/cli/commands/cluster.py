@@ -516,4 +516,4 @@ def _print_members(found: ClusterInfo) -> None:
         rows.append(
             (each.name, each.role, each.state, behind, cpu, free, each.address, each.complaint)
         )
-    print_table(("NAME", "ROLE", "STATE", "BEHIND", "CPU", "FREE", "ADDRESS", "COMPLAINT"), rows)
+    print_table(("NAME", "ROLE", "STATE", "BEHIND", "CPU", "FREE", "ADDRESS", "PROBLEM"), rows)

@@ -87,7 +87,7 @@ def _print(report: DrillReport) -> None:
         for each in report.pauses
     ]
     print(f"{report.leader or 'no server'} leads in place of {report.leader_before}\n")
-    print_table(("", "STOOD STILL", "OTHERWISE", "MEASURED"), rows)
+    print_table(("", "PAUSE", "NORMAL", "MEASURED"), rows)
     for text in report.not_measured:
         print(f"not measured: {text}")
     print()
