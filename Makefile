@@ -32,7 +32,7 @@ DIST   := dist
 DOCS_VENV := $(VENV)/docs
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test test-all test-slow test-peers test-older-airflows costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
+.PHONY: help demo demo-cluster test test-all test-slow test-peers test-platforms test-older-airflows costs lowest raft generate console console-dev docs picture dist lint style format bench bench-readme soak fuzz clean
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
@@ -41,6 +41,7 @@ help: ## this list
 	@echo "make test-all  everything that CI runs: make test, then make test-slow; resumes an interrupted run"
 	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
 	@echo "make test-peers  the tests with heavy programs of others, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
+	@echo "make test-platforms  the manual's systemd units, the compose file and the chart's pods in virtual machines (needs root; ONLY=word for some)"
 	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
 	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"
 	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-all does it too)"
@@ -175,6 +176,11 @@ KUBERNETES := $(if $(shell command -v micromamba),$(VENV)/kubernetes.stamp)
 $(VENV)/kubernetes.stamp: | $(VENV)/dev.stamp
 	@echo "Installing Helm and Kubernetes, for the tests of the chart ..."
 	@micromamba create -q -y -p $(abspath $(VENV))/kubernetes -c conda-forge kubernetes-helm kubernetes-server kubernetes-client etcd
+	@touch $@
+
+$(VENV)/kubelet.stamp: | $(VENV)/dev.stamp
+	@echo "Installing a kubelet, which only runs in a virtual machine ..."
+	@micromamba create -q -y -p $(abspath $(VENV))/kubelet -c conda-forge 'kubernetes-node=1.34'
 	@touch $@
 
 # Python for Windows, which runs in Wine. Its folders `lib` and `Lib` would be the same there.
@@ -316,6 +322,17 @@ test-slow: $(VENV)/dev.stamp
 test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt HF_PYTHON=$(abspath $(VENV))/huggingface/bin/python $(PYTEST) --tier peers --only "$(ONLY)"
 	@$(if $(filter-out airflow,$(ONLY)),:,$(SUBMAKE) test-older-airflows)
+
+# One virtual machine at a time. Their disks are too large for /dev/shm.
+GUEST_PACKAGES := mmdebstrap user-mode-linux qemu-system-x86 qemu-system-arm buildah e2fsprogs kmod
+test-platforms:
+	@test `id -u` = 0 || { echo "Run make test-platforms as root: it builds Debian systems" >&2; exit 2; }
+	@for program in mmdebstrap linux.uml qemu-system-x86_64 qemu-system-aarch64 buildah mke2fs depmod; do \
+		command -v $$program >/dev/null || { echo "$$program is missing. Run: apt-get install $(GUEST_PACKAGES)" >&2; exit 2; }; done
+	@command -v micromamba >/dev/null || { echo "Install micromamba, which provides Helm and the kubelet" >&2; exit 2; }
+	@$(SUBMAKE) $(VENV)/dev.stamp $(VENV)/raft.stamp $(VENV)/kubernetes.stamp $(VENV)/kubelet.stamp
+	@mkdir -p build/platforms
+	@$(PYTEST) tests/platforms -o python_files='check_*.py' -vv --timeout=0 --basetemp=build/platforms/guests -k "$(ONLY)"
 
 # CI runs the tests of DAGs only on the newest Airflow 3, and on one version of Airflow 2.
 # Airflow 2.9 ignores branches in mapped groups, so those aren't compared.

@@ -12,6 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.platforms import manual
+
 PAGE = Path(__file__).parents[2] / "docs" / "operations/systemd.md"
 PROGRAM = "/opt/grampus/bin/grampus"
 UNITS = re.findall(r"```ini\n(.*?)```", PAGE.read_text(), re.DOTALL)
@@ -29,6 +31,13 @@ def test_the_command_of_a_unit_exists_with_its_options(unit: str) -> None:
     )  # fmt: skip
     for option in [word for word in words if word.startswith("--")]:
         assert f"{option} " in done.stdout
+
+
+def test_the_platform_tests_find_every_unit_and_the_installation() -> None:
+    """CI doesn't run them, so it wouldn't notice that a page has changed under them."""
+    assert [manual.NODE_UNIT, manual.SERVER_UNIT, manual.WORKER_UNIT] == UNITS
+    assert "adduser" in manual.CREATE_ACCOUNT
+    assert "pip install" in manual.INSTALL
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd is not here")

@@ -1,0 +1,20 @@
+"""Adds the guest's own log to the report of a failure."""
+
+from __future__ import annotations
+
+import pytest
+
+_LOGS = """
+    journalctl --no-pager -n 120 -u 'grampus*' -u kubelet || tail -n 60 /var/log/grampus.log
+    tail -n 30 /var/log/pods/*/*/*.log || true
+    docker compose --project-directory /srv/deploy logs --tail 30
+"""
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    report = yield
+    guest = getattr(item, "funcargs", {}).get("guest")
+    if report.failed and guest and guest.is_running:
+        report.sections.append(("Log of the guest", guest.attempt(_LOGS, within=120).stdout))
+    return report

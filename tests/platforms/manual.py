@@ -1,0 +1,35 @@
+"""Reads units and commands out of the manual, so that the guests run what a reader would copy."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+CHECKOUT = Path(__file__).parents[2]
+
+
+def block(page: str, heading: str, language: str) -> str:
+    """Returns the first code block in `language` under a heading of a page in docs/operations."""
+    text = (CHECKOUT / "docs/operations" / page).read_text()
+    _, found, rest = text.partition(f"\n## {heading}\n")
+    assert found, f"{page} has no heading {heading!r}"
+    code = re.search(rf"```{language}\n(.*?)```", rest.partition("\n## ")[0], re.DOTALL)
+    assert code, f"{page} has no {language} block under {heading!r}"
+    return code[1]
+
+
+def _install_commands(*, of_program: bool) -> str:
+    lines = block("systemd.md", "Install", "sh").splitlines()
+    return "\n".join(line for line in lines if ("/opt/grampus" in line) == of_program)
+
+
+CREATE_ACCOUNT = _install_commands(of_program=False)
+INSTALL = _install_commands(of_program=True)
+NODE_UNIT = block("systemd.md", "Run a single node", "ini")
+FOUND_SERVER = block("systemd.md", "Run a cluster server", "sh")
+SERVER_UNIT = block("systemd.md", "Run a cluster server", "ini")
+JOIN_WORKER = block("systemd.md", "Run a worker", "sh")
+WORKER_UNIT = block("systemd.md", "Run a worker", "ini")
+ALLOW_SCOPES = block("systemd.md", "Limits for tasks", "sh")
+SPOT_UNIT = block("autoscaling.md", "Spot machines", "ini")
+START_COMPOSE = block("kubernetes.md", "Compose", "sh")
