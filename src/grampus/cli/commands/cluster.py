@@ -249,7 +249,7 @@ def token(
 
 @app.command()
 def tokens(connect: Connect, output: Output = Format.text) -> None:
-    """List join tokens, newest first, and the nodes that used them."""
+    """List join tokens and who used them, newest first."""
     from grampus.cli.output import ago
     from grampus.clock import SystemClock
 

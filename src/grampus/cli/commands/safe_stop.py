@@ -28,7 +28,7 @@ def wait_to_stop(
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the server.")],
     timeout: Annotated[str, typer.Option(metavar="TIME", help="Give up after this long.")] = "1h",
 ) -> None:
-    """Wait until you can stop a server without losing the majority.
+    """Wait until a server can stop without losing the majority.
 
     Run it before each step of a rolling restart. It also returns if the cluster has no majority to
     lose, or if another server is waiting too, which means that you are stopping the whole cluster.
