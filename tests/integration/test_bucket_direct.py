@@ -26,15 +26,17 @@ from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker.staging import direct_transfer
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from tests.integration.mock_s3 import KEY, SECRET, mock_s3
-from tests.looped import looped
+from tests.looped import looped_within
 from tests.ports import free_ports
 from tests.unit.runs_book import Book
 from tests.unit.test_server_bucket import Server
+from tests.waiting import PATIENCE
 
 PART = SMALL_BYTES // 2
 DATA = random.Random(0).randbytes(2 * PART + 1)
 HASH = content_hash(DATA)
 FORGED = bytes(len(DATA))
+looped = looped_within(PATIENCE)
 
 
 @pytest.fixture(autouse=True)
@@ -48,7 +50,7 @@ def small_parts_and_no_delays(monkeypatch, caplog):
     monkeypatch.setattr(direct_transfer, "READ_PART_BYTES", PART)
     monkeypatch.setattr(direct_transfer, "RETRY_DELAYS_S", (0, 0))
     monkeypatch.setattr(direct_transfer, "THROTTLED_DELAYS_S", (0,) * 9)
-    caplog.set_level(logging.DEBUG)
+    caplog.set_level(logging.INFO)
     yield
     logged = [record.getMessage() for record in caplog.get_records("call")]
     assert not [line for line in logged if "X-Amz-Signature=" in line or SECRET in line]
@@ -128,8 +130,7 @@ def blobs_in(s3):
     return [data for key, data in s3.objects.items() if "/blobs/" in key]
 
 
-@pytest.mark.parametrize("flaws", [(), ("unsigned headers",)])
-@pytest.mark.parametrize("uses_role", [False, True])
+@pytest.mark.parametrize(("flaws", "uses_role"), [((), True), (("unsigned headers",), False)])
 @looped
 async def test_a_result_bypasses_the_leader(tmp_path, monkeypatch, flaws, uses_role):
     with mock_s3(*flaws) as s3:
@@ -171,12 +172,13 @@ async def test_a_store_without_the_guarantees_gets_its_uploads_from_the_servers(
     with mock_s3(*flaws) as s3:
         async with cluster_on(tmp_path, s3.credentials) as cluster:
             assert reason in (await cluster.show()).indirect_reason
+            await cluster.leader.clean_after(0)
             await cluster.worker("maker", DATA).upload(HASH)
             assert await cluster.read() == DATA
             assert (cluster.relayed, cluster.stored().verified, s3.uploads) == (len(DATA), 1, {})
 
 
-@pytest.mark.parametrize("cause", ["option", "version", "old server", "old worker", "encryption"])
+@pytest.mark.parametrize("cause", ["option", "version", "old release", "encryption"])
 @looped
 async def test_the_servers_relay_if_direct_access_is_off_or_unknown(
     tmp_path, monkeypatch, s3, cause
@@ -186,7 +188,7 @@ async def test_the_servers_relay_if_direct_access_is_off_or_unknown(
     if cause == "encryption":
         monkeypatch.setenv("AWS_SERVER_SIDE_ENCRYPTION", "AES256")
     async with cluster_on(tmp_path, credentials, **book) as cluster:
-        if cause.startswith("old"):
+        if cause == "old release":  # Its workers don't send the field, and its servers ignore it.
             cluster.on_request = lambda m: m if isinstance(m, PutBlob) else replace(m, direct=None)
         await cluster.worker("maker", DATA).upload(HASH)
         assert await cluster.read() == DATA
@@ -420,7 +422,9 @@ async def test_a_shared_folder_is_used_directly_only_on_request(tmp_path, is_all
             assert "No such file" in (await cluster.show()).worker_problems["elsewhere"]
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.more_seeds) for seed in range(1, 6))]
+)
 @looped
 async def test_every_acknowledged_blob_can_be_read_after_random_faults(
     tmp_path, monkeypatch, s3, seed

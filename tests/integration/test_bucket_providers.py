@@ -5,6 +5,7 @@ import json
 import os
 import ssl
 import threading
+import traceback
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -20,6 +21,7 @@ from grampus.domain.cluster.bucket import BucketUnavailable
 from grampus.errors import Refused
 from grampus.storage.bucket import PART_BYTES, Bucket
 from grampus.storage.bucket_access import read_options
+from grampus.storage.bucket_http import BucketHttp, RequestFailed
 
 KEYS = {"access_key_id": "me", "secret_access_key": "hush"}
 
@@ -221,6 +223,40 @@ def private_mock(tmp_path):
     tls.load_cert_chain(tmp_path / "store.pem")
     with serving(tls) as server:
         yield server
+
+
+def test_a_worker_trusts_the_authority_that_comes_with_its_link(tmp_path, private_mock):
+    async def read(ca):
+        bucket, http = connect(tmp_path, "s3", KEYS | {"endpoint": private_mock.url}), BucketHttp()
+        try:
+            return await http.send("GET", await bucket.link("object"), {}, ca=ca)
+        finally:
+            await http.close()
+
+    with pytest.raises(RequestFailed, match="certificate isn't trusted") as error:
+        asyncio.run(read(b""))
+    assert "X-Amz" not in "".join(traceback.format_exception(error.value))
+    assert asyncio.run(read((tmp_path / "ca.pem").read_bytes())).etag == "e"
+
+
+@pytest.mark.parametrize("kind", ["account_key", "sas_key", "service_account"])
+def test_a_link_contains_no_key(tmp_path, mock, kind):
+    options = {"account_name": "me", "endpoint": mock.url, "account_key": "hush"}
+    if kind == "sas_key":
+        options = {"account_name": "me", "endpoint": mock.url, "sas_key": "?sv=1&sig=hush"}
+    elif kind == "service_account":
+        options = {kind: write_service_account(tmp_path / "key.json", mock.url)}
+    link = connect(tmp_path, "gs" if kind == "service_account" else "az", options).link("object")
+    if kind == "sas_key":
+        with pytest.raises(BucketUnavailable):
+            asyncio.run(link)
+    else:
+        url = asyncio.run(link)
+        assert (url.startswith(mock.url), "sig" in url.lower(), "hush" in url) == (
+            True,
+            True,
+            False,
+        )
 
 
 def test_a_private_authority(tmp_path, monkeypatch, private_mock):

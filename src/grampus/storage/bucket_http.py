@@ -46,7 +46,7 @@ class BucketHttp:
     """It uses httpx's transport, because httpx's client logs each URL and follows proxies."""
 
     def __init__(self) -> None:
-        self._transport: tuple[bytes, httpx.AsyncHTTPTransport] | None = None
+        self._transports: dict[bytes | None, httpx.AsyncHTTPTransport] = {}
 
     async def send(
         self,
@@ -68,7 +68,8 @@ class BucketHttp:
                     method, url, headers={**length, **headers},
                     content=_slices(body) if body else None, extensions={"timeout": _TIMEOUTS},
                 )  # fmt: skip
-                response = await (await self._connect(ca)).handle_async_request(request)
+                transport = await self._connect(ca if url.startswith("https:") else None)
+                response = await transport.handle_async_request(request)
                 try:
                     return await _read(response, limit)
                 finally:
@@ -78,20 +79,22 @@ class BucketHttp:
             failure = RequestFailed(_describe(error), has_no_route=has_no_route)
         raise failure  # Outside of `except`, it doesn't carry the original error along.
 
-    async def _connect(self, ca: bytes) -> httpx.AsyncHTTPTransport:
+    async def _connect(self, ca: bytes | None) -> httpx.AsyncHTTPTransport:
+        """`ca` is None without TLS, which saves loading the system's authorities."""
         import httpx
 
-        if self._transport is None or self._transport[0] != ca:
-            context = await asyncio.to_thread(ssl.create_default_context)
+        if ca not in self._transports:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            if ca is not None:
+                await asyncio.to_thread(context.load_default_certs)
             if ca:
                 context.load_verify_locations(cadata=ca.decode("ascii", "ignore"))
-            if self._transport is None or self._transport[0] != ca:
-                self._transport = ca, httpx.AsyncHTTPTransport(verify=context)
-        return self._transport[1]
+            self._transports.setdefault(ca, httpx.AsyncHTTPTransport(verify=context))
+        return self._transports[ca]
 
     async def close(self) -> None:
-        if self._transport is not None:
-            await self._transport[1].aclose()
+        while self._transports:
+            await self._transports.popitem()[1].aclose()
 
 
 async def _slices(body: bytes) -> AsyncIterator[bytes]:

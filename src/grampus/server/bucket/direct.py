@@ -113,7 +113,8 @@ class DirectAccess:
                 if begun < now - UNUSED_MS:
                     await multipart.abort(each.name, each.id)
         except RequestFailed as error:
-            raise unavailable(setting.url, str(error)) from None
+            if not error.is_refusal:  # Otherwise, the probe keeps workers from uploading.
+                raise unavailable(setting.url, str(error)) from None
         self._first_seen = first_seen
 
     async def aclose(self) -> None:
