@@ -21,6 +21,7 @@ UNRELEASED = [
     "unit/test_ledger_callees.py",
     "unit/test_ledger_dag_rules.py",
     "unit/test_ledger_expiry.py",
+    "unit/test_ledger_lineage.py",
     "unit/test_ledger_packages.py",
     "unit/test_ledger_parking.py",
     "unit/test_ledger_repairs.py",

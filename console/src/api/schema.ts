@@ -629,6 +629,16 @@ export interface components {
             /** @default false */
             whole: boolean;
         };
+        DescendantAnswer: {
+            aliases: string[];
+            model: string;
+            services: string[];
+            trained: boolean;
+            version: number;
+        };
+        DescendantList: {
+            items: components["schemas"]["DescendantAnswer"][];
+        };
         DiffAnswer: {
             /** @enum {string} */
             code: "shown" | "forbidden" | "deleted";
@@ -1066,6 +1076,14 @@ export interface components {
             op: "max" | "min" | "number" | "product" | "sum" | "xcom";
             /** @default  */
             task: string;
+        };
+        LineageAnswer: {
+            hidden: number;
+            model: string;
+            periods: components["schemas"]["ServedPeriod"][];
+            promotions: components["schemas"]["PromotionAnswer"][];
+            runs: components["schemas"]["SourceRunAnswer"][];
+            version: number;
         };
         LiveAttemptAnswer: {
             attempt: number;
@@ -1833,6 +1851,12 @@ export interface components {
             title: string;
             type: string;
         };
+        PromotionAnswer: {
+            alias: string;
+            /** Format: date-time */
+            at: string;
+            by: string;
+        };
         ProviderCode: {
             code: string;
             flow: string;
@@ -2361,6 +2385,20 @@ export interface components {
             /** @default null */
             version: number | null;
         };
+        ServedList: {
+            items: components["schemas"]["ServedPeriod"][];
+        };
+        ServedPeriod: {
+            alias: string;
+            /** Format: date-time */
+            began: string;
+            canary: boolean;
+            ended: string | null;
+            model: string;
+            promoted_by: string;
+            service: string;
+            version: number;
+        };
         ServerAddresses: {
             items: string[];
         };
@@ -2571,6 +2609,30 @@ export interface components {
             bundle: string | null;
             file: string;
             name: string;
+        };
+        SourceRunAnswer: {
+            branch: string;
+            commit: string;
+            /** Format: date-time */
+            created: string;
+            dirty: boolean;
+            feeds: string;
+            image: string;
+            is_cut: boolean;
+            is_deleted: boolean;
+            models: string[];
+            packages: string[];
+            /** @enum {string} */
+            relation: "trained" | "read" | "awaited" | "started" | "called" | "reused";
+            run: string;
+            tasks: components["schemas"]["SourceTaskAnswer"][];
+            version: number;
+            workflow: string;
+        };
+        SourceTaskAnswer: {
+            hash: string;
+            name: string;
+            size: number;
         };
         Sql: {
             /** @default null */

@@ -1,6 +1,7 @@
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { ModelDetail, ModelVersionDetail } from "../api/types"
+import { LineagePicture } from "../lineage/lineage"
 import { Aliases } from "../models/aliases"
 import { Guesses } from "../models/guesses"
 import { describeTensors } from "../models/present"
@@ -66,6 +67,7 @@ export function ModelPage({ name }: { name: string }) {
         <Signature model={name} version={model.newest.version} />
       </div>
       <Versions model={model} />
+      <LineagePicture model={model} />
       <Serving model={model} />
     </main>
   )

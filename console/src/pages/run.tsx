@@ -3,6 +3,7 @@ import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, queries, useRead, useRefreshAfter } from "../api/queries"
 import type { Run } from "../api/types"
 import { useKeys } from "../frame/keyboard"
+import { RunModels } from "../lineage/run_models"
 import { ProblemText } from "../parts/problem_text"
 import { useNow } from "../parts/time"
 import { useTitle } from "../parts/title"
@@ -91,6 +92,7 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
         <RunQuestions run={run.id} first={asked} />
       )}
       <Summary run={run} isDeleted={isDeleted} tasks={rows ?? []} onSelect={select} now={now} />
+      <RunModels run={run.id} />
       <ProblemText error={isDeleted ? null : tasksError} />
       {rows && (
         <div className={rows.length === 1 ? "run-parts run-single" : "run-parts"}>

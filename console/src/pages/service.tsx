@@ -1,6 +1,7 @@
 import { address } from "../api/http"
 import { LIVE_MS, useRead } from "../api/queries"
 import type { Service } from "../api/types"
+import { ServedModels } from "../lineage/served_models"
 import { ExampleRequest } from "../models/example_request"
 import { TryModel } from "../models/try_model"
 import { Ago } from "../parts/live"
@@ -108,6 +109,7 @@ export function ServicePage({ name }: { name: string }) {
         <div>
           <Replicas service={service} />
           <Traffic service={service} />
+          {model && <ServedModels service={name} />}
           <TryModel service={service} />
           <ExampleRequest key={live_model} service={service} />
         </div>

@@ -32,6 +32,8 @@ export const href = (to: string) => `#${to}`
 export const backfillRunsPath = (id: string) => `/runs?backfill=${encodeURIComponent(id)}`
 export const subRunsPath = (run: string) => `/runs?parent=${encodeURIComponent(run)}`
 export const modelPath = (name: string) => `/models/${encodeURIComponent(name)}`
+export const lineagePath = (model: string, version: number | string) =>
+  `${modelPath(model)}?version=${version}`
 export const runPath = (run: string, task?: string) =>
   `/runs/${encodeURIComponent(run)}${task ? `/${encodeURIComponent(task)}` : ""}`
 export const servicePath = (name: string) => `/services/${encodeURIComponent(name)}`

@@ -80,6 +80,7 @@ from grampus.api.routes.runs import (
     visits,
 )
 from grampus.api.routes.services import (
+    lineage,
     links,
     model_files,
     model_rollback,
@@ -165,7 +166,7 @@ MODULES = (
     grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,
-    models, model_rollback, model_files, mlflow,
+    models, model_rollback, model_files, lineage, mlflow,
     secrets, passwords, variables, attempts, rest,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held,

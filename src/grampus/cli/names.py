@@ -54,7 +54,8 @@ SECTIONS = {
 COMMAND_SECTIONS = {
     "run": {
         "Start": "start wait",
-        "Inspect": "list show logs explain result files metrics elements history rendered-inputs",
+        "Inspect": "list show logs explain result files metrics models elements history"
+        " rendered-inputs",
         "Debug": "debug exec open",
         "Stop and repair": "retry cancel pause resume set declare-lost delete",
         "Approve": "approvals approve decline",

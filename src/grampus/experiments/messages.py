@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Role
+from grampus.domain.model import ModelOrigin
 from grampus.ledger.experiments.queries import Curves, Registry
 
 LENGTH = struct.Struct("!Q")
@@ -80,6 +81,8 @@ class RegistryChange(Struct):
     source: str = ""
     #: The last values of the run that a new version comes from.
     metrics: dict[str, float] = {}
+    #: The attempt that has started that run, if any.
+    origin: ModelOrigin | None = None
 
 
 class Reply(Struct):

@@ -15,9 +15,12 @@ from mlflow.protos.databricks_pb2 import INVALID_PARAMETER_VALUE, NOT_IMPLEMENTE
 
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.roles import Role
+from grampus.domain.flow.elements import is_task_or_element
+from grampus.domain.model import ModelOrigin
 from grampus.domain.validation.model import check_alias, check_model_name
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, REGISTRY_FOLDER, RegistryChange
+from grampus.ids import is_name, is_run_id
 from grampus.ledger.experiments.queries import Registry
 
 LIVE = f"current_stage != '{STAGE_DELETED_INTERNAL}'"
@@ -30,6 +33,7 @@ _METRICS = (
     "SELECT key, value FROM latest_metrics WHERE run_uuid = ? AND NOT is_nan"
     " AND key NOT LIKE 'system/%' ORDER BY key"
 )
+_ATTEMPT = re.compile(r"[1-9][0-9]{0,8}")
 _TABLES = (
     "registered_model_aliases", "model_version_tags", "model_versions", "registered_model_tags",
     "registered_models",
@@ -113,7 +117,7 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
     match request:
         case "CreateModelVersion":
             version = registry.newest.get(name, 0) + 1
-            metrics = _last_metrics(db, message.run_id, getattr(message, "model_id", ""))
+            run = message.run_id or _source_run(db, getattr(message, "model_id", ""))
             (source,) = db.column(
                 f"SELECT storage_location FROM model_versions WHERE {_VERSION}", name, version
             )
@@ -122,8 +126,9 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
                 (_address(name, version), name, version),
             )
             return RegistryChange(
-                request, name, version, source=_resolve(db, source), metrics=metrics
-            )
+                request, name, version, source=_resolve(db, source),
+                metrics=_last_metrics(db, run), origin=_origin(db, run),
+            )  # fmt: skip
         case "DeleteRegisteredModel" if all(each[0] != name for each in registry.versions):
             return None
         case "DeleteRegisteredModelAlias" if all(
@@ -133,10 +138,24 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
     return RegistryChange(request, name, int(getattr(message, "version", 0)), alias)
 
 
-def _last_metrics(db: Database, run: str, model: str) -> dict[str, float]:
-    """Returns the last values of the run that has made a model, as far as a version takes them."""
-    runs = [run] if run else db.column(_SOURCE_RUN, model)
-    rows = db.sql.execute(_METRICS, (runs[0] if runs else "",)).fetchall()
+def _source_run(db: Database, model: str) -> str:
+    return "".join(filter(None, db.column(_SOURCE_RUN, model)))
+
+
+def _origin(db: Database, run: str) -> ModelOrigin | None:
+    tags = dict(db.sql.execute("SELECT key, value FROM tags WHERE run_uuid = ?", (run,)))
+    job, workflow, task, attempt = (
+        tags.get(f"grampus.{name}") or "" for name in ("run", "workflow", "task", "attempt")
+    )
+    # Anybody who may write to the run can set these tags.
+    if is_run_id(job) and is_name(workflow) and is_task_or_element(task):
+        return ModelOrigin(job, workflow, task, int(attempt) if _ATTEMPT.fullmatch(attempt) else 1)
+    return None
+
+
+def _last_metrics(db: Database, run: str) -> dict[str, float]:
+    """Returns the last values of a run, as far as a version takes them."""
+    rows = db.sql.execute(_METRICS, (run,)).fetchall()
     # `best_loss` matters more than `trial-7/loss`.
     rows.sort(key=lambda row: row[0].count("/"))
     return dict(rows[:MAX_METRICS])

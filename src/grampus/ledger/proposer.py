@@ -24,6 +24,7 @@ from grampus.ledger.experiments.commands import ExperimentCommand
 from grampus.ledger.expiry.commands import ExpiryCommand
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
+from grampus.ledger.lineage.commands import LineageCommand
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.notes.commands import NoteCommand
 from grampus.ledger.outputs.commands import OutputCommand
@@ -63,6 +64,7 @@ AnyCommand = (
     | ExpiryCommand
     | ElasticCommand
     | FireFollower
+    | LineageCommand
     | LoginCommand
     | ModelCommand
     | NoteCommand

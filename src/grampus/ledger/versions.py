@@ -41,6 +41,7 @@ from grampus.ledger.following import handlers as following
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.keyspace import Keyspace
+from grampus.ledger.lineage.handlers import LINEAGE
 from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
@@ -86,6 +87,7 @@ SUBJECTS: tuple[Subject, ...] = (
     experiments.CURVES,
     elastic.EPHEMERAL,
     packages.PACKAGES,
+    LINEAGE,
     RESTORES,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
@@ -188,6 +190,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.airflow", "schema_10_rules.sql"),
         ("grampus.ledger.restores", "schema_10.sql"),
         ("grampus.ledger.expiry", "schema_10.sql"),
+        ("grampus.ledger.lineage", "schema_10.sql"),
     ),
 }
 

@@ -17,6 +17,7 @@ from itertools import accumulate
 from grampus.errors import GrampusError
 from grampus.ledger.access.commands import ForgetAccess
 from grampus.ledger.access.queries import has_forgettable
+from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.notes.commands import ForgetNotes
 from grampus.ledger.notes.queries import has_notes_deleted_before
 from grampus.ledger.outputs.queries import next_release
@@ -84,6 +85,8 @@ class Retention:
         runs."""
         now = self._clock.now()
         leads = self._is_leader()
+        while leads and (lineage := await self._reads.query_with_retries(trace_next, now)):
+            await self._proposer.propose(lineage)  # Its runs may be about to be deleted.
         deleted = await self._delete_old_runs(now) if leads else 0
         if leads:
             while release := await self._reads.query_with_retries(next_release, now):

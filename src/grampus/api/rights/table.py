@@ -115,8 +115,9 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.BODY, "applyService"),
     **_rows(GUEST, On.ROUTE, "createServiceLink", "getServiceAddress", "tryService"),
     # Models
-    **_rows(VIEWER, On.LIST, "listModels"),
-    **_rows(VIEWER, On.MODEL, "getModel", "getModelVersion"),
+    **_rows(VIEWER, On.LIST, "listModels", "listModelsOfRun"),
+    **_rows(VIEWER, On.MODEL, "getModel", "getModelVersion", "getModelLineage"),
+    **_rows(VIEWER, On.SERVICE, "listServedModels"),
     **_rows(AUTHOR, On.MODEL, "addModelVersion", tasks=OPERATOR),
     **_rows(AUTHOR, On.MODEL, "setModelAlias", "rollBackModelAlias", tasks=OPERATOR),
     **_rows(AUTHOR, On.MODEL, "deleteModel", "deleteModelVersion", "deleteModelAlias"),

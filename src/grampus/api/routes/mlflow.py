@@ -16,6 +16,7 @@ from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
+from grampus.api.lineage_recording import trace_new_versions
 from grampus.api.problems import problem, unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import check_route
@@ -176,9 +177,12 @@ async def _commit(
         f"{asked.model} {asked.request} {asked.alias or asked.version or ''}".strip()
     )
     actor = await read_actor(request.app.state.shared, request, caller_of(request).name)
-    origin = None if isinstance(actor, str) else actor
+    # The job that has logged the model counts, also if somebody else registers it.
+    origin = asked.origin or (None if isinstance(actor, str) else actor)
     command = await registry_command(journal.backend, asked, manifest, origin, actor_name(actor))
     is_done = await journal.append(reply, command)
+    if is_done and asked.source and origin is not None:
+        await trace_new_versions(journal.backend, asked.model)
     if is_done and isinstance(command, DeleteModel):
         # A command deletes a limited number of versions.
         await journal.backend.barrier()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -9,6 +10,7 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.model.guesses import warn_of_guesses, warn_of_models
+from grampus.cli.model.lineage import draw_lineage
 from grampus.cli.model.rollback import note_rejections, note_undo, rollback, service_text
 from grampus.cli.model.score import score
 from grampus.cli.model.update import update
@@ -23,7 +25,7 @@ from grampus.cli.output import (
     short_size,
 )
 from grampus.domain.definition.canonical_forms import KEEP_ORDER
-from grampus.errors import ConditionFailed, Refused, UsageError
+from grampus.errors import ConditionFailed, NotFound, Refused, UsageError
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ModelInfo, ModelService, ModelVersion
@@ -223,7 +225,7 @@ def _print_models(found: list[ModelInfo]) -> None:
 def show(connect: Connect, model: AnyModel, output: Output = Format.text) -> None:
     """Show a version, and list all versions of its model.
 
-    Shows its inputs and outputs, which user or run created it, and which services use it.
+    Shows its inputs and outputs, the runs and code that it comes from, and who serves it.
 
     \b
     Examples:
@@ -238,11 +240,16 @@ def show(connect: Connect, model: AnyModel, output: Output = Format.text) -> Non
         limit = None if output is Format.json else MAX_VERSIONS_SHOWN
         versions = list(islice(client.models.versions(version.model), limit))
         columns = _declared_columns(client, version) if output is Format.text else ""
+        lineage = None
+        with suppress(NotFound):  # Earlier releases lack the route.
+            lineage = client.models.lineage(str(version))
     warn_of_guesses(version)
     if output is Format.json:
-        print_json({"version": version, "model": info, "versions": versions})
+        print_json({"version": version, "model": info, "versions": versions, "lineage": lineage})
         return
     _print_version(version, info, columns)
+    if lineage is not None and (lines := draw_lineage(lineage)):
+        print("  lineage", *(f"  {escape(line)}" for line in lines), sep="\n")
     print()
     now = _now()
     rows = [

@@ -12,6 +12,7 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.label_options import Owners, Tags, split_commas
+from grampus.cli.model.lineage import run_models
 from grampus.cli.options import Connect, Format, Output, RunArgument, Yes, confirm, find_run
 from grampus.cli.origin import find_origin
 from grampus.cli.output import ago, note, print_data, print_json, print_table
@@ -449,6 +450,7 @@ app.command("result")(result.result)
 app.command("rendered-inputs")(rendered_inputs)
 app.command("metrics")(metrics.metrics)
 app.command("files")(files.files)
+app.command("models")(run_models)
 app.command("debug")(debug)
 app.command("exec")(exec_)
 app.command("open")(open_)

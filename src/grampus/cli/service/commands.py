@@ -13,6 +13,7 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.definitions import definition_of
+from grampus.cli.model.lineage import service_models
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.origin import find_origin, print_origin
 from grampus.cli.output import (
@@ -201,6 +202,7 @@ def delete(connect: Connect, name: Name, yes: Yes = False) -> None:
 
 
 app.command("logs")(logs.logs)
+app.command("models")(service_models)
 
 
 @app.command("history")

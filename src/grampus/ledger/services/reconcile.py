@@ -11,7 +11,12 @@ import hashlib
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import MODEL_VERSION, RETIRING_VERSION, SCALING_VERSION
+from grampus.ledger.apply_versions import (
+    LINEAGE_VERSION,
+    MODEL_VERSION,
+    RETIRING_VERSION,
+    SCALING_VERSION,
+)
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.rows.run_rows import read_run
@@ -31,6 +36,7 @@ from grampus.ledger.services.plan import (
 from grampus.ledger.services.probation import forget_replaced
 from grampus.ledger.services.retiring import begin_retiring, list_finished, recall
 from grampus.ledger.services.scaling import keep_bounds, set_aside
+from grampus.ledger.services.served import record_served
 from grampus.ledger.services.steps import count_next, reject
 
 #: Maximum number of times that one command plans a service. A further plan is needed when replicas
@@ -69,6 +75,9 @@ def reconcile(tx: RunTransaction, at: int) -> list[str]:
         rounds[name] = rounds.get(name, 0) + 1
         if rounds[name] <= MAX_ROUNDS and _reconcile(tx, at, name):
             followers.append(name)
+    if tx.version >= LINEAGE_VERSION:
+        for name in rounds:
+            record_served(tx, at, name)
     return followers
 
 

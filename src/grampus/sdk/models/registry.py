@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import builtins
 import math
+import os
 import shutil
 import tempfile
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
@@ -26,6 +28,7 @@ from grampus.domain.validation.model import check_alias, check_model_name
 from grampus.errors import InvalidInput, NotFound, Problem, Refused, VersionMismatch
 from grampus.http_client.author import author
 from grampus.http_client.transport import Transport
+from grampus.sdk.answers.lineage import Descendant, Lineage, ServedPeriod
 from grampus.sdk.answers.models import AddedModel, ModelInfo, ModelUpdate, ModelVersion
 from grampus.sdk.http.documents import API, Documents
 from grampus.sdk.http.naming import segment
@@ -162,7 +165,7 @@ class Models:
         manifest, parts = hash_files(prepared, on_progress)
         body = {
             "manifest": manifest, "metrics": numbers, "alias": alias,
-            "if_version": if_version, "base": base,
+            "if_version": if_version, "base": base, "origin": _own_attempt(),
         }  # fmt: skip
         added = self._add(name, body, parts, prepared.strict, on_progress)
         return msgspec.structs.replace(
@@ -223,6 +226,21 @@ class Models:
         which = wanted.alias or wanted.version or self.info(wanted.model).newest.version
         path = f"{_model_path(wanted.model)}/versions/{segment(str(which))}"
         return self._api.get(path, ModelVersion)
+
+    def lineage(self, model: str) -> Lineage:
+        """Returns the runs that a version comes from, its promotions, and where it was served."""
+        version = self.show(model)
+        path = f"{_model_path(version.model)}/versions/{version.version}/lineage"
+        return self._api.get(path, Lineage)
+
+    def served_by(self, service: str, *, at: datetime | None = None) -> builtins.list[ServedPeriod]:
+        """Returns the versions that a service has served, the newest first, or those at a time."""
+        query = {"at": None if at is None else at.astimezone().isoformat()}
+        return self._api.items(f"/services/{segment(service)}/models", ServedPeriod, query)
+
+    def from_run(self, run: str) -> builtins.list[Descendant]:
+        """Returns the versions that come from the run with this ID, even if it was deleted."""
+        return self._api.items("/lineage", Descendant, {"run": run})
 
     def resolve(self, model: str) -> ModelVersion:
         """Returns the version for a batch job. Unlike `show`, it raises Refused for an alias whose
@@ -452,6 +470,17 @@ def _reference(text: str) -> ModelReference:
         allowed = "delay, delay@prod or delay@3"
         raise InvalidInput([Problem("names no model", found=repr(text), allowed=allowed)])
     return found
+
+
+def _own_attempt() -> dict[str, str | int] | None:
+    """Returns the attempt that this process belongs to. The server can't tell that if a task uses a
+    token other than its own."""
+    names = [os.environ.get(f"GRAMPUS_{name}", "") for name in ("RUN", "WORKFLOW", "TASK")]
+    attempt = os.environ.get("GRAMPUS_ATTEMPT", "")
+    # A local run and `run debug` have these variables too, but no credential.
+    if not (all(names) and attempt.isdecimal() and "GRAMPUS_API_CREDENTIAL" in os.environ):
+        return None
+    return {"run": names[0], "workflow": names[1], "task": names[2], "attempt": int(attempt)}
 
 
 def _model_path(name: str) -> str:

@@ -16,8 +16,16 @@ from fastapi import FastAPI, Path, Query, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import Backend
-from grampus.api.dependencies import AppState, TheBackend, TheState, new_router, wait_until_current
+from grampus.api.dependencies import (
+    AppState,
+    TheBackend,
+    TheState,
+    caller_of,
+    new_router,
+    wait_until_current,
+)
 from grampus.api.http.request_guard import PAGES
+from grampus.api.lineage_recording import note_read
 from grampus.api.problems import responses
 from grampus.api.routes.runs.archive_index import index_of, read_archive
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
@@ -88,9 +96,11 @@ async def get_file(
     run: TheRun,
     task: TaskName,
     name: Annotated[str, Path(max_length=512, description="Its path in the folder of the task.")],
+    request: Request,
     attempt: Attempt = None,
 ) -> Response:
     _, kept = await _find(backend, run, task, attempt)
+    await note_read(backend, caller_of(request), run, task)
     if kept.blob is None:
         raise NotFound(f"task {task} of run {run} has kept no files")
     return await _send(backend, kept.blob, name, RAW, {})

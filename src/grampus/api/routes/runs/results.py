@@ -12,7 +12,8 @@ from pydantic_core import PydanticSerializationError
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import Backend
-from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.dependencies import TheBackend, caller_of, new_router, wait_until_current
+from grampus.api.lineage_recording import note_read
 from grampus.api.problems import responses
 from grampus.api.responses import respond
 from grampus.api.routes.runs.pickled_results import complete_bytes, describe
@@ -51,6 +52,7 @@ async def get_result(
     output = await backend.reads.query(RunQueries.output, run, task)
     if output is None:
         raise NotFound(f"run {run} has no task {task}")
+    await note_read(backend, caller_of(request), run, output.task)
     value = output.value
     if RAW in request.headers.get("accept", ""):
         return await raw_result(backend, value)

@@ -17,6 +17,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 from grampus.api.attempt_credentials import find_attempt
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
+from grampus.api.lineage_recording import trace_new_versions
 from grampus.api.problems import WRITES, HttpProblem, convert_msgspec_error, responses
 from grampus.api.requests import paging
 from grampus.api.requests.author import TheAuthor
@@ -338,6 +339,8 @@ async def add_version(
         alias=body.alias or "", if_version=body.if_version, by=actor_name(actor),
     )  # fmt: skip
     version, created = msgspec.convert(await _propose(backend, command), tuple[int, bool])
+    if command.origin is not None:
+        await trace_new_versions(backend, name)
     return ModelVersionAdded(model=name, version=version, created=created, hash=hash)
 
 
@@ -354,7 +357,7 @@ async def get_version(
     view = await _find(backend, name, rights.visible)
     # Read before the version: if a rollback comes between, the rejected version is not let through.
     why = (await backend.reads.query(read_rejections, rights.visible)).get((name, which), "")
-    wanted = _number(which) if which.isdecimal() else which
+    wanted = read_which(which)
     found = await backend.reads.query(read_version, name, wanted)
     if found is None:
         what = "alias" if isinstance(wanted, str) else "version"
@@ -373,6 +376,11 @@ async def get_version(
         manifest=msgspec.json.decode(content),
     )
     return respond(answer, headers=tag.headers)
+
+
+def read_which(text: str) -> int | str:
+    """Returns the number of a version, or else an alias."""
+    return _number(text) if text.isdecimal() else text
 
 
 def _number(text: str) -> int:

@@ -1,0 +1,159 @@
+import { useEffect, useRef } from "react"
+import { address } from "../api/http"
+import { useRead } from "../api/queries"
+import type { Lineage, ModelDetail, ServedPeriod, SourceRun } from "../api/types"
+import { ProblemText } from "../parts/problem_text"
+import { bytes, count } from "../parts/text"
+import { moment, useNow } from "../parts/time"
+import { go, href, lineagePath, runPath, servicePath, useHashSearch } from "../routes/hash"
+import { describeCommit, latestByService, RELATIONS } from "./present"
+import "./lineage.css"
+
+const SHOWN_PROMOTIONS = 4
+
+/** A picture of one version: the runs that it comes from, and the services that have served it. */
+export function LineagePicture({ model }: { model: ModelDetail }) {
+  const asked = new URLSearchParams(useHashSearch()).get("version")
+  const served = model.services.find(({ serving }) => serving)?.serving
+  const version = asked ?? String(served ?? model.newest.version)
+  const { data, error } = useRead<Lineage>(
+    address(["models", model.name, "versions", version, "lineage"]),
+  )
+  const section = useRef<HTMLElement>(null)
+  const isLoaded = data !== undefined
+  useEffect(() => {
+    if (asked && isLoaded) section.current?.scrollIntoView({ block: "nearest" })
+  }, [asked, isLoaded])
+  const numbers = new Set([...model.versions.map((each) => String(each.version)), version])
+  return (
+    <section className="lineage" aria-label="Lineage" ref={section}>
+      <header>
+        <h2>Lineage</h2>
+        <select
+          aria-label="Version"
+          value={version}
+          onChange={(event) => go(lineagePath(model.name, event.target.value), { replace: true })}
+        >
+          {[...numbers].map((each) => (
+            <option key={each} value={each}>
+              {model.name}@{each}
+            </option>
+          ))}
+        </select>
+      </header>
+      <ProblemText error={error} />
+      {data && !error && <Picture lineage={data} />}
+    </section>
+  )
+}
+
+function Picture({ lineage }: { lineage: Lineage }) {
+  const now = useNow()
+  const { model, version, runs, hidden, promotions, periods } = lineage
+  const services = latestByService(periods)
+  return (
+    <>
+      <div className="lineage-picture">
+        {services.length > 0 && (
+          <ul className="lineage-services">
+            {services.map((period) => (
+              <ServiceCard key={period.service} period={period} />
+            ))}
+          </ul>
+        )}
+        <div className="lineage-branch">
+          <div className="lineage-card lineage-version">
+            <span className="quiet">Model</span>
+            <b>
+              {model}@{version}
+            </b>
+            {promotions.slice(0, SHOWN_PROMOTIONS).map(({ alias, at, by }) => (
+              <span key={`${alias} ${at}`}>
+                Promoted to <code>{alias}</code> by {by}, {moment(at, now)}
+              </span>
+            ))}
+          </div>
+          <Sources runs={runs} feeds="" />
+        </div>
+      </div>
+      {hidden > 0 && <p className="quiet">Your roles hide {count(hidden, "earlier run")}.</p>}
+      {hidden === 0 && runs.length === 0 && (
+        <p className="quiet">No run is recorded for this version.</p>
+      )}
+    </>
+  )
+}
+
+function ServiceCard({ period }: { period: ServedPeriod }) {
+  const now = useNow()
+  const { service, began, ended, canary } = period
+  return (
+    <li className="lineage-card">
+      <span className="quiet">Service</span>
+      <a className="text" href={href(servicePath(service))}>
+        {service}
+      </a>
+      <span>
+        {canary ? "Rollout" : "Served"}{" "}
+        {ended ? `until ${moment(ended, now)}` : `since ${moment(began, now)}`}
+      </span>
+    </li>
+  )
+}
+
+/** The runs that have contributed to one run, each with those before it. */
+function Sources({ runs, feeds }: { runs: SourceRun[]; feeds: string }) {
+  const own = runs.filter((each) => each.feeds === feeds)
+  if (own.length === 0) return null
+  return (
+    <ul className="lineage-sources">
+      {own.map((run) => (
+        <li key={run.run} className="lineage-branch">
+          <RunCard run={run} />
+          <Sources runs={runs} feeds={run.run} />
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function RunCard({ run }: { run: SourceRun }) {
+  const now = useNow()
+  const commit = describeCommit(run)
+  const link = (text: string, task?: string) =>
+    run.is_deleted ? (
+      text
+    ) : (
+      <a className="text" href={href(runPath(run.run, task))}>
+        {text}
+      </a>
+    )
+  return (
+    <div className="lineage-card">
+      <span className="quiet">
+        {RELATIONS[run.relation]}, {moment(run.created, now)}
+      </span>
+      <b>
+        {link(`${run.workflow} ${run.run}`)}
+        {run.is_deleted && " (deleted)"}
+      </b>
+      {commit && <span title={run.commit}>Commit {commit}</span>}
+      {run.image && <span>Image {run.image}</span>}
+      <ul className="lineage-tasks" aria-label="Tasks">
+        {run.tasks.map(({ name, size, hash }) => (
+          <li key={name} title={hash && `SHA-256 of the result: ${hash}`}>
+            {link(name, name)} {hash && <span className="quiet">{bytes(size)}</span>}
+          </li>
+        ))}
+      </ul>
+      {run.models.length > 0 && <span>Applied {run.models.join(", ")}</span>}
+      {run.packages.length > 0 && (
+        <details>
+          <summary>{count(run.packages.length, "package")}</summary>
+          <pre>{run.packages.join("\n")}</pre>
+        </details>
+      )}
+      {run.is_cut && <span className="quiet">More tasks or runs weren't recorded.</span>}
+    </div>
+  )
+}

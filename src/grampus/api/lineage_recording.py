@@ -1,0 +1,52 @@
+"""Records lineage on behalf of the server, while it answers a request for something else.
+
+A failure here never fails that request. The leader traces what is left before it deletes old runs.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from grampus.api.backend import Backend
+from grampus.domain.access.caller import Caller
+from grampus.errors import GrampusError
+from grampus.ledger.access.acting import ACTING
+from grampus.ledger.lineage.commands import RecordRead
+from grampus.ledger.lineage.queries import is_new_read
+from grampus.ledger.lineage.tracing import trace_next
+
+log = logging.getLogger("grampus.api")
+
+#: The number of versions that one request traces.
+MAX_TRACED = 20
+
+
+@contextmanager
+def _as_server() -> Iterator[None]:
+    token = ACTING.set(None)
+    try:
+        yield
+    except GrampusError as error:
+        log.warning("lineage could not be recorded: %s", error)
+    finally:
+        ACTING.reset(token)
+
+
+async def trace_new_versions(backend: Backend, model: str = "") -> None:
+    """Traces the newest versions that lack their lineage, of one model or of all."""
+    with _as_server():
+        for _ in range(MAX_TRACED):
+            await backend.barrier()
+            command = await backend.reads.query(trace_next, backend.clock.now(), model)
+            if command is None:
+                return
+            await backend.propose(command)
+
+
+async def note_read(backend: Backend, caller: Caller, run: str, task: str) -> None:
+    """Call it when a result or a file of a task is read. It only matters if a task reads it."""
+    if caller.run and await backend.reads.query(is_new_read, caller.run, run, task):
+        with _as_server():
+            await backend.propose(RecordRead(backend.clock.now(), caller.run, run, task))

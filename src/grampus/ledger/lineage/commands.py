@@ -1,0 +1,33 @@
+"""Commands that record lineage. They belong to apply version 10."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from grampus.domain.lineage import SourceRun
+
+
+class RecordLineage(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-lineage"
+):
+    """Stores the runs of a version, unless that has been done. They are traced outside `apply`,
+    because finding an awaited tick depends on the time zone database."""
+
+    at: int
+    model: str
+    version: int
+    runs: tuple[SourceRun, ...]
+
+
+class RecordRead(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-read"
+):
+    """Notes that a task of `run` has read from a task of the run `source`."""
+
+    at: int
+    run: str
+    source: str
+    task: str
+
+
+LineageCommand = RecordLineage | RecordRead

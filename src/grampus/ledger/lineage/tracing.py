@@ -1,0 +1,214 @@
+"""Follows what the ledger knows back from the task that has made a version."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.flow.elements import element_index
+from grampus.domain.lineage import MAX_RUNS, MAX_TASKS, Relation, SourceRun, SourceTask
+from grampus.domain.model import ModelOrigin
+from grampus.domain.schedules.awaited_tick import awaited_tick
+from grampus.domain.schedules.following import period_of
+from grampus.domain.schedules.schedule_names import schedules_of
+from grampus.domain.templates.references import TemplateError
+from grampus.domain.workflow import Wait
+from grampus.ids import content_hash
+from grampus.ledger.apply_versions import LINEAGE_VERSION
+from grampus.ledger.lineage.commands import RecordLineage
+from grampus.ledger.packages.queries import list_resolutions
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import find_window, newest_version
+
+_RUN = """
+SELECT r.workflow, r.version, r.created, r.request, o.commit_id, o.branch, o.dirty FROM run r
+LEFT JOIN version_origin o ON o.workflow = r.workflow AND o.version = r.version WHERE r.id = ?
+"""
+_OF_TASK = "run = ?1 AND ({0} = ?2 OR {0} >= ?3 AND {0} < ?4)"
+#: The last run of each tick that had succeeded by some time.
+_SUCCEEDED = """
+SELECT r.id, max(r.seq) FROM run_tick t JOIN run r ON r.id = t.run
+WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND r.created <= ?4
+    AND (r.state = 'SUCCEEDED' OR r.id IN (SELECT run FROM data WHERE name = ?5 AND tick = t.tick))
+GROUP BY t.tick ORDER BY t.tick DESC LIMIT ?6
+"""
+
+
+class _Link(NamedTuple):
+    run: str
+    relation: Relation
+    #: The tasks that have contributed. Without any, all of them have.
+    tasks: tuple[str, ...] = ()
+
+
+def trace_next(queries: RunQueries, now: int, model: str = "") -> RecordLineage | None:
+    """Returns the command for a version that hasn't been traced, of one model or of any."""
+    if not queries.has_version(LINEAGE_VERSION):
+        return None
+    with queries.database.transaction():
+        row = queries.database.one(
+            "SELECT model, version, origin FROM lineage_due JOIN model_version"
+            " USING (model, version) WHERE ?1 IN ('', model) ORDER BY version DESC LIMIT 1",
+            (model,),
+        )
+        if row is None:
+            return None
+        origin = msgspec.json.decode(row[2], type=ModelOrigin)
+        return RecordLineage(now, row[0], row[1], trace(queries, origin))
+
+
+def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
+    """Returns the training run and the runs before it, the nearest first, as far as they exist."""
+    found: dict[str, SourceRun] = {}
+    todo = deque([(_Link(origin.run, "trained", (origin.task,)), "")])
+    while todo:
+        link, feeds = todo.popleft()
+        if link.run in found or (run := _read_run(queries, link, feeds)) is None:
+            continue
+        if len(found) == MAX_RUNS:
+            found[feeds] = replace(found[feeds], is_cut=True)
+            continue
+        found[link.run] = run.describe() if feeds else run.describe_training(origin)
+        todo.extend((before, link.run) for before in run.links())
+    return tuple(found.values())
+
+
+def _read_run(queries: RunQueries, link: _Link, feeds: str) -> _Run | None:
+    if (row := queries.database.one(_RUN, (link.run,))) is None:
+        return None
+    workflow, version, created, request, commit, branch, dirty = row
+    if (graph := queries.graph(workflow, version)) is None:
+        return None
+    source = SourceRun(
+        link.run, workflow, version, created, link.relation, feeds, commit or "", branch or "",
+        bool(dirty),
+    )  # fmt: skip
+    return _Run(queries, graph, source, request, _contributing(graph, link.tasks))
+
+
+def _contributing(graph: Graph, names: tuple[str, ...]) -> list[int]:
+    """Returns these tasks and all that ran before them, the nearest first."""
+    named = [graph.index[task] for name in names if (task := name.partition(".")[0]) in graph.index]
+    everything = reversed(range(len(graph.tasks)))
+    # The calls of a dynamic workflow have no edges.
+    tasks = list(dict.fromkeys([*named, *(everything if graph.is_dynamic or not named else ())]))
+    seen = set(tasks)
+    for index in tasks:
+        before = [up for up in graph.upstream[index] if up not in seen]
+        seen.update(before)
+        tasks += before
+    return tasks
+
+
+class _Run:
+    def __init__(
+        self, queries: RunQueries, graph: Graph, source: SourceRun, request: str, tasks: list[int]
+    ) -> None:
+        self._queries, self._db, self._graph = queries, queries.database, graph
+        self._source, self._request, self._tasks = source, request, tasks
+
+    def describe(self) -> SourceRun:
+        sql = "SELECT task, model || '@' || version FROM run_model WHERE run = ?"
+        applied = self._db.query(sql, (self._source.run,))
+        models = dict.fromkeys(model for task, model in applied if task in self._tasks)
+        return replace(
+            self._source,
+            tasks=tuple(map(self._describe_task, self._tasks[:MAX_TASKS])),
+            models=tuple(models)[:MAX_TASKS],
+            is_cut=max(len(self._tasks), len(models)) > MAX_TASKS,
+        )
+
+    def _describe_task(self, index: int) -> SourceTask:
+        name = self._graph.tasks[index].name
+        sql = "SELECT size, blob, data FROM output WHERE run = ? AND task = ?"
+        if (row := self._db.one(sql, (self._source.run, index))) is None:
+            return SourceTask(name)
+        return SourceTask(name, row[0], row[1] or content_hash(row[2] or b""))
+
+    def describe_training(self, origin: ModelOrigin) -> SourceRun:
+        source, task = self._source, origin.task.partition(".")[0]
+        pins = [
+            f"{pin.name}=={pin.version}" if pin.version else f"{pin.name} {pin.commit}".strip()
+            for each in list_resolutions(self._queries, source.workflow, source.version, source.run)
+            if task in each.tasks
+            for resolution in each.resolutions[:1]
+            for pin in resolution.pins
+        ]
+        image = self._db.value(
+            "SELECT image FROM attempt WHERE run = ? AND task = ? AND attempt = ?",
+            (source.run, self._graph.find(origin.task), origin.attempt),
+        )
+        # An attempt reports the digest of its image only when it ends.
+        named = self._graph.tasks[self._tasks[0]].image
+        return replace(self.describe(), packages=tuple(pins), image=image or named or "")
+
+    def links(self) -> Iterator[_Link]:
+        db, run = self._db, self._source.run
+        read: dict[str, list[str]] = {}
+        for source, task in db.query("SELECT source, task FROM run_read WHERE run = ?", (run,)):
+            read.setdefault(source, []).append(task)
+        for source, tasks in read.items():
+            yield _Link(source, "read", tuple(tasks))
+        for index in self._tasks:
+            yield from self._links_of_task(index)
+        names = tuple(self._graph.tasks[index].name for index in self._tasks)
+        for (source,) in db.query("SELECT source FROM rerun WHERE run = ?", (run,)):
+            yield _Link(source, "reused", names[1:] or names)
+        yield from self._starters()
+
+    def _links_of_task(self, index: int) -> Iterator[_Link]:
+        db, task = self._db, self._graph.tasks[index]
+        key = self._source.run, index, element_index(index, 0), element_index(index + 1, 0)
+        limit = f"LIMIT {MAX_RUNS}"
+        sql = f"SELECT child FROM sub_run WHERE {_OF_TASK.format('idx')} {limit}"
+        for (child,) in db.query(sql, key):
+            yield _Link(child, "called")
+        if task.cache:
+            where = _OF_TASK.format("task")
+            sql = f"SELECT DISTINCT cached_from FROM attempt WHERE {where} {limit}"
+            for (source,) in db.query(sql, key):
+                yield _Link(source, "reused", (task.name,))
+        if isinstance(task.action, Wait) and task.action.after:
+            yield from self._awaited(index, task.action.after, task.action.tick)
+
+    def _awaited(self, index: int, target: str, moved: str | None) -> Iterator[_Link]:
+        run, queries = self._source.run, self._queries
+        sql = "SELECT ended FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
+        ended, window = self._db.value(sql, (run, index)), find_window(queries, run)
+        if ended is None or window is None:
+            return
+        with suppress(TemplateError):
+            find = partial(newest_version, queries)
+            tick = awaited_tick(target.partition("/")[0], window.end, window.tz, moved, find)
+            if tick is not None:
+                yield from self._succeeded(target, tick, tick, ended)
+
+    def _starters(self) -> Iterator[_Link]:
+        db, source = self._db, self._source
+        for (sender,) in db.query("SELECT sender FROM started_run WHERE run = ?", (source.run,)):
+            yield _Link(sender, "started")
+        row = db.one("SELECT owner, idx, schedule FROM origin WHERE run = ?", (source.run,))
+        owner, index, _ = row or ("", 0, "")
+        if inputs := owner and self._queries.run_inputs(owner):
+            graph = self._queries.graph(*inputs[:2])
+            yield _Link(owner, "started", () if graph is None else (graph.task(index).name,))
+        if self._request.startswith("after:"):
+            name, _, tick = self._request.removeprefix("after:").rpartition(":")
+            if schedule := schedules_of(self._graph.workflow).get(name):
+                first = last = int(tick)
+                if schedule.per is not None:
+                    first, last = period_of(schedule, first)
+                for target in schedule.after:
+                    yield from self._succeeded(target, first, last, source.created)
+
+    def _succeeded(self, target: str, first: int, last: int, by: int) -> Iterator[_Link]:
+        workflow, _, task = target.partition("/")
+        for run, _ in self._db.query(_SUCCEEDED, (workflow, first, last, by, target, MAX_RUNS)):
+            yield _Link(run, "awaited", (task,) if task else ())

@@ -1,0 +1,123 @@
+"""The way from a service back to its code and data, and from a run to its live models."""
+
+import contextlib
+import subprocess
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.acceptance.node import Ground, until
+from tests.browser.conftest import PHONE, Site
+
+pytestmark = pytest.mark.serving
+
+FLOWS = """
+from pathlib import Path
+from grampus import Client, after, cron, task, wait, workflow
+
+@task
+def extract():
+    return [3, 5]
+
+@workflow
+def orders():
+    extract()
+
+@workflow
+def prices():
+    extract()
+
+@workflow(schedule=cron("0 0 1 1 *", tz="UTC"))
+def rates():
+    extract()
+
+@task
+def features():
+    client = Client()
+    (latest,) = client.runs(workflow="prices")
+    return client.result(latest.id, "extract")
+
+@task
+def train(rows):
+    file = Path("fitted.py")
+    file.write_text(f"def predict(x):\\n    return x * {sum(rows)}\\n")
+    Client().models.add("churn", "fitted:predict", example={"x": [1]}, alias="prod")
+
+@workflow(schedule=after("orders"))
+def training():
+    train(features.options(after=wait(after="rates"))())
+"""
+
+
+@pytest.fixture(scope="module")
+def ground(tmp_path_factory):
+    return Ground(tmp_path_factory.mktemp("lineage"))
+
+
+@pytest.fixture(scope="module")
+def site(ground):
+    project = ground.folder / "project"
+    (project / "workflows").mkdir(parents=True)
+    (project / "grampus.yaml").write_text("project: shop\nformat: 2\nworkflows: [workflows]\n")
+    (project / "workflows/flows.py").write_text(FLOWS)
+    git = ["git", "-C", project, "-c", "user.name=t", "-c", "user.email=t@example.org"]
+    for command in (["init", "-qb", "main"], ["add", "."], ["commit", "-qm", "Train"]):
+        subprocess.run([*git, *command], check=True)
+    ground.commit = subprocess.check_output([*git, "rev-parse", "HEAD"], text=True)
+    with ground.up() as node, ground.client(timeout=60) as client:
+        with contextlib.chdir(project):
+            assert ground.cli("deploy", timeout=120).returncode == 0
+        ground.runs = {}
+        for name, tick in dict(
+            prices="2026-01-01", rates="2026-01-01", orders="2026-02-02"
+        ).items():
+            started = ground.cli("run", "start", name, "--tick", f"{tick}T00:00Z", "--wait")
+            ground.runs[name] = started.stdout.split()[0]
+        (run,) = until(lambda: [each for each in client.runs(workflow="training") if each.final])
+        assert run.state == "SUCCEEDED", run.reason
+        client.apply(ground.write("api.yaml", "service: api\nmodel: churn@prod\n"))
+        client.service("api").wait(300)
+        yield Site(node.url, ground.data / "token")
+
+
+def test_from_a_service_to_its_data_and_back(ground, tabs):
+    page = tabs.open("/services/api")
+    page.get_by_role("region", name="Served models").get_by_role("link", name="churn@1").click()
+    picture = page.get_by_role("region", name="Lineage")
+    for text in ("Promoted to prod by run", f"Commit {ground.commit[:8]} on main", "Waited for"):
+        expect(picture).to_contain_text(text)
+    SHOTS(tabs, ground)
+    picture.get_by_role("link", name=f"prices {ground.runs['prices']}").click()
+    expect(page.get_by_text("churn@1, served by api")).to_be_visible()
+
+
+def test_the_commands_follow_the_same_links_after_a_run_is_deleted(ground, site):
+    orders = ground.runs["orders"]
+    assert ground.cli("run", "delete", orders, "--yes").returncode == 0
+    shown = ground.cli("model", "show", "churn@prod").stdout
+    print(
+        shown,
+        ground.cli("service", "models", "api").stdout,
+        ground.cli("run", "models", orders).stdout,
+    )
+    assert f"after run {orders} of orders v1" in shown
+    assert f"after run {ground.runs['rates']} of rates v1" in shown
+    assert f"read from run {ground.runs['prices']}" in shown
+    assert ground.cli("run", "models", orders).stdout.split()[-4:] == [
+        "churn@1",
+        "upstream",
+        "prod",
+        "api",
+    ]
+    assert "churn@1" in ground.cli("service", "models", "api", "--at", "0s").stdout
+    assert "churn@1" not in ground.cli("service", "models", "api", "--at", "1d").stdout
+
+
+def SHOTS(tabs, ground):
+    for name, route in dict(
+        m="/models/churn?version=1", s="/services/api", r="/runs/" + ground.runs["prices"]
+    ).items():
+        for size, theme in (((1366, 900), "light"), (PHONE, "dark")):
+            page = tabs.open(route, size, theme)
+            page.wait_for_timeout(2500)
+            page.screenshot(path=f"/tmp/me/{name}-{theme}.png", full_page=True)
