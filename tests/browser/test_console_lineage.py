@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.acceptance.node import Ground, until
-from tests.browser.conftest import PHONE, Site
+from tests.browser.conftest import Site
 
 pytestmark = pytest.mark.serving
 
@@ -86,7 +86,6 @@ def test_from_a_service_to_its_data_and_back(ground, tabs):
     picture = page.get_by_role("region", name="Lineage")
     for text in ("Promoted to prod by run", f"Commit {ground.commit[:8]} on main", "Waited for"):
         expect(picture).to_contain_text(text)
-    SHOTS(tabs, ground)
     picture.get_by_role("link", name=f"prices {ground.runs['prices']}").click()
     expect(page.get_by_text("churn@1, served by api")).to_be_visible()
 
@@ -95,29 +94,10 @@ def test_the_commands_follow_the_same_links_after_a_run_is_deleted(ground, site)
     orders = ground.runs["orders"]
     assert ground.cli("run", "delete", orders, "--yes").returncode == 0
     shown = ground.cli("model", "show", "churn@prod").stdout
-    print(
-        shown,
-        ground.cli("service", "models", "api").stdout,
-        ground.cli("run", "models", orders).stdout,
-    )
     assert f"after run {orders} of orders v1" in shown
     assert f"after run {ground.runs['rates']} of rates v1" in shown
     assert f"read from run {ground.runs['prices']}" in shown
-    assert ground.cli("run", "models", orders).stdout.split()[-4:] == [
-        "churn@1",
-        "upstream",
-        "prod",
-        "api",
-    ]
+    row = ground.cli("run", "models", orders).stdout.splitlines()[-1]
+    assert row.split() == ["churn@1", "upstream", "prod", "api"]
     assert "churn@1" in ground.cli("service", "models", "api", "--at", "0s").stdout
     assert "churn@1" not in ground.cli("service", "models", "api", "--at", "1d").stdout
-
-
-def SHOTS(tabs, ground):
-    for name, route in dict(
-        m="/models/churn?version=1", s="/services/api", r="/runs/" + ground.runs["prices"]
-    ).items():
-        for size, theme in (((1366, 900), "light"), (PHONE, "dark")):
-            page = tabs.open(route, size, theme)
-            page.wait_for_timeout(2500)
-            page.screenshot(path=f"/tmp/me/{name}-{theme}.png", full_page=True)

@@ -9,6 +9,7 @@ import pytest
 
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Grant, Role
+from grampus.domain.model import ModelOrigin
 from grampus.experiments import database
 from grampus.experiments.messages import TORN, RegistryChange
 from grampus.ledger.experiments.queries import Registry
@@ -196,14 +197,18 @@ def test_a_new_version_gets_the_files_of_its_source(db, source, expected):
 
 
 @pytest.mark.parametrize("source", [{"run_id": RUN}, {"run_id": "", "model_id": "m-2"}])
-def test_a_new_version_gets_the_metrics_of_its_run(db, source):
+def test_a_new_version_gets_the_metrics_and_the_job_of_its_run(db, source):
     db.sql.execute(
         "INSERT INTO model_versions (name, version, storage_location) VALUES ('a', 1, '')"
     )
     metrics = [(RUN, "auc", 0.9, 0), (RUN, "nan", 0, 1), (RUN, "system/cpu", 5, 0)]
     metrics += [("hidden", "other", 1, 0)]
     db.sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, ?, ?)", metrics)
+    tags = {"run": "k3v7x2k3v7x2", "workflow": "w", "task": "fit.3", "attempt": "2"}
+    rows = [(RUN, f"grampus.{name}", value) for name, value in tags.items()]
+    db.sql.executemany("INSERT INTO tags VALUES (?, ?, ?)", rows)
     change = registry.consequence(db, ledger(), message("CreateModelVersion", name="a", **source))
+    assert change.origin == ModelOrigin("k3v7x2k3v7x2", "w", "fit.3", 2)
     assert change.metrics == {"auc": 0.9}
 
 

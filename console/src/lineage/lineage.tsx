@@ -30,6 +30,7 @@ export function LineagePicture({ model }: { model: ModelDetail }) {
       <header>
         <h2>Lineage</h2>
         <select
+          className="field"
           aria-label="Version"
           value={version}
           onChange={(event) => go(lineagePath(model.name, event.target.value), { replace: true })}

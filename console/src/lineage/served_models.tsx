@@ -23,6 +23,7 @@ export function ServedModels({ service }: { service: string }) {
         <label>
           At{" "}
           <input
+            className="field"
             type="datetime-local"
             step={1}
             max="9999-12-31T23:59"
