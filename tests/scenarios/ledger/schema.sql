@@ -338,6 +338,19 @@ CREATE TABLE kv_history (
 
 CREATE TABLE last_success (workflow TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
 
+CREATE TABLE lineage_due (
+    model TEXT NOT NULL, version INTEGER NOT NULL, PRIMARY KEY (model, version),
+    FOREIGN KEY (model, version) REFERENCES model_version (model, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE lineage_run (
+    model TEXT NOT NULL, version INTEGER NOT NULL, n INTEGER NOT NULL, run TEXT NOT NULL,
+    workflow TEXT NOT NULL, data BLOB NOT NULL,
+    PRIMARY KEY (model, version, n),
+    FOREIGN KEY (model, version) REFERENCES model_version (model, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+CREATE INDEX lineage_run_by_run ON lineage_run (run);
+
 CREATE TABLE look (
     run TEXT NOT NULL, idx INTEGER NOT NULL, due INTEGER NOT NULL, seen TEXT NOT NULL,
     PRIMARY KEY (run, idx)
@@ -506,6 +519,12 @@ CREATE TABLE pool_version (
     PRIMARY KEY (pool, workflow, version)
 ) WITHOUT ROWID;
 
+CREATE TABLE promotion (
+    model TEXT NOT NULL, version INTEGER NOT NULL, at INTEGER NOT NULL, alias TEXT NOT NULL,
+    author TEXT NOT NULL, PRIMARY KEY (model, version, at, alias),
+    FOREIGN KEY (model, version) REFERENCES model_version (model, version) ON DELETE CASCADE
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE quota (
     pattern TEXT PRIMARY KEY, slots INTEGER, gpus INTEGER, priority INTEGER
 ) WITHOUT ROWID;
@@ -606,6 +625,11 @@ CREATE TABLE run_note (
 ) WITHOUT ROWID;
 CREATE INDEX run_note_hash ON run_note (hash);
 
+CREATE TABLE run_read (
+    run TEXT NOT NULL REFERENCES run (id) ON DELETE CASCADE, source TEXT NOT NULL,
+    task TEXT NOT NULL, PRIMARY KEY (run, source, task)
+) STRICT, WITHOUT ROWID;
+
 CREATE TABLE run_tick (
     run TEXT PRIMARY KEY, workflow TEXT NOT NULL, tick INTEGER NOT NULL,
     schedule TEXT NOT NULL DEFAULT '', backfill TEXT NOT NULL DEFAULT ''
@@ -626,6 +650,15 @@ CREATE TABLE schedule (
     workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, paused INTEGER NOT NULL, paused_by TEXT NOT NULL,
     next_tick INTEGER, since INTEGER
 ) WITHOUT ROWID;
+
+CREATE TABLE served (
+    service TEXT NOT NULL, n INTEGER NOT NULL, model TEXT NOT NULL, version INTEGER NOT NULL,
+    alias TEXT NOT NULL, canary INTEGER NOT NULL, revision INTEGER NOT NULL,
+    began INTEGER NOT NULL, ended INTEGER,
+    PRIMARY KEY (service, n)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX served_by_version ON served (model, version);
+CREATE INDEX served_now ON served (service) WHERE ended IS NULL;
 
 CREATE TABLE service (
     name TEXT PRIMARY KEY, version INTEGER NOT NULL, first INTEGER NOT NULL, live INTEGER NOT NULL,
