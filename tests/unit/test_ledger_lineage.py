@@ -1,6 +1,7 @@
 """From a service back to the runs of its model, and the other way."""
 
 import pytest
+from msgspec import msgpack
 from msgspec.structs import replace
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
@@ -81,8 +82,10 @@ def test_roles_hide_runs_and_all_before_them(book):
     assert not list_descendants(book.queries, "fit", Visible(("w",)))
 
 
-def test_a_limit_is_marked_where_it_cuts(book, monkeypatch):
-    monkeypatch.setattr(tracing, "MAX_RUNS", 2)
+@pytest.mark.parametrize("limit", ["MAX_RUNS", "COMMAND_LIMIT"])
+def test_a_limit_is_marked_where_it_cuts(book, monkeypatch, limit):
+    size = len(msgpack.encode(tracing.trace_next(book.queries, 40).runs))
+    monkeypatch.setattr(tracing, limit, 2 if limit == "MAX_RUNS" else size + 1023)
     runs = tracing.trace_next(book.queries, 40).runs
     assert [(each.run, each.is_cut) for each in runs] == [("fit", False), ("load", True)]
 

@@ -47,6 +47,8 @@ async def trace_new_versions(backend: Backend, model: str = "") -> None:
 
 async def note_read(backend: Backend, caller: Caller, run: str, task: str) -> None:
     """Call it when a result or a file of a task is read. It only matters if a task reads it."""
-    if caller.run and await backend.reads.query(is_new_read, caller.run, run, task):
+    if not caller.run:
+        return
+    if await backend.reads.query(is_new_read, caller.run, run, task):
         with _as_server():
             await backend.propose(RecordRead(backend.clock.now(), caller.run, run, task))

@@ -67,3 +67,8 @@ def parse_timeout(text: str) -> int:
         problem = Problem("cannot be used", None, None, "--timeout", repr(text), DURATION_FORMATS)
         raise InvalidInput([problem]) from None
     return ms
+
+
+def local_time(moment: datetime) -> str:
+    """Returns a time in the form that `parse_time` reads."""
+    return f"{moment.astimezone():%Y-%m-%d %H:%M:%S}"

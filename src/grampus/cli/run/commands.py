@@ -12,7 +12,6 @@ import typer
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
 from grampus.cli.label_options import Owners, Tags, split_commas
-from grampus.cli.model.lineage import run_models
 from grampus.cli.options import Connect, Format, Output, RunArgument, Yes, confirm, find_run
 from grampus.cli.origin import find_origin
 from grampus.cli.output import ago, note, print_data, print_json, print_table
@@ -27,6 +26,7 @@ from grampus.cli.run.arguments import (
 )
 from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
 from grampus.cli.run.debug.command import debug
+from grampus.cli.run.descendants import run_models
 from grampus.cli.run.filters import read_filters, values_to_find
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.parts import check_like, name_reused, plan_like, start_like

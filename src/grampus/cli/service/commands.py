@@ -13,7 +13,6 @@ import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.definitions import definition_of
-from grampus.cli.model.lineage import service_models
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.cli.origin import find_origin, print_origin
 from grampus.cli.output import (
@@ -29,6 +28,7 @@ from grampus.cli.service import browser, logs, update
 from grampus.cli.service.last_output import find_crashed, print_last_output
 from grampus.cli.service.note_text import live_text, newest_text, note_text
 from grampus.cli.service.options import Name
+from grampus.cli.service.served_models import service_models
 from grampus.cli.service.traffic import (
     count_beside,
     explain_step,

@@ -23,6 +23,7 @@ from grampus.ids import content_hash
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import RecordLineage
 from grampus.ledger.packages.queries import list_resolutions
+from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import find_window, newest_version
@@ -61,7 +62,20 @@ def trace_next(queries: RunQueries, now: int, model: str = "") -> RecordLineage 
         if row is None:
             return None
         origin = msgspec.json.decode(row[2], type=ModelOrigin)
-        return RecordLineage(now, row[0], row[1], trace(queries, origin))
+        return RecordLineage(now, row[0], row[1], _fitting(trace(queries, origin)))
+
+
+def _fitting(runs: tuple[SourceRun, ...]) -> tuple[SourceRun, ...]:
+    """Leaves out the farthest runs, and then packages, until the rest fits into a command."""
+    while len(msgspec.msgpack.encode(runs)) > COMMAND_LIMIT - 1024:
+        *rest, last = runs
+        if rest:
+            runs = tuple(
+                replace(each, is_cut=each.is_cut or each.run == last.feeds) for each in rest
+            )
+        else:
+            runs = (replace(last, packages=last.packages[: len(last.packages) // 2], is_cut=True),)
+    return runs
 
 
 def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
