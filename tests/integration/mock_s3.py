@@ -97,6 +97,9 @@ class Handler(BaseHTTPRequestHandler):
             parts[int(self.query["partNumber"])] = self.body
             self.more["ETag"] = f'"{md5(self.body).hex()}"'
             return 200, b""
+        if self.command == "POST" and store.failing_completions:
+            store.failing_completions -= 1
+            return error(200, "InternalError")  # S3 sends the status before it knows the outcome.
         if self.command == "POST":
             chosen = [parts.get(n + 1, b"") for n in range(self.body.count(b"<Part>"))]
             if not all(md5(part).hex().encode() in self.body for part in chosen):
@@ -151,7 +154,7 @@ def mock_s3(*flaws):
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as store:
         store.objects, store.uploads, store.lock = {}, {}, threading.Lock()
         store.flaws, store.fault = flaws, lambda request: None
-        store.by_links, store.read_by_servers = [], 0
+        store.by_links, store.read_by_servers, store.failing_completions = [], 0, 0
         store.url = f"http://127.0.0.1:{store.server_port}"
         store.credentials = (
             f'endpoint = "{store.url}"\naccess_key_id = "{KEY}"\nsecret_access_key = "{SECRET}"\n'

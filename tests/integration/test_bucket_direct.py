@@ -4,13 +4,15 @@ import asyncio
 import logging
 import os
 import random
+import traceback
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 
+import httpx
 import msgspec
 import pytest
 from msgspec.structs import replace
 
-from grampus.domain.cluster.bucket import SMALL_BYTES
+from grampus.domain.cluster.bucket import SMALL_BYTES, BucketUnavailable
 from grampus.domain.values.tail import Tail
 from grampus.domain.values.trailer import Description, Trailer, encode_trailer
 from grampus.domain.workflow import Shell, Task
@@ -23,6 +25,9 @@ from grampus.protocol import HasBlob, Message, PutBlob
 from grampus.protocol.direct import Direct, Upload
 from grampus.server.bucket import direct
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.storage.bucket_access import read_options
+from grampus.storage.bucket_http import BucketHttp, RequestFailed
+from grampus.storage.bucket_multipart import Multipart
 from grampus.worker.staging import direct_transfer
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from tests.integration.mock_s3 import KEY, SECRET, mock_s3
@@ -330,7 +335,8 @@ async def test_what_a_dead_worker_has_sent_is_deleted(tmp_path, flaws):
 async def test_only_the_failed_part_is_repeated(tmp_path, s3, fault, times):
     """S3 answers an expired URL with 403."""
     async with cluster_on(tmp_path, s3.credentials) as cluster:
-        left = [fault] * times
+        left, requests = [fault] * times, []
+        cluster.on_request = lambda message: requests.append(message) or message
 
         def on_second_part(request):
             is_second = "partNumber=2" in request.path or f"={PART}-" in str(request.headers)
@@ -341,6 +347,44 @@ async def test_only_the_failed_part_is_repeated(tmp_path, s3, fault, times):
         left += [fault] * times
         assert (await cluster.read(), cluster.relayed) == (DATA, 0)
         assert len(s3.by_links) == 2 * (3 + times)
+        asks_for_links = [each for each in requests if each.direct.part == 2]
+        assert len(asks_for_links) == 1 + times
+
+
+@looped
+async def test_a_completion_that_fails_late_is_repeated(tmp_path, s3):
+    async with cluster_on(tmp_path, s3.credentials) as cluster:
+        await cluster.show()
+        maker, s3.failing_completions = cluster.worker("maker", DATA), 1
+        with pytest.raises(BucketUnavailable):
+            await maker.upload(HASH)
+        await maker.upload(HASH)
+        assert (len(s3.by_links), cluster.relayed, blobs_in(s3)) == (3, 0, [DATA])
+
+
+@looped
+async def test_a_bucket_in_the_host_name_can_be_listed(tmp_path, s3):
+    file = tmp_path / "bucket.toml"
+    file.write_text(s3.credentials)
+    options = read_options("s3://team", file)
+    options.config["virtual_hosted_style_request"] = "true"
+    multipart = Multipart("s3://team", options, http := BucketHttp())
+    try:
+        id = await multipart.begin("a/b")
+        assert [each.id async for each in multipart.unfinished("a/")] == [id]
+    finally:
+        await http.close()
+
+
+@looped
+async def test_an_error_never_quotes_the_request(monkeypatch):
+    async def quote(transport, request):
+        raise httpx.RemoteProtocolError(f"illegal status line: GET {request.url}")
+
+    monkeypatch.setattr(httpx.AsyncHTTPTransport, "handle_async_request", quote)
+    with pytest.raises(RequestFailed) as raised:
+        await BucketHttp().send("GET", f"http://127.0.0.1/a?X-Amz-Signature={SECRET}", {})
+    assert SECRET not in "".join(traceback.format_exception(raised.value))
 
 
 @pytest.mark.parametrize(

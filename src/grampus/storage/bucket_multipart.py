@@ -52,9 +52,8 @@ class Multipart:
         self._options, self._http, config = options, http, options.config
         bucket, _, prefix = url.removeprefix("s3://").partition("/")
         self._bucket, self._prefix = bucket, f"{prefix}/" if prefix else ""
-        self._root = config["endpoint"].rstrip("/")
-        if config["virtual_hosted_style_request"] != "true":
-            self._root += f"/{bucket}"
+        self._endpoint = config["endpoint"].rstrip("/")
+        self._root = "" if config["virtual_hosted_style_request"] == "true" else f"/{bucket}"
         self._keys: Any = None
         if options.has_own_keys:
             self._keys = credentials.Credentials(
@@ -130,8 +129,10 @@ class Multipart:
     async def _sign(
         self, method: str, name: str | None, query: Mapping[str, str], headers: Mapping[str, str]
     ) -> str:
-        path = "" if name is None else f"/{quote(self._prefix + name)}"
-        request = self._request(method, f"{self._root}{path}?{urlencode(query)}", dict(headers))
+        path = self._root + ("" if name is None else f"/{quote(self._prefix + name)}")
+        # botocore would sign an empty path as it is, but the store receives "/".
+        url = f"{self._endpoint}{path or '/'}?{urlencode(query)}"
+        request = self._request(method, url, dict(headers))
         keys = self._keys if self._options.has_own_keys else await self._role_keys()
         self._signer(keys, "s3", self._options.config["region"], LINK_S).add_auth(request)
         return str(request.url)
