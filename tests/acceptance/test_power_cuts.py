@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from grampus.errors import GrampusError
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground, Node, until
 from tests.package_index import serve_index
@@ -32,6 +33,12 @@ tasks:
       c=$GRAMPUS_CHECKPOINTS
       if [ -e {folder}/began ]; then wc -l < {folder}/rows > {folder}/loaded
       else : > $c/old; echo $c > {folder}/new; mv {folder}/new {folder}/began; sleep 3000; fi
+"""
+STUCK = """
+workflow: stuck
+tasks:
+  first: {{shell: 'echo >> {folder}/first'}}
+  second: {{after: first, shell: '! mkdir {folder}/stuck || sleep 3000'}}
 """
 USES = """
 workflow: uses
@@ -106,10 +113,10 @@ def start(ground: Ground, name: str, text: str = "", *, wait: bool = True) -> st
         return run
 
 
-def warnings(ground: Ground, run: str) -> list[str]:
+def warnings(ground: Ground, run: str, state: str = "SUCCEEDED") -> list[str]:
     with ground.client() as client:
         view = until(lambda: (found := client.run(run)).ended and found)
-        assert view.state == "SUCCEEDED"
+        assert view.state == state
         return [each.text for each in view.warnings]
 
 
@@ -144,6 +151,11 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         nested = ground.write("flows/nested.py", NESTED.format(folder=tmp_path))
         assert ground.cli("workflow", "apply", str(nested)).returncode == 0
         outer, loop = start(ground, "outer"), start(ground, "loop")
+        cancelled = start(ground, "stuck", STUCK.format(folder=tmp_path), wait=False)
+        until((tmp_path / "stuck").exists)
+        with ground.client() as client:
+            client.cancel(cancelled)
+            until(lambda: client.run(cancelled).ended)
         running = start(ground, "cut", CUT.format(folder=tmp_path), wait=False)
         until((tmp_path / "began").exists)
         checkpoints = Path((tmp_path / "began").read_text().strip())
@@ -169,6 +181,13 @@ def test_nothing_half_written_is_trusted_after_a_power_cut(
         (advice,) = warnings(ground, finished)
         follow_advice(ground, advice)
         assert warnings(ground, start(ground, "uses")) == []
+
+        (advice,) = warnings(ground, cancelled, "CANCELLED")
+        with ground.client() as client, pytest.raises(GrampusError) as refusal:
+            client.retry(cancelled, "first")  # This is the advice if it is cancelled later.
+        assert str(refusal.value).endswith(advice.partition(": grampus ")[2])
+        follow_advice(ground, advice)
+        assert (tmp_path / "first").read_text() == "\n\n"
 
         (advice,) = warnings(ground, loop)
         follow_advice(ground, advice)

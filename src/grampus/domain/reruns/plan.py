@@ -52,5 +52,8 @@ class Plan(NamedTuple):
     cut: int | None = None
 
 
-def describe_cancelled(run: str) -> str:
-    return f"run {run} was cancelled. To continue it in a new run: grampus run retry {run} --latest"
+def describe_cancelled(run: str, selected: str) -> str:
+    """`selected` is the value of `--from`, or ""."""
+    names = f" --from {selected}" if selected else ""
+    command = f"grampus run retry {run} --latest{names}"
+    return f"run {run} was cancelled. To continue it in a new run: {command}"

@@ -105,7 +105,7 @@ def retry_run(
     if row is None:
         return _not_found(command.run)
     graph = tx.graph(row.workflow, row.version)
-    if refusal := _may_run_again(tx, row):
+    if refusal := _may_run_again(tx, row, command.task):
         return refusal
     deleted = None if trial else _check_not_deleted(tx, row)
     if tx.version >= RERUN_VERSION:
@@ -158,13 +158,13 @@ def planned_tick(tx: RunTransaction, run: str) -> int | None:
     return tick
 
 
-def _may_run_again(tx: RunTransaction, row: RunRow) -> Refusal | None:
+def _may_run_again(tx: RunTransaction, row: RunRow, selected: str) -> Refusal | None:
     """Returns why a new round is refused, or None if it is possible."""
     if row.state == RunState.CANCELLED:
         text = f"run {row.id} was cancelled, and is not run again: start a new run"
-        return Refusal(
-            "conflict", describe_cancelled(row.id) if tx.version >= RERUN_VERSION else text
-        )
+        if tx.version >= RERUN_VERSION:
+            text = describe_cancelled(row.id, selected)
+        return Refusal("conflict", text)
     if row.state not in FINAL_RUN:
         return Refusal("conflict", f"run {row.id} is {row.state}: only a finished run is retried")
     return None

@@ -54,7 +54,7 @@ def plan_rerun(db: Database, rerun: Rerun) -> Plan:
         text = f"run {source} is still {state}. Wait until it ends, or cancel it"
         return Plan(obstacle=Obstacle(text))
     if in_place and state == RunState.CANCELLED:
-        return Plan(obstacle=Obstacle(describe_cancelled(source)))
+        return Plan(obstacle=Obstacle(describe_cancelled(source, ",".join(selection.names))))
     if (before.is_dynamic, before.is_airflow) != (graph.is_dynamic, graph.is_airflow):
         text = (
             f"{graph.workflow.name} has become another kind of workflow, so it can't reuse results"
