@@ -108,6 +108,11 @@ def test_unsynced_checkpoints_stay_suspect_until_they_are_replaced(tmp_path, mon
     write("early", 1)
     sync_checkpoints(folder, lambda at: False)
     assert synced[:2] == [str(folder / "early"), str(folder)]
+    assert synced[2].startswith(f"{folder}.synced.")
+    synced.clear()
+    write("early", 2)  # Many programs overwrite their only checkpoint.
+    sync_checkpoints(folder, lambda at: False)
+    assert synced[0] == str(folder / "early")
     write("late", 2)
 
     def is_suspect(at: int) -> bool:
@@ -132,10 +137,11 @@ def test_a_chosen_cache_loses_only_its_recent_entries(tmp_path):
         return (cache / names[-1]).stat().st_ctime_ns // 1_000_000
 
     old = {"CACHEDIR.TAG", "archive-v0/a/f", "wheels-v5/pypi/a/1.http", "git-v0/db/a"}
-    since = write(*old, "sdists-v9/a/f") + 1
+    old.add("sdists-v9/pypi/a/1/built")
+    since = write(*old, "sdists-v9/pypi/b/1/source") + 1
     while write("clock") < since:
         pass
-    write("archive-v0/b/f", "wheels-v5/pypi/a/2.http", "sdists-v9/b/f")
+    write("archive-v0/b/f", "wheels-v5/pypi/a/2.http", "sdists-v9/pypi/b/1/built")
     repair_cache({"UV_CACHE_DIR": str(cache)}, tmp_path, since)
     left = {str(path.relative_to(cache)) for path in cache.rglob("*") if path.is_file()}
     assert left == {*old, "clock"}

@@ -63,7 +63,8 @@ def _suspects(part: Path, since: int) -> list[Path]:
     recent = _files_since(part, since)
     if part.name.startswith(_SINGLE_FILES):
         return list(recent)
-    return [part] if next(recent, None) else []
+    # The files below a folder such as `pypi/NAME` or `db/REPOSITORY` belong together.
+    return sorted({part.joinpath(*path.relative_to(part).parts[:2]) for path in recent})
 
 
 def _files_since(folder: Path, since: int) -> Iterator[Path]:
