@@ -23,7 +23,7 @@ from grampus.rpc.tls import NodeTls
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.tasks.value import decode
-from grampus.worker import driver, warden_supervisor
+from grampus.worker import driver, warden_deaths, warden_supervisor
 from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
@@ -79,6 +79,27 @@ def test_a_worker_without_a_warden_reports_trouble_until_the_next_one_starts(
         await server.until(lambda: server.loads[-1].trouble == "")
         server.assign(1, Shell("true"))
         assert (await server.final(1)).state == AttemptState.SUCCEEDED
+
+    play(tmp_path, story)
+
+
+def test_a_worker_whose_wardens_keep_dying_opens_its_next_session_after_a_pause(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(warden_deaths, "MAX_DEATHS", 1)
+
+    async def story(scene: Scene) -> None:
+        server = scene.server
+        server.assign(1, Shell("sleep 99"))
+        await server.until(lambda: server.reports)
+        scene.kill_warden()
+        await server.final(1)
+        assert any("its warden" in load.trouble for load in server.loads)
+        seen = len(server.loads)
+        await server.until(lambda: any("keeps dying" in x.trouble for x in server.loads[seen:]))
+        assert server.session == 1
+        monkeypatch.setattr(warden_deaths, "PAUSE_CHECKS", 0)
+        await server.until(lambda: server.session == 2 and not scene.worker.trouble())
 
     play(tmp_path, story)
 

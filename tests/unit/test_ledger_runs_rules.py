@@ -322,6 +322,19 @@ def test_lost_attempts_are_replaced_up_to_max_lost() -> None:
     assert (book.task("r1"), book.state("r1")) == ("FAILED", "FAILED")
 
 
+@pytest.mark.parametrize(
+    ("version", "max_lost", "attempts"), [(None, 1, 5), (None, 0, 1), (9, 1, 2)]
+)
+def test_the_first_losses_to_a_dead_warden_are_free(version, max_lost, attempts) -> None:
+    book = Book(Task("a", Shell("x"), max_lost=max_lost), version=version)
+    book.submit("r1")
+    for attempt in range(1, attempts + 1):
+        assert book.task("r1") == "READY"
+        (n,) = book.start("r1", attempt=attempt, at=30)
+        book.end(n, AttemptState.LOST, exit=None, error="the warden died")
+    assert book.task("r1") == "FAILED"
+
+
 def test_delete_and_retention_leave_nothing_and_spare_what_is_active() -> None:
     book = Book()
     for run in ("r1", "r2", "r3"):

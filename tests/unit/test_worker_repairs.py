@@ -7,12 +7,14 @@ import os
 import shutil
 import tempfile
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from grampus.worker import ephemeral_folder as ephemeral
 from grampus.worker.ephemeral_folder import ephemeral_folder
 from grampus.worker.folder_check import FolderCheck
+from grampus.worker.health import WorkerHealth
 from grampus.worker.process.limits import container
 from grampus.worker.process.limits.container import ContainerMemory
 from grampus.worker.warden.shim_health import (
@@ -21,6 +23,8 @@ from grampus.worker.warden.shim_health import (
     REPLACE_NEW_AFTER_MS,
     ShimHealth,
 )
+from grampus.worker.warden_deaths import PAUSE_CHECKS, WELL_CHECKS, WardenDeaths
+from grampus.worker.warden_supervisor import SILENT_CHECKS, WardenSupervisor, WorkerIdentity
 
 MIB = 1 << 20
 
@@ -54,6 +58,30 @@ def test_a_warden_that_was_never_well_is_replaced_slowly():
     health.check(1_000)
     assert not health.needs_new_warden(REPLACE_NEW_AFTER_MS - 1)
     assert health.needs_new_warden(REPLACE_NEW_AFTER_MS)
+
+
+def test_only_wardens_that_die_in_a_row_pause_the_worker():
+    deaths = WardenDeaths()
+    for recover in (deaths.on_attempt_ended, lambda: [deaths.check() for _ in range(WELL_CHECKS)]):
+        deaths.on_died()
+        deaths.on_died()
+        recover()
+    for _ in range(3):
+        assert not deaths.is_paused
+        deaths.on_died()
+    assert [deaths.check() for _ in range(PAUSE_CHECKS)].index(True) == PAUSE_CHECKS - 1
+    assert not deaths.is_paused
+    deaths.on_died()
+    assert deaths.is_paused
+
+
+def test_a_warden_that_is_slow_now_and_then_does_not_hang(tmp_path):
+    health, identity = WorkerHealth(str), WorkerIdentity("w", "default", 1)
+    supervisor = WardenSupervisor(tmp_path, identity, "auto", health, str, str, str)
+    for is_silent in [True, False] * SILENT_CHECKS:
+        supervisor.warden = SimpleNamespace(is_silent=lambda answer=is_silent: answer)
+        supervisor.check()
+        assert not health.warden_hangs
 
 
 def test_deleted_parts_are_made_again_but_not_the_data_folder(tmp_path):
@@ -99,11 +127,12 @@ def test_only_folders_of_dead_ephemeral_workers_of_this_host_are_removed(tempora
         for folder in (Path(live), dead, guarded, foreign):
             (folder / "worker").mkdir(parents=True)
             (folder / "worker/warden.lock").touch()
+        (starting := Path(f"{live}-not-locked-yet")).mkdir()
         with open(guarded / "worker/warden.lock") as warden:
             fcntl.flock(warden, fcntl.LOCK_EX)
             with ephemeral_folder():
                 pass
-        assert set(temporary.iterdir()) == {Path(live), guarded, foreign}
+        assert set(temporary.iterdir()) == {Path(live), guarded, foreign, starting}
 
 
 def test_an_ephemeral_worker_prefers_a_disk_unless_tmpdir_is_set(temporary, monkeypatch):
@@ -131,6 +160,14 @@ def test_only_a_limit_that_kills_the_whole_group_is_watched(tmp_path):
     assert not ContainerMemory.find(own)
     make_cgroup(tmp_path, memory_max=MIB)  # The limit of the pod.
     assert ContainerMemory.find(own)
+
+
+def test_a_container_that_can_swap_is_not_watched(tmp_path, monkeypatch):
+    read = container.read
+    swaps = {"/proc/swaps": "Filename Type\n/swapfile file\n"}
+    monkeypatch.setattr(container, "read", lambda path: swaps.get(path) or read(path))
+    assert ContainerMemory.find(make_cgroup(tmp_path, memory_max=MIB, memory_oom_group=1))
+    assert not ContainerMemory.find(make_cgroup(tmp_path, memory_swap_max="max"))
 
 
 def test_the_largest_attempt_is_chosen_near_the_limit(tmp_path, monkeypatch):

@@ -84,6 +84,7 @@ LATER_USES_VERSION = 10  # A dynamic call says which of its arguments are used a
 RETIRING_VERSION = 10  # Replicas finish their requests. A change of their range restarts none.
 PROBATION_VERSION = 10  # A version that passed its steps on too few requests can be rolled back.
 TROUBLE_ALERT_VERSION = 10  # Alerts about workers that can't run tasks.
+WARDEN_VERSION = 10  # The first losses of a task to a dead warden don't count toward `max_lost`.
 ERRORS_VERSION = 10  # A service whose callers get errors has failed.
 PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets its full time.
 SPLIT_VERSION = 10  # The large files of a job or a task with `mlflow` are blobs of their own.

@@ -235,7 +235,7 @@ class Worker:
             self._health,
             self._journal_state,
             self._on_notices,
-            lambda: self._handle_inputs(WardenLost()),
+            self._on_warden_lost,
             offer.cgroup,
             ephemeral=ephemeral,
         )
@@ -585,6 +585,8 @@ class Worker:
     def _repair(self) -> None:
         """Replaces a warden that hangs, and the files that the next worker needs to take over."""
         self._supervisor.check()
+        if self._health.warden_deaths.check():
+            self._reregister("a new warden was started")
         is_gone = self._folder_check.is_gone()
         if is_gone and self._is_ephemeral and self._core.idle:
             # Nobody will put it back, and its platform starts a new worker.
@@ -600,13 +602,23 @@ class Worker:
         """Returns the sum of all entries in the journal."""
         return self._journal.state if self._core.session is None else self._core.journal_state()
 
+    def _on_warden_lost(self) -> None:
+        # An unfit warden exits on purpose, and its successor reports the trouble if it lasts.
+        if not (self._supervisor.is_replacing or self._health.warden_trouble):
+            self._health.warden_deaths.on_died()
+            if self._health.check():
+                self._send_health()
+        self._handle_inputs(WardenLost())
+
     def _on_notices(self, batch: list[warden_messages.WardenNotice]) -> None:
         inputs = self._notices.to_inputs(batch)
         has_news = any(isinstance(notice, warden_messages.Trouble) for notice in batch)
         if has_news and self._health.check():
             self._send_health()  # Before the reports, or their tasks would be assigned here again.
         self._handle_inputs(*inputs)
-        if any(isinstance(notice, warden_messages.Ready) for notice in batch):
+        is_ready = any(isinstance(notice, warden_messages.Ready) for notice in batch)
+        # A new session would get attempts before the leader learns of the pause.
+        if is_ready and not self._health.warden_deaths.is_paused:
             # Only now, because attempts lost with the old warden are reported in its session.
             self._reregister("a new warden was started")
 

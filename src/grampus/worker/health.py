@@ -14,6 +14,7 @@ from grampus.cluster.machine_load import LoadAverage
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.protocol import EnvironmentState, Load
 from grampus.system.side_work import contained
+from grampus.worker.warden_deaths import WardenDeaths
 
 log = logging.getLogger("grampus.worker")
 
@@ -37,6 +38,7 @@ class WorkerHealth:
         #: Why the warden cannot start attempts, or "".
         self.warden_trouble = ""
         self.warden_hangs = False
+        self.warden_deaths = WardenDeaths()
         self._reported_trouble = ""
         self._is_stopping = False
         #: Numbers of the attempts that the warden cannot kill.
@@ -124,4 +126,6 @@ class WorkerHealth:
         if self._is_stopping:
             return STOPPING
         warden = "its warden doesn't respond" if self.warden_hangs else self.warden_trouble
+        if not warden and self.warden_deaths.is_paused:
+            warden = "its warden keeps dying (see worker/warden.log)"
         return (self._folder_trouble() or warden or self._preparation_trouble())[:MAX_REASON_LENGTH]

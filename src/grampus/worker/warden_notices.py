@@ -70,6 +70,8 @@ class NoticeReader:
                     if staged.repeats:
                         self._logs.remove_old_attempts(staged.stem)
                 self._health.on_ended(notice.n)
+                if notice.took is not None:
+                    self._health.warden_deaths.on_attempt_ended()
                 return WardenEnded(notice, has_left_more)
             case Started(n, slot, at, ticks, shim):
                 self._on_running(n, slot, shim)

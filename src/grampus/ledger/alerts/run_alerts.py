@@ -36,6 +36,7 @@ from grampus.ledger.alerts.subjects import BACKFILL, find_subject
 from grampus.ledger.apply_versions import CHAIN_VERSION, SUBJECT_VERSION, WARNING_VERSION
 from grampus.ledger.runs.apply.leases import NO_LEADER
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.warden_losses import FREE_LOSS
 from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -141,8 +142,9 @@ def _is_first(tx: RunTransaction, event: AttemptFinished | TaskReady, kind: Aler
         count = tx.db.value(
             f"SELECT {counter} FROM task_run WHERE run = ? AND idx = ?", (event.run, event.index)
         )
-        # An outage of the servers is not counted, but its loss is reported like a first one.
-        return bool(count == 1 or (not count and getattr(event, "error", "").endswith(NO_LEADER)))
+        # A loss that is not counted is reported like a first one.
+        is_free = getattr(event, "error", "").endswith((NO_LEADER, FREE_LOSS))
+        return bool(count == 1 or (not count and is_free))
     if tx.version < SUBJECT_VERSION:
         return False
     told = "told_lost" if kind == "lost" else "told_retry"

@@ -11,6 +11,7 @@
 
 from __future__ import annotations
 
+from grampus.domain.cluster.worker_trouble import WARDEN_DIED
 from grampus.domain.run import AttemptState
 from grampus.worker.core.attempt import WITH_WARDEN, Attempt, Stage, outcome
 from grampus.worker.core.attempts import Attempts
@@ -80,7 +81,7 @@ class WardenState:
                 error = "it was never given to the warden"
                 self._attempts.finish(attempt, AttemptState.CANCELLED, error)
             elif attempt.n in charged:
-                self._attempts.finish(attempt, AttemptState.LOST, "the warden died")
+                self._attempts.finish(attempt, AttemptState.LOST, WARDEN_DIED)
             else:
                 error = "the warden died: it is not known to have started"
                 self._attempts.finish(attempt, AttemptState.CANCELLED, error)

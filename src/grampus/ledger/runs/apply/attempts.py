@@ -37,6 +37,7 @@ from grampus.ledger.runs.apply.rows.partial_rows import (
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, make_ready, read_run, table_of
 from grampus.ledger.runs.apply.task_control import take_cancel
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.warden_losses import FREE_LOSS, is_free_loss
 from grampus.ledger.runs.commands import Refusal, ReportAttempt, StartAttempts
 from grampus.ledger.runs.events import AttemptFinished, AttemptRunning, AttemptStarted
 from grampus.ledger.runs.graph import Graph
@@ -279,6 +280,8 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
         return "done"
     if is_lost_without_leader(tx, command):
         command = replace(command, error=command.error + NO_LEADER)
+    elif is_free_loss(tx, command, graph, run, index):
+        command = replace(command, error=command.error + FREE_LOSS)
     # A report can arrive late, and clocks can be wrong. So the time is limited to the range from
     # the start of the attempt to now.
     when = max(started, min(command.when, command.at))
@@ -411,7 +414,7 @@ def _try_again_or_fail(
     booked: BookedEnd | None,
 ) -> None:
     """Decides whether the task gets another attempt. FAILED and TIMED_OUT count against
-    `retry.max`, LOST counts against `max_lost` unless the cluster had no leader, and CANCELLED
+    `retry.max`, LOST counts against `max_lost` unless its error says otherwise, and CANCELLED
     counts against nothing."""
     at, state, task = command.at, command.state, graph.task(index)
     halted = is_halted(tx, row.id, index)
@@ -438,9 +441,8 @@ def _try_again_or_fail(
         # Any attempt that may have begun uses up a try: with `retries=0`, nothing runs twice.
         charged = state != AttemptState.CANCELLED or (command.took, command.exit) != (None, None)
     failures = before.failures + charged
-    lost = before.lost + (
-        state == AttemptState.LOST and not charged and not command.error.endswith(NO_LEADER)
-    )
+    is_free = command.error.endswith((NO_LEADER, FREE_LOSS))
+    lost = before.lost + (state == AttemptState.LOST and not charged and not is_free)
     tx.db.execute(
         f"UPDATE {table_of(index)} SET failures = ?, lost = ? WHERE run = ? AND idx = ?",
         (failures, lost, row.id, index),

@@ -1,0 +1,35 @@
+"""Keeps a failing warden from using up the `max_lost` of its tasks.
+
+Nobody can tell whether a task has killed its warden, so only the first few losses are free.
+"""
+
+from __future__ import annotations
+
+from grampus.domain.cluster.worker_trouble import WARDEN_DIED
+from grampus.domain.flow.elements import task_index
+from grampus.domain.run import AttemptState
+from grampus.ledger.apply_versions import WARDEN_VERSION
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import ReportAttempt
+from grampus.ledger.runs.graph import Graph
+
+MAX_FREE_LOSSES = 3
+#: End of the error of such an attempt.
+FREE_LOSS = "; this does not count toward max_lost"
+
+
+def is_free_loss(
+    tx: RunTransaction, command: ReportAttempt, graph: Graph, run: str, index: int
+) -> bool:
+    if command.error != WARDEN_DIED or command.state != AttemptState.LOST:
+        return False
+    task = graph.task(index)
+    # A task with `max_lost: 0` must not run twice, and the others have their own rules.
+    has_own_rules = graph.is_airflow or task.endpoint or task_index(index) in graph.gangs
+    if tx.version < WARDEN_VERSION or not task.max_lost or has_own_rules:
+        return False
+    earlier: int = tx.db.value(
+        "SELECT count(*) FROM attempt WHERE run = ? AND task = ? AND error = ?",
+        (run, index, WARDEN_DIED + FREE_LOSS),
+    )
+    return earlier < MAX_FREE_LOSSES
