@@ -2,6 +2,10 @@
 
 import io
 import json
+import os
+import subprocess
+import sys
+import zipfile
 from unittest.mock import Mock
 
 import msgspec
@@ -12,7 +16,7 @@ from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
 from grampus.tasks.secret_values import SecretValues
 from grampus.tasks.tracking.mlflow_launch import _read_secrets
 from grampus.tasks.tracking.mlflow_runs import MlflowError, as_pairs, read_pairs
-from grampus.tasks.tracking.relay import outbox
+from grampus.tasks.tracking.relay import exit_plugin, outbox
 from grampus.tasks.tracking.relay.requests import TaskRelay
 
 API, SECRET = "/api/2.0/mlflow/", "k3Zq-81xw-Pm4t-77ab"
@@ -230,3 +234,26 @@ def test_the_relay_reads_the_secrets_of_a_runner_without_using_them_up(tmp_path,
         monkeypatch.setenv("GRAMPUS_SECRETS", str(file.fileno()))
         assert _read_secrets() == {"secrets.s": SECRET}
         assert file.read() == data
+
+
+FIND_PLUGIN = """
+import atexit, importlib.metadata, threading
+(found,) = importlib.metadata.entry_points(group="mlflow.request_header_provider", name="grampus")
+plugin = found.load()()
+print(plugin.in_context())
+atexit.register(lambda: print(plugin.in_context(), *plugin.request_headers().values()))
+"""
+
+
+@pytest.mark.parametrize(("end", "header"), [("1 / 0", "crashed"), ("exit(3)", "exit")])
+def test_the_exit_plugin_says_how_the_script_has_ended(tmp_path, end, header):
+    env = os.environ | exit_plugin.install(str(tmp_path))
+    command = [sys.executable, "-S", "-c", f"from sys import exit{FIND_PLUGIN}{end}"]
+    printed = subprocess.run(command, env=env, capture_output=True, text=True, check=False).stdout
+    assert printed.split() == ["False", "True", header]
+
+
+def test_the_exit_plugin_is_in_a_wheel_so_that_pip_freeze_skips_it(tmp_path):
+    path = exit_plugin.install(str(tmp_path))["PYTHONPATH"].split(os.pathsep)[-1]
+    assert path.endswith("-py3-none-any.whl")
+    assert zipfile.is_zipfile(path)

@@ -7,7 +7,7 @@ call of `end_run`.
 from __future__ import annotations
 
 import os
-from pathlib import Path
+import zipfile
 
 #: Its value is CRASHED after an uncaught exception.
 EXIT_HEADER, CRASHED = "X-Grampus-Exit", "crashed"
@@ -32,10 +32,11 @@ class Headers:
 
 def install(folder: str) -> dict[str, str]:
     """Writes the plugin into an empty folder, and returns the variables that activate it."""
-    Path(folder, f"{_NAME}.py").write_text(_SOURCE)
-    package = Path(folder, f"{_NAME}-1.dist-info")
-    package.mkdir()
-    (package / "METADATA").write_text(f"Metadata-Version: 2.1\nName: {_NAME}\nVersion: 1\n")
-    entry_point = f"[mlflow.request_header_provider]\ngrampus = {_NAME}:Headers\n"
-    (package / "entry_points.txt").write_text(entry_point)
-    return {"PYTHONPATH": os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), folder]))}
+    # Python imports from a wheel, but `pip freeze` doesn't list it.
+    path, info = os.path.join(folder, f"{_NAME}-1-py3-none-any.whl"), f"{_NAME}-1.dist-info"
+    with zipfile.ZipFile(path, "w") as wheel:
+        wheel.writestr(f"{_NAME}.py", _SOURCE)
+        wheel.writestr(f"{info}/METADATA", f"Metadata-Version: 2.1\nName: {_NAME}\nVersion: 1\n")
+        entry_point = f"[mlflow.request_header_provider]\ngrampus = {_NAME}:Headers\n"
+        wheel.writestr(f"{info}/entry_points.txt", entry_point)
+    return {"PYTHONPATH": os.pathsep.join(filter(None, [os.environ.get("PYTHONPATH"), path]))}
