@@ -26,7 +26,10 @@ PRAGMA synchronous = OFF;
 CREATE TABLE experiments (experiment_id INTEGER PRIMARY KEY, name, artifact_location,
     lifecycle_stage, creation_time, last_update_time);
 CREATE TABLE runs (run_uuid PRIMARY KEY, experiment_id, artifact_uri);
-CREATE TABLE latest_metrics (run_uuid, key, value, is_nan, PRIMARY KEY (key, run_uuid));
+CREATE TABLE latest_metrics (run_uuid, key, value, is_nan, step DEFAULT 0, timestamp DEFAULT 0,
+    PRIMARY KEY (key, run_uuid));
+CREATE TABLE logged_model_metrics (model_id, run_id, metric_name, metric_value, metric_step,
+    metric_timestamp_ms, PRIMARY KEY (model_id, run_id, metric_name, metric_timestamp_ms));
 CREATE TABLE tags (run_uuid, key, value, PRIMARY KEY (key, run_uuid));
 CREATE TABLE logged_models (model_id PRIMARY KEY, experiment_id, source_run_id, name,
     lifecycle_stage, creation_timestamp_ms, artifact_location);
@@ -203,13 +206,31 @@ def test_a_new_version_gets_the_metrics_and_the_job_of_its_run(db, source):
     )
     metrics = [(RUN, "auc", 0.9, 0), (RUN, "nan", 0, 1), (RUN, "system/cpu", 5, 0)]
     metrics += [("hidden", "other", 1, 0)]
-    db.sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, ?, ?)", metrics)
+    db.sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, ?, ?, 0, 0)", metrics)
     tags = {"run": "k3v7x2k3v7x2", "workflow": "w", "task": "fit.3", "attempt": "2"}
     rows = [(RUN, f"grampus.{name}", value) for name, value in tags.items()]
     db.sql.executemany("INSERT INTO tags VALUES (?, ?, ?)", rows)
     change = registry.consequence(db, ledger(), message("CreateModelVersion", name="a", **source))
     assert change.origin == ModelOrigin("k3v7x2k3v7x2", "w", "fit.3", 2)
     assert change.metrics == {"auc": 0.9}
+
+
+@pytest.mark.parametrize(
+    ("model", "expected"),
+    [("m-1", {"auc": 0.7, "loss": 1}), ("m-2", {"auc": 0.9, "f1": 0.5, "loss": 1})],
+)
+def test_a_new_version_does_not_get_the_metrics_of_another_model(db, model, expected):
+    db.sql.execute(
+        "INSERT INTO model_versions (name, version, storage_location) VALUES ('a', 1, '')"
+    )
+    last = [(RUN, "auc", 0.9, 0, 20), (RUN, "f1", 0.5, 0, 20), (RUN, "loss", 1, 99, 30)]
+    db.sql.executemany("INSERT INTO latest_metrics VALUES (?, ?, ?, 0, ?, ?)", last)
+    linked = [("m-1", "auc", 0.6, 5), ("m-1", "auc", 0.7, 10), ("m-2", "auc", 0.9, 20)]
+    # `log_model` links the values of step 0, even if the training went on.
+    linked += [("m-2", "f1", 0.5, 20), ("m-1", "loss", 50, 1), ("m-2", "loss", 50, 1)]
+    db.sql.executemany(f"INSERT INTO logged_model_metrics VALUES (?, '{RUN}', ?, ?, 0, ?)", linked)
+    request = message("CreateModelVersion", name="a", run_id=RUN, model_id=model)
+    assert registry.consequence(db, ledger(), request).metrics == expected
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,16 @@ _METRICS = (
     " AND key NOT LIKE 'system/%' ORDER BY key"
 )
 _ATTEMPT = re.compile(r"[1-9][0-9]{0,8}")
+#: The metrics whose last value in a run belongs only to other models.
+_OF_OTHER_MODELS = (
+    "SELECT key FROM latest_metrics JOIN logged_model_metrics ON run_id = run_uuid"
+    " AND (metric_name, metric_step, metric_timestamp_ms) = (key, step, timestamp)"
+    " AND metric_value = value WHERE run_uuid = ? GROUP BY key HAVING NOT max(model_id = ?)"
+)
+_OF_MODEL = (
+    "SELECT metric_name, metric_value FROM logged_model_metrics WHERE run_id = ? AND model_id = ?"
+    " ORDER BY metric_step, metric_timestamp_ms"
+)
 _TABLES = (
     "registered_model_aliases", "model_version_tags", "model_versions", "registered_model_tags",
     "registered_models",
@@ -127,7 +137,8 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
             )
             return RegistryChange(
                 request, name, version, source=_resolve(db, source),
-                metrics=_last_metrics(db, run), origin=_origin(db, run),
+                metrics=_last_metrics(db, run, getattr(message, "model_id", "")),
+                origin=_origin(db, run),
             )  # fmt: skip
         case "DeleteRegisteredModel" if all(each[0] != name for each in registry.versions):
             return None
@@ -153,9 +164,14 @@ def _origin(db: Database, run: str) -> ModelOrigin | None:
     return None
 
 
-def _last_metrics(db: Database, run: str) -> dict[str, float]:
-    """Returns the last values of a run, as far as a version takes them."""
+def _last_metrics(db: Database, run: str, model: str) -> dict[str, float]:
+    """Returns the last values of the run that has made a model, as far as a version takes them.
+    Where that value describes another model of the run, this model's own counts."""
     rows = db.sql.execute(_METRICS, (run,)).fetchall()
+    if model and (foreign := set(db.column(_OF_OTHER_MODELS, run, model))):
+        own = dict(db.sql.execute(_OF_MODEL, (run, model)))
+        rows = [(key, own.get(key) if key in foreign else value) for key, value in rows]
+        rows = [row for row in rows if row[1] is not None]
     # `best_loss` matters more than `trial-7/loss`.
     rows.sort(key=lambda row: row[0].count("/"))
     return dict(rows[:MAX_METRICS])
