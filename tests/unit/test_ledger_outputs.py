@@ -6,8 +6,9 @@ from unittest.mock import Mock
 import pytest
 
 from grampus.domain.run import EXPIRED_FILES, IN_MEMORY_LIMIT, AttemptState, Value
+from grampus.domain.training.job_files import MAX_KEPT
 from grampus.domain.training.outcome import KeptFiles
-from grampus.domain.workflow import Shell, Task
+from grampus.domain.workflow import Retry, Shell, Task
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.events import AlertRaised
 from grampus.ledger.apply_versions import SPLIT_VERSION
@@ -61,18 +62,35 @@ def test_a_list_keeps_its_elements_as_long_as_any_run_has_it():
     assert needed_at(book, 102) == []
 
 
+def report_split_archive(book, state=AttemptState.SUCCEEDED, **more):
+    """Ends the first attempt, and returns what each task that became ready needs of its worker."""
+    files = KeptFiles(FILES, 2_000_000, 1)
+    report = Report(1, 1, state, 5, 0, files=files, parts=bytes.fromhex(ELEMENT), **more)
+    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
+    book.events.clear()
+    book.do(writer._keep_parts(report), writer._command(report, 5))
+    return {each.task: each.definitions for each in book.events if isinstance(each, TaskReady)}
+
+
+def test_the_attempt_after_a_split_archive_needs_a_worker_that_can_read_it():
+    book = Book(Task("a", Shell("x"), env={MAX_KEPT: "1"}, retry=Retry(1)))
+    book.submit("r1")
+    book.start("r1")
+    assert report_split_archive(book, AttemptState.FAILED, cause="stall") == {"a": SPLIT_VERSION}
+    assert list(book.queries.database.query("SELECT cause, hash FROM outcome")) == [
+        ("stall", FILES)
+    ]
+
+
 def test_a_split_archive_keeps_its_parts_as_long_as_any_attempt_has_it():
     reader = Task("b", Shell("ls {{ tasks.a.files }}"), after=("a",))
     book = Book(Task("a", Shell("x"), mlflow=True), reader, Task("c", Shell("x"), after=("a",)))
     book.submit("r1")
     book.start("r1")
-    files = KeptFiles(FILES, 2_000_000, 1)
-    report = Report(1, 1, AttemptState.SUCCEEDED, 5, 0, files=files, parts=bytes.fromhex(ELEMENT))
-    writer = ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)
-    book.do(writer._keep_parts(report))
-    book.do(writer._command(report, 5))
+    needs = report_split_archive(book)
     assert needed_at(book, 100) == [ELEMENT, FILES]
     # Workers of earlier releases can't read it.
+    assert [needs[task] == SPLIT_VERSION for task in "bc"] == [True, False]
     graph, db = book.queries.graph(*book.queries.run_inputs("r1")[:2]), book.queries.database
     assert [definitions_for(db, graph, "r1", n) == SPLIT_VERSION for n in (1, 2)] == [True, False]
     book.do(CancelRun(101, "r1", "ada"))

@@ -10,19 +10,22 @@ import pytest
 
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState, Value
+from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.workflow import Shell, Task
 from grampus.errors import NoQuorum
 from grampus.ledger import versions
 from grampus.ledger.access.commands import AddPerson
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.runs.commands import ReportAttempt, encode_command
 from grampus.ledger.runs.events import RunFinished
 from grampus.ledger.runs.graph_cache import GraphCache
-from grampus.protocol import Assign
+from grampus.protocol import Assign, Report
 from grampus.scheduler import driver, proposing
 from grampus.scheduler.core.early_starts import start_early
 from grampus.scheduler.core.inputs import ReadyTask, SecretsLocked, WorkerConnected
 from grampus.scheduler.state_loader import StateLoader
+from grampus.scheduler.workers.reports import ReportWriter
 from tests.flow_world import FlowWorld
 from tests.unit.leadership_ground import RUN, Checked, Stage, play, until
 from tests.world import World
@@ -186,5 +189,21 @@ def test_the_scheduler_learns_which_worker_has_the_large_input_of_a_task(tmp_pat
         holders = stage.leadership.scheduler.queue.inputs.holders
         assert holders(ReadyTask(RUN, 1, 1, 0, "default", 1, 0)) == [session]
         assert holders(ReadyTask(RUN, 2, 1, 0, "default", 1, 0)) == []
+
+    play(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("is_split", [False, True])
+def test_nothing_starts_early_after_a_split_archive(tmp_path: Path, is_split: bool) -> None:
+    """Its reader may need a newer worker."""
+
+    async def scenario(stage: Stage) -> None:
+        await begin(stage, task("a"), task("b", "a"))
+        files = KeptFiles("0" * 64, 2_000_000, 1)
+        report = Report(stage.worker.session, 1, AttemptState.SUCCEEDED, 5, 0, files=files)
+        commands = [ReportWriter(Mock(), Mock(now=lambda: 5), lambda: True)._command(report, 5)]
+        if is_split:
+            commands.insert(0, KeepListed(5, "", 0, "0" * 64, ("1" * 64,)))
+        assert bool(stage.leadership._driver._early_starts(commands)) is not is_split
 
     play(tmp_path, scenario)

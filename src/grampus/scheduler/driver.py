@@ -17,6 +17,8 @@ from collections.abc import Iterable, Sequence
 from grampus.domain.run import IN_MEMORY_LIMIT, AttemptState
 from grampus.errors import GrampusError, NoQuorum
 from grampus.ledger.access.events import AccessChanged
+from grampus.ledger.bookings.commands import ReportAttempt2
+from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
 from grampus.ledger.runs.events import (
@@ -216,10 +218,14 @@ class SchedulerDriver:
         if scheduler is None or not may_start_early(scheduler):
             return starts
         now = self._clock.now()
+        split = {each.owner for each in reports if isinstance(each, KeepListed)}
         for report in reports:
             if isinstance(report, ReportAttempt) and report.state == AttemptState.SUCCEEDED:
                 if report.output is not None and report.output.size > IN_MEMORY_LIMIT:
                     continue  # Only the ledger knows which tasks then need a newer worker.
+                files = report.files if isinstance(report, ReportAttempt2) else None
+                if files is not None and files.blob in split:
+                    continue  # Likewise.
                 ended = scheduler.live.get(report.session, {}).get(report.n)
                 if ended is not None and ended.endpoint is None:
                     ready = self._state_loader.load_next(ended.run, ended.index, now)

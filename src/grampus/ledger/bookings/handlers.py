@@ -8,6 +8,7 @@ from grampus.domain.flow.elements import task_index
 from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.run import FINAL_ATTEMPT
 from grampus.ledger.access.rows import has_users
+from grampus.ledger.apply_versions import SPLIT_VERSION
 from grampus.ledger.bookings.commands import Preempt, ReportAttempt2, StartBooked
 from grampus.ledger.bookings.starts import start_booked
 from grampus.ledger.runs.apply.attempts import report_attempt
@@ -54,22 +55,45 @@ def report(tx: RunTransaction, command: ReportAttempt2) -> str:
     """Records a report, and what the attempt has used and left. That is also kept if the attempt
     was given up before. Of several reports, the first one counts."""
     plain = ReportAttempt(*msgspec.structs.astuple(command)[:_REPORT_FIELDS])
+    # The tasks that become ready with a split archive need a newer worker, so they must see it.
+    is_split = _has_split_archive(tx, command)
+    if is_split:
+        _store_outcome(tx, command, "")
     answer = report_attempt(tx, plain, command.cause)
-    if command.state in FINAL_ATTEMPT:
-        parts = command.usage, command.summary, command.files
+    cause = command.cause if answer == "done" else ""
+    if not is_split:
+        _store_outcome(tx, command, cause)
+    elif cause:
         tx.db.execute(
-            "INSERT INTO outcome (run, task, attempt, cause, usage, summary, files, hash)"
-            " SELECT run, task, attempt, ?, ?, ?, ?, ? FROM attempt WHERE session = ? AND n = ?"
-            " ON CONFLICT DO UPDATE SET usage = excluded.usage, summary = excluded.summary,"
-            " files = excluded.files, hash = excluded.hash"
-            " WHERE coalesce(usage, summary, files) IS NULL",
-            (
-                command.cause if answer == "done" else "",
-                *(None if part is None else msgspec.msgpack.encode(part) for part in parts),
-                None if command.files is None else command.files.blob, command.session, command.n,
-            ),
-        )  # fmt: skip
+            "UPDATE outcome SET cause = ? WHERE cause = '' AND (run, task, attempt) ="
+            " (SELECT run, task, attempt FROM attempt WHERE session = ? AND n = ?)",
+            (cause, command.session, command.n),
+        )
     return answer
+
+
+def _has_split_archive(tx: RunTransaction, command: ReportAttempt2) -> bool:
+    if tx.version < SPLIT_VERSION or command.files is None:
+        return False
+    return tx.db.one("SELECT 1 FROM result_list WHERE hash = ?", (command.files.blob,)) is not None
+
+
+def _store_outcome(tx: RunTransaction, command: ReportAttempt2, cause: str) -> None:
+    if command.state not in FINAL_ATTEMPT:
+        return
+    parts = command.usage, command.summary, command.files
+    tx.db.execute(
+        "INSERT INTO outcome (run, task, attempt, cause, usage, summary, files, hash)"
+        " SELECT run, task, attempt, ?, ?, ?, ?, ? FROM attempt WHERE session = ? AND n = ?"
+        " ON CONFLICT DO UPDATE SET usage = excluded.usage, summary = excluded.summary,"
+        " files = excluded.files, hash = excluded.hash"
+        " WHERE coalesce(usage, summary, files) IS NULL",
+        (
+            cause,
+            *(None if part is None else msgspec.msgpack.encode(part) for part in parts),
+            None if command.files is None else command.files.blob, command.session, command.n,
+        ),
+    )  # fmt: skip
 
 
 BOOKINGS = Subject(

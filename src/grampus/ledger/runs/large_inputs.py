@@ -6,6 +6,7 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.parking import SUSPENDS
 from grampus.domain.graph import references_of
 from grampus.domain.run import IN_MEMORY_LIMIT
+from grampus.domain.training.job_files import max_kept
 from grampus.domain.workflow import Python, Task
 from grampus.ledger.apply_versions import LARGE_VALUE_VERSION, PARKING_VERSION, SPLIT_VERSION
 from grampus.ledger.runs.graph import Graph
@@ -27,14 +28,26 @@ def definitions_for(db: Database, graph: Graph, run: str, index: int) -> int:
     needed = graph.definitions_of(index)
     if graph.is_dynamic and _is_new_driver(graph.task(index)) and _version(db) >= PARKING_VERSION:
         return max(needed, PARKING_VERSION)
+    if splits_files(graph.task(index)) and _resumes_split_files(db, run, index):
+        return max(needed, SPLIT_VERSION)
     for up in graph.inputs_of(index):
-        if graph.tasks[up].mlflow and _reads_split_files(db, graph, run, index, up):
+        if splits_files(graph.tasks[up]) and _reads_split_files(db, graph, run, index, up):
             return max(needed, SPLIT_VERSION)
     if needed < LARGE_VALUE_VERSION:
         for up in graph.inputs_of(index):
             if _is_large(db, run, up):
                 return LARGE_VALUE_VERSION
     return needed
+
+
+def splits_files(task: Task) -> bool:
+    """Only these tasks tend to store the same weights as an artifact or a model too."""
+    return bool(task.mlflow or max_kept(task.env))
+
+
+def _resumes_split_files(db: Database, run: str, index: int) -> bool:
+    """An attempt that resumes from a checkpoint gets the files of the one before it."""
+    return _version(db) >= SPLIT_VERSION and bool(db.one(_SPLIT_ARCHIVE, (run, index, 0, 0)))
 
 
 def _reads_split_files(db: Database, graph: Graph, run: str, index: int, up: int) -> bool:

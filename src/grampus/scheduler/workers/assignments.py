@@ -48,6 +48,7 @@ from grampus.ledger.notes.queries import run_note
 from grampus.ledger.notes.rights_queries import refuse_note
 from grampus.ledger.runs.apply.rows.partial_rows import passes_exception
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.large_inputs import splits_files
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import read_window
 from grampus.ledger.runs.queries.work.arguments import passed_inputs, passed_names
@@ -249,7 +250,7 @@ class AssignmentBuilder:
                 files=files,
                 result_is_read=task.name in read_results,
                 files_are_read=task.name in read_files,
-                splits_files=self._splits_files(task),
+                splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
@@ -263,10 +264,6 @@ class AssignmentBuilder:
             offer = make_offer(database, assign.invocation, run.is_trial, salt, self._now())
             assign = replace(assign, invocation=replace(assign.invocation, cache=offer))
         return self._with_booking(assign, order, run) if run.graph.booked else assign
-
-    def _splits_files(self, task: Task) -> bool:
-        """Only these tasks tend to store the same weights as an artifact or a model too."""
-        return bool(task.mlflow or max_kept(task.env)) and self._queries.has_version(SPLIT_VERSION)
 
     def _with_booking(self, assign: Assign, order: SendAssign, run: RunContext) -> Assign | None:
         """Adds what was booked for the attempt. Returns None if it has ended meanwhile."""

@@ -49,7 +49,9 @@ def end_booking(
         report, cause = replace(report, error=stop), GANG
     if cause:
         tx.db.execute(
-            "INSERT INTO outcome (run, task, attempt, cause) VALUES (?, ?, ?, ?)", (*attempt, cause)
+            "INSERT INTO outcome (run, task, attempt, cause) VALUES (?, ?, ?, ?)"
+            " ON CONFLICT DO UPDATE SET cause = excluded.cause",
+            (*attempt, cause),
         )
     return BookedEnd(report, cause, memory)
 
