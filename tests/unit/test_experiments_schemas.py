@@ -2,10 +2,13 @@
 
 import sqlite3
 from contextlib import ExitStack, closing
+from unittest.mock import Mock
 
 import pytest
 
 from grampus.experiments.database import Database
+from grampus.experiments.messages import Dump
+from tests.unit.private_imports import import_with
 
 COMMON = """
 PRAGMA synchronous = OFF;
@@ -70,3 +73,15 @@ def test_what_a_server_applies_is_not_recorded_as_its_own_change(server):
     db.apply([write(db, "INSERT INTO runs VALUES ('a', 'first', 1)")], (1, ""))
     assert not db.has_changed()
     assert db.is_complete()
+
+
+@pytest.mark.parametrize(("reader", "folds"), [("old", False), ("new", True)])
+def test_only_a_server_that_has_everything_folds_the_journal(server, reader, folds):
+    parts = [
+        f"grampus.experiments.{name}" for name in ("answers", "retention", "schema", "task_runs")
+    ]
+    main = import_with("grampus.experiments.main", dict.fromkeys(parts, Mock()))
+    db = main.open_database.return_value = server(reader)
+    change = write(server("new", "-writer"), "INSERT INTO runs (run_uuid) VALUES ('a')")
+    db.apply([change], (1, ""))
+    assert bool(main.Engine(None).reply(Dump(is_first=True)).change) is folds

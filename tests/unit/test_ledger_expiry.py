@@ -2,6 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -101,6 +102,14 @@ def test_the_ledger_keeps_the_newest_authority():
     book = Book()
     book.do(PublishAuthority(1, b"first"), PublishAuthority(2, b"second"))
     assert read_authority(book.queries) == b"second"
+
+
+def test_every_server_adopts_a_renewed_authority():
+    server = Server()
+    server.watch.tls = Mock(expiring=list)
+    server.book.do(PublishAuthority(1, b"renewed"))
+    asyncio.run(server.watch.check())
+    server.watch.tls.adopt_authority.assert_called_with(b"renewed")
 
 
 @pytest.mark.parametrize("days", [6, 47, 90, 398])

@@ -10,6 +10,7 @@ from grampus.ledger.restores.queries import list_held, read_peers
 from grampus.ledger.runs.commands import ExpireRun, PauseRun, ResumeRun
 from grampus.ledger.runs.events import RunResumed
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
+from grampus.scheduler.core.scheduler import Scheduler
 from tests.backfill_world import BackfillWorld, day
 from tests.unit.deadline_world import HOUR
 from tests.unit.following_world import Flows
@@ -67,6 +68,37 @@ def test_a_held_run_does_not_time_out_until_it_is_released():
     book.do(release("r", at=700))
     assert [each.expires for each in book.events if isinstance(each, RunResumed)] == [800]
     assert book.do(ExpireRun(800, book.epoch, "r")) == "FAILED"
+
+
+def test_a_run_that_leaves_the_queue_while_held_does_not_time_out():
+    book = Book(timeout=100, max_active_runs=1, overlap="queue")
+    book.submit("first")
+    book.submit("r")
+    book.do(MarkRestored(30, True), DecideHeld(40, "first", False, "ann"))
+    assert book.state("r") == "PAUSED"
+    assert isinstance(book.do(ExpireRun(600, book.epoch, "r")), Refusal)
+
+
+def test_the_leader_watches_the_timeout_of_a_released_run():
+    scheduler = Scheduler(1)
+    resumed = RunResumed(revision=1, at=700, run="r", by="ann", expires=800)
+    assert not scheduler.step(700, [resumed], uptime=700).commands
+    assert list(scheduler.step(800, [], uptime=800).commands) == [ExpireRun(800, 1, "r")]
+
+
+def test_cancelling_a_backfill_runs_no_cleanup():
+    cleanup = Task("drop", Shell("x"), cleanup="a", after=("a",))
+    world = BackfillWorld(
+        tasks=(Task("a", Shell("x")), cleanup, Task("b", Shell("x"), after=("a",)))
+    )
+    backfill = world.start("2026-11-01", "2026-11-01")[0]
+    world.settle()
+    ((run, _, _),) = world.runs()
+    world.end(run)
+    world.propose(MarkRestored(world.now, True))
+    world.propose(DecideHeld(world.now, backfill, False, "ann"))
+    world.settle()
+    assert [state for _, _, state in world.runs()] == ["CANCELLED"]
 
 
 def test_cancelling_runs_no_cleanup():

@@ -253,3 +253,10 @@ def test_a_relative_path_is_usable_if_its_reader_gets_all_of_its_files(
     written, kept = ["/w/out/a", "/w/out/b", "/w/outer"], {f"/w/out/{name}" for name in kept}
     found = find_dangling(folder, {given: "/w/out", "/w/old": "/w/old"}, written, kept)
     assert found == ["out"] * dangles
+
+
+def test_the_parts_of_a_split_archive_are_uploaded_and_reported(attempt):
+    blob, size, packed = attempt.archive("frame")
+    attempt.packs((blob, size, packed._replace(parts=("aa" * 32, "bb" * 32))))
+    assert attempt.end().parts == b"\xaa" * 32 + b"\xbb" * 32
+    assert attempt.uploaded == ["aa" * 32, "bb" * 32, "frame"]
