@@ -70,7 +70,7 @@ workerDefaults:
   env: {}
   volumes: []
   volumeMounts: []
-  # A Secret with the keys `token` and `ca.pem`, with which KEDA reads the demand.
+  # A Secret with the keys `token` (without a newline) and `ca.pem`, so KEDA can read the demand.
   apiSecret: ""
 
 ingress:
