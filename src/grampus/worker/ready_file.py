@@ -17,7 +17,7 @@ class ReadyFile:
         self._path = path
         try:
             if path.exists() and path.stat().st_size:
-                raise UsageError(f"--ready-file {path} has content: choose a file of its own")
+                raise UsageError(f"--ready-file {path} isn't empty: choose another path")
             path.touch()
             path.unlink()
         except OSError as error:

@@ -52,7 +52,7 @@ def held(
             decide = client.release_held if action is Action.release else client.cancel_held
             found = decide(ids or None)
             done = "released" if action is Action.release else "cancelled"
-            note(f"{done} {len(found)}, and {len(client.held())} still held")
+            note(f"{done} {len(found)}, {len(client.held())} still held")
     if output is Format.json:
         print_json(found)
     elif action is Action.list and not found:

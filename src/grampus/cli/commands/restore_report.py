@@ -54,7 +54,7 @@ def _describe(state: str, parent: str, hold: bool) -> str:
     if parent:
         return f"{state}, follows run {parent}"
     if state == "PAUSED":
-        return f"{state}, and stays so"
+        return f"{state}, stays paused"
     if state == "CANCELLING" and hold:
         return f"{state}, its cleanup isn't held"
     return state
