@@ -391,7 +391,8 @@ def test_a_run_that_the_script_leaves_open_has_the_outcome_of_its_task(ground):
         "crash": {"shell": f"python {script} crash 2> /dev/null || true", "mlflow": True},
         "exit": fit | {"shell": f"python {script} exit; exit 3"},
     }
-    file = ground.write("left.yaml", json.dumps({"workflow": "left", "tasks": tasks}))
+    flow = {"workflow": "left", "on_failure": "continue", "tasks": tasks}
+    file = ground.write("left.yaml", json.dumps(flow))
     with ground.client() as client:
         run = client.start(file, wait=True)
         found = client.experiments.runs("Default", filter=f"tags.grampus.run = '{run.id}'")
