@@ -19,7 +19,7 @@ from grampus.errors import GrampusError, NoQuorum
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.outputs.commands import KeepListed
-from grampus.ledger.proposer import Proposer
+from grampus.ledger.proposer import AnyCommand, Proposer
 from grampus.ledger.runs.commands import Command, Refusal, ReportAttempt
 from grampus.ledger.runs.events import (
     AttemptFinished,
@@ -213,7 +213,7 @@ class SchedulerDriver:
                 readers = self._state_loader.load_readers(ended.run, ended.index)
                 scheduler.queue.inputs.on_result(ended, report.output.size, readers)
 
-    def _early_starts(self, reports: Sequence[Command | ServiceCommand]) -> list[SchedulerCommand]:
+    def _early_starts(self, reports: Sequence[AnyCommand]) -> list[SchedulerCommand]:
         scheduler, starts = self.scheduler, list[SchedulerCommand]()
         if scheduler is None or not may_start_early(scheduler):
             return starts
