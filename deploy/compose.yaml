@@ -12,6 +12,19 @@ x-server: &server
     - --peers=server-0,server-1,server-2
     - --secret-file=/run/secrets/cluster
     - --worker-secrets=/run/secrets/workers
+  # The image has no curl.
+  healthcheck:
+    test:
+      - CMD
+      - python3
+      - -c
+      - |
+        import http.client, ssl, sys
+        server = http.client.HTTPSConnection("127.0.0.1:8470", context=ssl._create_unverified_context())
+        server.request("GET", "/readyz?for=keys")
+        sys.exit(server.getresponse().status != 200)
+    interval: 10s
+    start_period: 10m
   secrets:
     - cluster
     - {source: worker, target: /run/secrets/workers/default}
