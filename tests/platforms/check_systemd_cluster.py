@@ -9,6 +9,7 @@ import pytest
 from tests.platforms import manual, systemd
 from tests.platforms.operating import (
     LOST_AND_REPEATED,
+    SHORT_LEASE,
     STOPPED_AND_REPEATED,
     UNDISTURBED,
     WORK,
@@ -70,19 +71,21 @@ def test_a_server_and_a_worker_through_crashes_a_shutdown_and_a_power_cut(guest)
     for unit in ("grampus-worker", "grampus-server"):
         task = cluster.hold()
         systemd.crash(guest, unit)
-        cluster.check_new_work()
+        earlier = cluster.check_new_work()
         assert task.finish() == UNDISTURBED
 
     task = cluster.hold()
     guest.shut_down()
     guest.boot()
     assert task.finish() == STOPPED_AND_REPEATED
-    cluster.check_new_work()
+    latest = cluster.check_new_work()
+    assert cluster.succeeded(earlier)["warnings"] == []
 
     task = cluster.hold()
     guest.cut_power()
     guest.boot()
     assert task.finish() == LOST_AND_REPEATED
+    cluster.wait_for_power_warning(latest)
     cluster.check_new_work()
 
 
@@ -119,13 +122,13 @@ def test_a_spot_worker_through_a_notice_a_crash_and_a_power_cut(guest):
     guest.sh("systemctl start grampus-spot")
     cluster.check_new_work()
 
-    task = cluster.hold()
+    task = cluster.hold(SHORT_LEASE)
     systemd.crash(guest, "grampus-spot")
     task.wait_for("started", "started")
     assert task.finish() == LOST_AND_REPEATED
     cluster.check_new_work()
 
-    task = cluster.hold()
+    task = cluster.hold(SHORT_LEASE)
     guest.cut_power()
     guest.boot()
     assert task.finish() == LOST_AND_REPEATED

@@ -9,9 +9,9 @@ from tests.platforms.operating import STOPPED_AND_REPEATED, UNDISTURBED, WORK, O
 from tests.wheels import make_wheel
 
 _SETTINGS = {
+    # User-mode Linux doesn't let a process choose its ID, so the containment is `cgroup` there.
     "default": "",
-    # `auto` chooses this where user namespaces are refused.
-    "cgroup": 'containment = "cgroup"',
+    "namespace": 'containment = "pid-namespace"',
     "scope": 'cgroup = "systemd"',
 }
 _NEEDS_PACKAGE = """
@@ -86,7 +86,7 @@ def guest(request, tmp_path):
 
 @pytest.mark.parametrize("settings", _SETTINGS)
 def test_a_crash_then_a_restart_then_a_shutdown(guest, settings):
-    node = start_node(guest, _SETTINGS[settings])
+    node = start_node(guest, _SETTINGS[settings], greedy=_GREEDY)
     survivor, stopped = node.hold(), node.hold()
     systemd.crash(guest, "grampus")
     assert survivor.finish() == UNDISTURBED
@@ -95,24 +95,21 @@ def test_a_crash_then_a_restart_then_a_shutdown(guest, settings):
     guest.sh("systemctl restart grampus")
     stopped.wait_for("started", "terminated", "started")
     assert stopped.finish() == STOPPED_AND_REPEATED
-    node.check_new_work()
+    earlier = node.check_new_work()
 
     task = node.hold()
     guest.shut_down()
     guest.boot()
     assert task.finish() == STOPPED_AND_REPEATED
-    assert node.succeeded(task.run)["warnings"] == []
     node.check_new_work()
+    assert node.succeeded(earlier)["warnings"] == []
 
-
-def test_the_kernel_enforces_a_memory_limit_in_a_scope(guest):
-    node = start_node(guest, _SETTINGS["scope"], greedy=_GREEDY)
-    assert "cgroup v2" in guest.attempt(manual.ALLOW_SCOPES).stdout
-    run = node.start("greedy")
-    assert node.ended(run)["state"] == "FAILED"
-    assert node.attempts(run)[0]["cause"] == "memory"
-    assert "Memory cgroup out of memory" in guest.sh("dmesg")
-    node.check_new_work()
+    if settings == "scope":
+        assert "cgroup v2" in guest.attempt(manual.ALLOW_SCOPES).stdout
+        run = node.start("greedy")
+        assert node.ended(run)["state"] == "FAILED"
+        assert node.attempts(run)[0]["cause"] == "memory"
+        assert "Memory cgroup out of memory" in guest.sh("dmesg")
 
 
 @pytest.mark.parametrize("guest", ["release"], indirect=True)
@@ -141,8 +138,6 @@ def test_a_power_cut(guest):
 
     guest.sh(f"touch {WORK}/load.go")
     warnings = [each["text"] for each in node.succeeded(run)["warnings"]]
-    print(warnings, guest.attempt(f"cd {WORK}; wc rows resumed; cat loaded").stdout)
-    print(node.ended(node.start("needs_package"))["reason"])
     assert guest.sh(f"cat {WORK}/loaded") == "0", "the cut came too late to lose the rows"
     assert guest.sh(f"wc -l < {WORK}/resumed") == "99"
     node.succeeded(node.start("needs_package"))
@@ -152,12 +147,10 @@ def test_a_power_cut(guest):
     node.grampus(warning.rpartition(": grampus ")[2])
     node.succeeded(run)
     assert guest.sh(f"cat {WORK}/loaded") == "1000"
-    node.check_new_work()
+    run = node.check_new_work()
 
     # A worker that has stopped in good order doesn't make the kernel write what tasks left behind.
-    run = node.start("new_work")
-    node.succeeded(run)
     guest.sh("systemctl stop grampus")
     guest.cut_power()
     guest.boot()
-    node.get(f"/runs/{run}", until=lambda run: "lost power or crashed" in str(run["warnings"]))
+    node.wait_for_power_warning(run)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 _LOGS = """
-    journalctl --no-pager -n 120 -u 'grampus*' -u kubelet || tail -n 60 /var/log/grampus.log
-    tail -n 30 /var/log/pods/*/*/*.log || true
-    docker compose --project-directory /srv/deploy logs --tail 30
+    set +e
+    journalctl --no-pager -n 120 -u 'grampus*' -u kubelet
+    tail -n 30 /var/log/grampus.log /var/log/pods/*/*/*.log /var/lib/docker/containers/*/*.log
 """
 
 

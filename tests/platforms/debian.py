@@ -19,14 +19,22 @@ CACHE = CHECKOUT / "build/platforms"
 SUITE, PYTHON = "trixie", "3.13"
 _AGENT = Path(__file__).with_name("agent.sh")
 _PACKAGES = (
-    "systemd-sysv,udev,dbus,dbus-user-session,libpam-systemd,sudo,adduser,mount,procps,iproute2,"
+    "systemd-sysv,dbus,dbus-user-session,libpam-systemd,sudo,adduser,mount,procps,iproute2,"
     "python3-venv,ca-certificates,curl,openssl,mawk,busybox-static,"
-    "docker.io,docker-cli,docker-compose,apparmor,tiny-initramfs,linux-image-amd64"
+    "docker.io,docker-cli,docker-compose,kmod"
 )
 _ARM_PACKAGES = "bash,dash,coreutils,base-files,python3,curl,busybox-static,linux-image-arm64"
 _LEFT_OUT = ("/usr/share/doc/*", "/usr/share/locale/*", "*/kernel/sound/*", "*/drivers/gpu/*")
 _MODULES = ("crc32c_generic", "virtio_pci", "virtio_blk", "ext4", "9pnet_virtio", "9p")
 _UML_MODULES = Path("/usr/lib/uml/modules")
+#: They would only slow down the boot.
+_UNNEEDED = """
+    ldconfig getty.target getty-static modprobe@ e2scrub_reap
+    systemd-binfmt systemd-modules-load
+    systemd-random-seed systemd-journal-catalog-update systemd-sysusers systemd-update-done
+    kmod-static-nodes systemd-tmpfiles-setup-dev systemd-tmpfiles-setup-dev-early
+    sys-fs-fuse-connections.mount proc-sys-fs-binfmt_misc.automount dev-mqueue.mount
+"""
 _AGENT_UNIT = """\
 [Service]
 ExecStart=/usr/local/bin/agent
@@ -35,13 +43,16 @@ OOMPolicy=continue
 WantedBy=multi-user.target
 """
 #: The machine has the address that the manual uses. No packet can leave it.
-_NETWORK_UNIT = """\
+_SETUP_UNIT = """\
 [Unit]
-Before=network-online.target
+DefaultDependencies=no
+Before=sysinit.target
 [Service]
 Type=oneshot
+RemainAfterExit=yes
+ExecStart=mount /dev/ubdb /opt
 ExecStart=ip address add 10.0.0.1/32 dev lo
-ExecStart=sh -c 'mount -t hostfs none /share || mount -t 9p -o trans=virtio,msize=512000 s /share'
+ExecStart=mount -t hostfs none /share
 [Install]
 WantedBy=multi-user.target
 """
@@ -76,11 +87,11 @@ def cached(name: str, inputs: object, build: Callable[[Path], None]) -> Path:
     return folder
 
 
-def make_disk(files: Path, disk: Path, label: str, size: str) -> None:
-    run("mke2fs", "-q", "-t", "ext4", "-L", label, "-d", files, disk, size)
+def make_disk(files: Path, disk: Path, size: str) -> None:
+    run("mke2fs", "-q", "-t", "ext4", "-d", files, disk, size)
 
 
-def _bootstrap(name: str, *options: str) -> Path:
+def bootstrap(name: str, *options: str) -> Path:
     def build(folder):
         left_out = [f"--dpkgopt=path-exclude={pattern}" for pattern in _LEFT_OUT]
         # apt would download as another user, who may not be allowed into the checkout.
@@ -102,10 +113,7 @@ def _bootstrap(name: str, *options: str) -> Path:
 
 def packages() -> Path:
     """Returns the root folder of the x86-64 system, in which you can also run programs."""
-    # Its hook fails without a root device, and `_write_boot_files` replaces it.
-    hook = "/etc/kernel/postinst.d/tiny-initramfs"
-    divert = f'--essential-hook=chroot "$1" dpkg-divert --no-rename --divert /unused {hook}'
-    return _bootstrap("packages", "--variant=essential", f"--include={_PACKAGES}", divert)
+    return bootstrap("packages", "--variant=essential", f"--include={_PACKAGES}")
 
 
 def _write(root: Path, files: dict[str, str]) -> None:
@@ -141,7 +149,7 @@ def _write_boot_files(root: Path, folder: Path) -> None:
     run("sh", "-c", 'find . | "$0" cpio -o -H newc > ../initrd', busybox, cwd=files)
 
 
-def _system(name: str, root: Path, files: dict[str, str], finish: Callable[[], None]) -> Path:
+def _system(name: str, root: Path, files: dict[str, str], finish: Callable[[Path], None]) -> Path:
     def build(folder):
         common = {
             "usr/local/bin/agent": _AGENT.read_text(),
@@ -153,19 +161,18 @@ def _system(name: str, root: Path, files: dict[str, str], finish: Callable[[], N
         _write(root, common | files)
         for mount_point in ("share", "opt"):
             (root / mount_point).mkdir(exist_ok=True)
-        finish()
-        _write_boot_files(root, folder)
-        make_disk(root, folder / "disk", "root", "8G")
+        finish(folder)
+        make_disk(root, folder / "disk", "8G")
 
     inputs = (root.with_name("inputs").read_text(), Path(__file__).read_text(), _AGENT.read_text())
     return cached(name, inputs, build)
 
 
 def x86_system() -> Path:
-    """Returns a folder with `disk`, `kernel` and `initrd`. The system has systemd and Docker."""
+    """Returns a folder with a `disk` for User-mode Linux. The system has systemd and Docker."""
     root = packages()
 
-    def finish():
+    def finish(_):
         for modules in _UML_MODULES.iterdir():
             shutil.copytree(
                 modules,
@@ -176,34 +183,35 @@ def x86_system() -> Path:
             )
             run("depmod", "-b", root / "usr", modules.name)
         systemctl = ("chroot", root, "systemctl", "--root=/")
-        run(*systemctl, "enable", "agent", "guest-network")
+        run(*systemctl, "enable", "agent", "guest-setup")
         run(*systemctl, "disable", "docker.socket", "docker", "containerd")
-        run(*systemctl, "mask", "apparmor", "ldconfig", "serial-getty@ttyS0", "getty@tty1")
+        run(*systemctl, "mask", *_UNNEEDED.split())
         for timer in root.glob("etc/systemd/system/timers.target.wants/*"):
             timer.unlink()
 
     files = {
         "etc/systemd/system/agent.service": _AGENT_UNIT,
-        "etc/systemd/system/guest-network.service": _NETWORK_UNIT,
-        "etc/fstab": "LABEL=programs /opt ext4 defaults 0 0\n",
+        "etc/systemd/system/guest-setup.service": _SETUP_UNIT,
     }
     return _system("x86", root, files, finish)
 
 
 def arm_system() -> Path:
-    """The same for ARM64. Its packages are only unpacked, because this machine can't run their
-    scripts, and a small script replaces systemd."""
+    """Returns a folder with `disk`, `kernel` and `initrd` for ARM64. The packages are only
+    unpacked, because this machine can't run their scripts,
+    and a small script replaces systemd."""
     merge_usr = (
         '--setup-hook=for d in bin sbin lib; do mkdir -p "$1/usr/$d"; ln -s usr/$d "$1"; done'
     )
     options = ("--variant=extract", "--architectures=arm64", f"--include={_ARM_PACKAGES}")
-    root = _bootstrap("arm-packages", *options, merge_usr)
+    root = bootstrap("arm-packages", *options, merge_usr)
     (root / "usr/sbin/init").unlink(missing_ok=True)
     files = {"usr/sbin/init": _ARM_INIT, "etc/passwd": "root:x:0:0::/root:/bin/sh\n"}
 
-    def compile_standard_library():
-        # Byte code is the same on every processor.
+    def finish(folder):
+        _write_boot_files(root, folder)
+        # The standard library's byte code is the same on every processor.
         script = 'mount --bind "$1" "$0/mnt"; chroot "$0" python3 -m compileall -q /mnt'
         run("unshare", "--mount", "sh", "-ec", script, packages(), root / f"usr/lib/python{PYTHON}")
 
-    return _system("arm", root, files, compile_standard_library)
+    return _system("arm", root, files, finish)

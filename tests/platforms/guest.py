@@ -14,6 +14,12 @@ import psutil
 from tests.platforms.debian import run
 from tests.waiting import until
 
+#: No process of a guest outlives pytest, or can reach a network. The shell is the init process.
+_CONFINED = (
+    "setpriv", "--pdeathsig=KILL", "unshare", "--net", "--pid", "--kill-child",
+    "sh", "-c", '"$@"; exit', "sh",
+)  # fmt: skip
+
 
 class Guest:
     #: Seconds to wait for anything. Only a broken guest takes this long.
@@ -32,9 +38,8 @@ class Guest:
 
     def boot(self) -> None:
         with (self.folder / "console.log").open("ab") as console:
-            # With `pdeathsig`, the guest doesn't outlive an interrupted pytest.
             self._process = subprocess.Popen(
-                ["setpriv", "--pdeathsig=KILL", *self.command()], cwd=self.folder,
+                [*_CONFINED, *self.command()], cwd=self.folder,
                 stdin=subprocess.DEVNULL, stdout=console, stderr=console, start_new_session=True,
             )  # fmt: skip
         self.sh("true")
@@ -72,7 +77,7 @@ class Guest:
 
     def write(self, path: str, text: str) -> None:
         self.sh(
-            f"install -D -m 644 /dev/stdin {path} <<'END OF FILE'\n{text}\nEND OF FILE\nsync {path}"
+            f"install -D -m 644 /dev/fd/0 {path} <<'END OF FILE'\n{text}\nEND OF FILE\nsync {path}"
         )
 
     def until(self, what):
@@ -99,7 +104,7 @@ class Guest:
 
 
 class UserModeLinux(Guest):
-    """Computes at full speed, but can't run Docker or trace tasks for the cache."""
+    """Computes at full speed, but has one core, and can't trace tasks for the cache."""
 
     def command(self) -> list:
         # Its kernel and its processes take turns, which is much faster on one core.
@@ -111,30 +116,24 @@ class UserModeLinux(Guest):
         ]  # fmt: skip
 
 
-class Qemu(Guest):
-    """Runs Debian's own kernel, about ten times slower than this machine."""
+class ArmQemu(Guest):
+    """Emulates ARM64, which is many times slower than this machine."""
 
     patience = 1800
-    machine = ("qemu-system-x86_64", "-cpu", "Nehalem")
-    console = "ttyS0"
 
     def command(self) -> list:
         # With -icount, the guest's clock follows its instructions, so slowness causes no timeouts.
         return [
-            *self.machine, "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on",
+            "qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72",
+            "-accel", "tcg,tb-size=1024", "-icount", "shift=0,sleep=on",
             "-m", "4G", "-nodefaults", "-display", "none", "-serial", "stdio", "-no-reboot",
             "-kernel", self.system / "kernel", "-initrd", self.system / "initrd",
-            "-append", f"console={self.console} rw quiet panic=-1 {_FASTER}",
+            "-append", f"console=ttyAMA0 rw quiet panic=-1 {_FASTER}",
             "-drive", "file=root.disk,format=raw,if=virtio,cache=unsafe",
             "-drive", "file=opt.disk,format=raw,if=virtio,cache=unsafe",
             "-virtfs", "local,path=share,mount_tag=s,security_model=none",
             "-device", "virtio-rng-pci",
         ]  # fmt: skip
-
-
-class ArmQemu(Qemu):
-    machine = ("qemu-system-aarch64", "-machine", "virt", "-cpu", "cortex-a72")
-    console = "ttyAMA0"
 
 
 #: QEMU can reuse its translations of a program only if the program keeps its addresses.

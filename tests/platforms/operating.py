@@ -18,19 +18,23 @@ tasks:
   python: {python: 'os:getpid'}
 """
 _HELD = f"""
-workflow: held
+workflow: held_LEASE
 params:
   name: {{type: str}}
 tasks:
   hold:
+    lease: LEASE
     env: {{NAME: "{{{{ params.name }}}}"}}
     shell: |
       note() {{ echo $1 >> {WORK}/$NAME; sync {WORK}/$NAME; }}
-      trap 'note terminated; exit 0' TERM
+      trap 'trap "" TERM; note terminated; exit 0' TERM
       note started
       until [ -e {WORK}/$NAME.go ]; do sleep 2 & wait $!; done
       note finished
 """
+#: A slow guest may need more than the default lease to restart a server. But the task of an
+#: ephemeral worker that has died only starts again when its lease ends.
+_LONG, SHORT_LEASE = "1h", "30s"
 _numbers = itertools.count()
 
 
@@ -69,7 +73,8 @@ class Operator:
 
     def publish(self, **workflows: str) -> None:
         """Also publishes what `hold` and `check_new_work` need."""
-        workflows |= {"new_work": _NEW_WORK, "held": _HELD}
+        workflows |= {"new_work": _NEW_WORK}
+        workflows |= {f"held_{each}": _HELD.replace("LEASE", each) for each in (_LONG, SHORT_LEASE)}
         for name, text in workflows.items():
             self.guest.write(f"{WORK}/{name}.yaml", text)
         self.grampus(f"workflow apply {' '.join(f'{WORK}/{name}.yaml' for name in workflows)}")
@@ -91,16 +96,20 @@ class Operator:
         tasks = self.get(f"/runs/{run}/tasks")["items"]
         return [attempt for task in tasks for attempt in task["attempts"]]
 
-    def check_new_work(self) -> None:
-        """A new run succeeds without losing an attempt, and no worker reports trouble."""
+    def check_new_work(self) -> str:
+        """Returns a new run that has succeeded without losing an attempt."""
         run = self.start("new_work")
         assert self.succeeded(run)["warnings"] == []
         assert [each["state"] for each in self.attempts(run)] == ["SUCCEEDED"] * 3
         assert {each["trouble"] for each in self.workers()} == {""}
+        return run
 
-    def hold(self) -> HeldTask:
+    def wait_for_power_warning(self, run: str) -> None:
+        self.get(f"/runs/{run}", until=lambda run: "lost power or crashed" in str(run["warnings"]))
+
+    def hold(self, lease: str = _LONG) -> HeldTask:
         name = f"held-{next(_numbers)}"
-        task = HeldTask(self, self.start("held", name=name), name)
+        task = HeldTask(self, self.start(f"held_{lease}", name=name), name)
         task.wait_for("started")
         return task
 

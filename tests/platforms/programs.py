@@ -90,7 +90,7 @@ def installation(version: str) -> Path:
             script += "\n/opt/grampus/bin/pip wheel -w /out/wheels ."
         in_debian(script, mounts)
         _add_raft(opt / _SITE)
-        debian.make_disk(opt, folder / "disk", "programs", "1G")
+        debian.make_disk(opt, folder / "disk", "1G")
 
     return cached(version, (inputs_of(version), manual.INSTALL, files_of("raft")), build)
 
@@ -109,6 +109,6 @@ def arm_installation() -> Path:
             cp /x86/grampus/bin/grampus /opt/{_SITE}/bin/uv /opt/grampus/bin"""
         mounts = {"/opt": folder / "opt", "/wheels": x86 / "wheels"}
         in_debian(script, mounts | {"/x86": debian.CACHE / "checkout-opt"})
-        debian.make_disk(folder / "opt", folder / "disk", "programs", "1G")
+        debian.make_disk(folder / "opt", folder / "disk", "1G")
 
     return cached("checkout-arm", inputs_of("checkout"), build)
