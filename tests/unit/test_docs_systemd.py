@@ -11,6 +11,7 @@ from itertools import takewhile
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.platforms import manual
 
@@ -38,6 +39,14 @@ def test_the_platform_tests_find_every_unit_and_the_installation() -> None:
     assert [manual.NODE_UNIT, manual.SERVER_UNIT, manual.WORKER_UNIT] == UNITS
     assert "adduser" in manual.CREATE_ACCOUNT
     assert "pip install" in manual.INSTALL
+
+
+def test_the_manual_waits_for_the_compose_servers_before_it_uses_them() -> None:
+    assert "docker compose up --wait\n" in manual.START_COMPOSE
+    services = yaml.safe_load((manual.CHECKOUT / "deploy/compose.yaml").read_text())["services"]
+    for name in ("server-0", "server-1", "server-2"):
+        # Without a health check, `--wait` returns as soon as the container has started.
+        assert "/readyz" in services[name]["healthcheck"]["test"][-1]
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="systemd is not here")
