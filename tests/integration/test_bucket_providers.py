@@ -33,7 +33,12 @@ class Store(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.seen.append(f"{self.command} {self.path} {self.headers} {body[:300]}")
         status, text = 200, ""
-        if self.server.throttled and (self.command == "HEAD" or "partNumber=2" in self.path):
+        if self.server.refusal:
+            status, code = self.server.refusal
+            text = f"<Error><Code>{code}</Code></Error>"
+        elif len(body) > self.server.body_limit:
+            status, text = 413, "<html>Request Entity Too Large</html>"
+        elif self.server.throttled and (self.command == "HEAD" or "partNumber=2" in self.path):
             self.server.throttled -= 1
             status, text = 503, "<Error><Code>SlowDown</Code></Error>"
         elif self.command == "HEAD" or "oauth2" in self.path:
@@ -60,6 +65,7 @@ class Store(BaseHTTPRequestHandler):
 def serving(tls=None):
     with HTTPServer(("127.0.0.1", 0), Store) as server:
         server.seen, server.throttled = [], 0
+        server.refusal, server.body_limit = None, PART_BYTES
         server.url = f"http{'s' if tls else ''}://127.0.0.1:{server.server_port}"
         if tls:
             server.socket = tls.wrap_socket(server.socket, server_side=True)
@@ -148,10 +154,33 @@ def test_the_file_wins_and_a_refusal_reveals_no_key(
     assert (
         failure_of_lookup(connect(tmp_path, scheme, options)) == "it responded with 403 Forbidden"
     )
-    (request,) = mock.seen
-    assert request.split()[1].startswith("/team/prefix")
-    assert sent in request
-    assert "other" not in request
+    assert mock.seen
+    for request in mock.seen:
+        assert request.split()[1].startswith("/team/prefix")
+        assert sent in request
+        assert "other" not in request
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "advice"),
+    [
+        (403, "RequestTimeTooSkewed", "clock"),
+        (400, "ExpiredToken", "session_token"),
+        (403, "SignatureDoesNotMatch", "secret_access_key"),
+        (403, "AllAccessDisabled", ""),
+    ],
+)
+def test_a_refused_lookup_names_the_cause(tmp_path, mock, status, code, advice):
+    mock.refusal = status, code
+    failure = failure_of_lookup(connect(tmp_path, "s3", KEYS | {"endpoint": mock.url}))
+    assert failure.startswith(f"it responded with {status} {code}")
+    assert advice in failure
+
+
+def test_the_check_notices_a_proxy_with_the_default_limit_of_nginx(tmp_path, mock):
+    mock.body_limit = 1 << 20
+    with pytest.raises(BucketUnavailable, match=r"413 .* client_max_body_size"):
+        asyncio.run(connect(tmp_path, "s3", KEYS | {"endpoint": mock.url}).check("checks"))
 
 
 def test_options_that_the_file_omits_come_from_the_environment(tmp_path, monkeypatch, mock):

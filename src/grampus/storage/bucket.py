@@ -11,7 +11,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.cluster.bucket import SMALL_BYTES, BucketUnavailable
 from grampus.errors import Refused
 from grampus.storage.blob_threads import on_blob_thread
 from grampus.storage.bucket_access import SECRET_OPTIONS
@@ -33,6 +33,19 @@ _UPLOAD_RETRIES = {"max_retries": 1000, "retry_timeout": timedelta(minutes=4)}
 #: A missing object and a missing bucket give the same error. This object tells them apart.
 MARKER = "grampus-bucket"
 _MARKER_TEXT = b"Grampus stores data here. Don't delete this object.\n"
+#: What to do about a refusal, by the store's error code or by the status.
+_ADVICE = {
+    "RequestTimeTooSkewed": "Synchronize the clocks of the servers and the store",
+    "ExpiredToken": "Replace the keys and session_token in bucket.toml, or use instance_role",
+    "InvalidAccessKeyId": "Check access_key_id in bucket.toml",
+    "SignatureDoesNotMatch": (
+        "Check secret_access_key in bucket.toml, and that no proxy changes the Host header"
+    ),
+    "413": (
+        "Let the proxy in front of the store accept requests of 32 MB (in nginx, set"
+        " client_max_body_size)"
+    ),
+}
 
 
 def unavailable(url: str, reason: str) -> BucketUnavailable:
@@ -79,13 +92,14 @@ class Bucket:
             self._upload_store = kinds[scheme](name, retry_config=_UPLOAD_RETRIES, **arguments)
 
     async def check(self, prefix: str) -> None:
-        """Writes, reads, lists and deletes an object below `prefix`."""
+        """Writes, reads, lists and deletes an object below `prefix`. It is as large as the
+        smallest blob in a bucket, which is more than many proxies accept."""
         name = f"{prefix}/{os.urandom(8).hex()}"
         with self._explained():
             async with asyncio.timeout(LOOKUP_TIMEOUT_S):
-                await self.put(name, _MARKER_TEXT)
+                await self.put(name, bytes(SMALL_BYTES + 1))
                 try:
-                    await self.read(name, 0, len(_MARKER_TEXT))
+                    await self.read(name, 0, 1)
                     await self.sizes(prefix)
                 finally:
                     await self.delete(name)
@@ -111,8 +125,21 @@ class Bucket:
     async def _size(self, name: str) -> int:
         with self._explained(), suppress(FileNotFoundError):
             async with asyncio.timeout(LOOKUP_TIMEOUT_S):
-                return int((await self._store.head_async(name))["size"])
+                return await self._head(name)
         return -1
+
+    async def _head(self, name: str) -> int:
+        """The response to HEAD has no body, so a GET has to find out why it was refused."""
+        try:
+            return int((await self._store.head_async(name))["size"])
+        except self._errors as refusal:
+            if re.search(r"status code: 40[013]", str(refusal)):
+                try:
+                    await self._store.get_range_async(name, start=0, end=1)
+                except self._errors as error:
+                    if "<Code>" in str(error) and not isinstance(error, FileNotFoundError):
+                        raise
+            raise
 
     async def put(self, name: str, content: Path | bytes | AsyncIterator[bytes]) -> None:
         """Returns when the object is durable. A file or a stream waits out throttling."""
@@ -231,10 +258,14 @@ def _summarize(error: str) -> str:
     """Returns the cause from one of obstore's errors, which fill a screen. The result omits the
     queries of URLs, which can contain signatures."""
     headline, _, details = error.partition("\n\nDebug source")
-    if code := re.search(r"<Code>(\w+)</Code>", headline):
-        return f"it responded with {code[1]}"
-    if status := re.search(r"status code: (\d{3}[ A-Za-z]*)", headline):
-        return f"it responded with {status[1]}"
+    code = re.search(r"<Code>(\w+)</Code>", headline)
+    status = re.search(r"status code: (\d{3})([ A-Za-z]*)", headline)
+    if code or status:
+        number, phrase = status.groups() if status else ("", "")
+        name = code[1] if code else phrase.strip()
+        response = f"{number} {name}".strip()
+        fix = _ADVICE.get(name) or _ADVICE.get(number)
+        return f"it responded with {response}. {fix}" if fix else f"it responded with {response}"
     if problem := re.search(r"InvalidCertificate\(\s*(?:Other\(\s*OtherError\(\s*)?(\w+)", details):
         advice = (
             ". If a private authority signed it, set ca in bucket.toml to that authority's file"
