@@ -81,6 +81,7 @@ def test_a_single_node_moves_to_a_bucket_and_is_restored_with_and_without_it(tmp
         bucket.rename(away)
         new = client.submit("pair", {"letter": "n"}).id
         eventually(lambda: "is unavailable" in str(client.explain(new)))
+        eventually(lambda: "cluster storage show" in str(client.cluster().advice))
         away.rename(bucket)
         succeeds_once(client, new)
         client.notes.put("team/table.csv", NOTE)

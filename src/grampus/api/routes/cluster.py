@@ -36,6 +36,7 @@ from grampus.cluster.join_token import LONGEST_LIFE, REUSABLE_LIFE
 from grampus.domain.cluster.expiry import find_notice
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.alerts.queries import list_troubled
+from grampus.ledger.bucket.queries import read_problems
 from grampus.ledger.elastic.queries import list_reusable_tokens
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
@@ -88,6 +89,9 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
         f" another URL: grampus connection put {name} heartbeat"
         for name, since, error in await backend.reads.query(list_failures)
     ]
+    if servers := await backend.reads.query(read_problems):
+        names = ", ".join(sorted(servers))
+        advice.append(f"the bucket has a problem on {names}: grampus cluster storage show")
     now = backend.clock.now()
     notices = (find_notice(item, now) for item in await backend.expiries.list())
     advice += [notice.text for notice in notices if notice is not None]
