@@ -198,7 +198,8 @@ class LaunchSteps:
         if attempt.invocation.gpus or attempt.invocation.members:
             return replace(process, why_no_fork="it uses GPUs or several nodes")
         # Limits must cover what the module does on import.
-        return replace(process, why_no_module="it sets `resources`, `stall` or a similar option")
+        why = "it sets `resources`, `labels`, `stall` or a similar option"
+        return replace(process, why_no_module=why)
 
     def _add_metrics(self, attempt: _Attempt, process: Process) -> Process:
         """Adds the file for metrics and warnings, with the warnings that are known already."""
