@@ -1,6 +1,6 @@
 import { expect, test } from "vitest"
 import type { Cluster, Member } from "../api/types"
-import { describeLag, isNode, majority, sentence, splitCommands } from "./present"
+import { adviceToShow, describeLag, isNode, majority, sentence, splitCommands } from "./present"
 
 const member = (name: string, fields: Partial<Member> = {}): Member => ({
   name,
@@ -55,6 +55,13 @@ test("only the node of grampus up has to be founded", () => {
   const advice = ["Running as a single node. Start it with: grampus server start --init"]
   expect(isNode(cluster([member("s1")], { advice }))).toBe(true)
   expect(isNode(cluster([member("s1")]))).toBe(false)
+})
+
+test("a lone server shows all advice but that on adding servers", () => {
+  const held = "work is held after a restore (3): grampus cluster held"
+  const advice = ["Let two more servers join: grampus server start --join HOST:PORT", held]
+  expect(adviceToShow(cluster([member("s1")], { advice }))).toEqual([held])
+  expect(adviceToShow(cluster(three, { advice }))).toEqual(advice)
 })
 
 test.each([

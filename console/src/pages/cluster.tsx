@@ -4,7 +4,7 @@ import { useRead } from "../api/queries"
 import type { Cluster } from "../api/types"
 import { Grow } from "../cluster/grow"
 import { Members } from "../cluster/members"
-import { isAlone, majority, sentence, splitCommands } from "../cluster/present"
+import { adviceToShow, isAlone, majority, sentence, splitCommands } from "../cluster/present"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { duration } from "../parts/time"
@@ -23,6 +23,7 @@ export function ClusterPage() {
     )
   }
   const alone = isAlone(data)
+  const advice = adviceToShow(data)
   return (
     <main className="page">
       <header className="cluster-head">
@@ -33,7 +34,7 @@ export function ClusterPage() {
       </header>
       <ProblemText error={error} />
       {!alone && <Votes cluster={data} />}
-      {!alone && data.advice.length > 0 && <Advice sentences={data.advice} />}
+      {advice.length > 0 && <Advice sentences={advice} />}
       <Members cluster={data} />
       {alone && <Grow cluster={data} />}
       <Facts cluster={data} />
