@@ -9,7 +9,10 @@ import pytest
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.member import Member
 from grampus.domain.workflow import Shell, Task, Workflow
-from grampus.ledger.commands import encode_command
+from grampus.ledger.apply_versions import ELASTIC_VERSION
+from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.keys.join_token_commands import CreateReusableToken, CreateToken
+from grampus.ledger.keys.join_tokens import list_tokens
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -22,7 +25,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.workers.kept_attempts import advice_on_kept
-from grampus.server.bootstrap.restore_steps import steps_after_restore
+from grampus.server.bootstrap.restore_steps import revoke_join_tokens, steps_after_restore
 
 LEASES = {"kept": KEEP, "long": 600_000, "short": None}
 COMMANDS = ["grampus run declare-lost r kept", "grampus run declare-lost r long"]
@@ -53,3 +56,23 @@ def test_attempts_with_long_leases_get_a_command(tmp_path: Path, host: str, has_
     steps = steps_after_restore(tmp_path / "copy.db", Path("/new"), Member(1, "r", host, 80, 81))
     assert [line.strip() for line in steps[-2:]] == COMMANDS
     assert ("/new/token" in steps[1], "/new/tls/ca.pem" in steps[1]) == (True, has_tls)
+
+
+@pytest.mark.parametrize(("host", "left"), [("127.0.0.1", ["pool", "single"]), ("10.0.0.1", [])])
+def test_join_tokens_for_the_old_authority_are_revoked(
+    tmp_path: Path, host: str, left: list[str]
+) -> None:
+    ledger = Ledger(tmp_path / "ledger.db")
+    single, pool = (CreateToken(0, id, "hash", "worker", "", 2**50) for id in ("single", "pool"))
+    for command in (RaiseVersion(0, ELASTIC_VERSION), single, CreateReusableToken(0, pool, "")):
+        ledger.apply(ledger.applied_index + 1, 1, [encode_command(command)])
+    ledger.close()
+    me = Member(1, "r", host, 80, 81)
+
+    steps = steps_after_restore(tmp_path / "ledger.db", Path("/new"), me)
+    assert "--reusable" in "".join(steps)
+    revoke_join_tokens(tmp_path / "ledger.db", me, (), now=5)
+
+    ledger = Ledger(tmp_path / "ledger.db")
+    assert sorted(row.id for row in list_tokens(ledger.database)) == left
+    ledger.close()

@@ -40,6 +40,7 @@ from grampus.server.bootstrap.live_servers import find_live_servers
 from grampus.server.bootstrap.repeated_work import mark_repeated_work, upgrade_ledger
 from grampus.server.bootstrap.restore_steps import (
     original_peers,
+    revoke_join_tokens,
     steps_after_restore,
     steps_for_single_node,
 )
@@ -253,6 +254,7 @@ def _install(
         if peers:
             server += f" --peers {','.join(peers)} --secret-file FILE"
         steps = [server, "Then:", *steps_after_restore(ledger, folder.path, me, peers)]
+        revoke_join_tokens(ledger, me, peers, now)
         made = restore(folder.path, ledger, me, _new_history())
     folder.adopt(folder.identity.cluster, made.history)
     return steps

@@ -8,6 +8,9 @@ from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.ledger.apply_versions import ELASTIC_VERSION, RESTORE_VERSION
+from grampus.ledger.commands import encode_command
+from grampus.ledger.keys.join_token_commands import RevokeToken
+from grampus.ledger.keys.join_tokens import list_tokens
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.queries import read_peers
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -30,6 +33,26 @@ def original_peers(ledger_file: Path) -> tuple[str, ...] | None:
         ledger.close()
 
 
+def revoke_join_tokens(
+    ledger_file: Path, me: Member, peers: tuple[str, ...] | None, now: int
+) -> None:
+    """A join token names its certificate authority, so none works with a new one. Left in the
+    ledger, it would be listed as valid and raise an alert before it expires."""
+    if not _has_authority(me, peers):
+        return
+    ledger = Ledger(ledger_file)
+    try:
+        unused = [row.id for row in list_tokens(ledger.database) if row.used is None]
+        if commands := [encode_command(RevokeToken(now, id)) for id in unused]:
+            ledger.apply(ledger.applied_index + 1, ledger.applied_term, commands)
+    finally:
+        ledger.close()
+
+
+def _has_authority(me: Member, peers: tuple[str, ...] | None) -> bool:
+    return bool(peers) or not is_local_host(me.host)
+
+
 def steps_after_restore(
     ledger_file: Path, folder: Path, me: Member, peers: tuple[str, ...] | None = ()
 ) -> list[str]:
@@ -37,15 +60,16 @@ def steps_after_restore(
     result of `original_peers`."""
     ledger = Ledger(ledger_file)
     try:
-        db, ephemeral = ledger.database, set[str]()
+        db, ephemeral, has_reusable_token = ledger.database, set[str](), False
         if ledger.apply_version >= ELASTIC_VERSION:
             ephemeral = {name for (name,) in db.query("SELECT name FROM ephemeral_worker")}
+            has_reusable_token = bool(db.one("SELECT 1 FROM join_token WHERE reusable"))
         names = [name for (name,) in db.query("SELECT name FROM worker_key ORDER BY name")]
         kept = commands_for_kept(db, GraphCache(), only_unreachable=False)
     finally:
         ledger.close()
     clients = f"Give clients the new API token, {folder / 'token'}"
-    if peers or not is_local_host(me.host):
+    if _has_authority(me, peers):
         clients += f", and the new certificate authority, {folder / 'tls' / 'ca.pem'}"
     steps = [
         [
@@ -56,7 +80,7 @@ def steps_after_restore(
     ]
     workers = [name for name in names if name not in ephemeral]
     steps += _join_with_secrets(workers) if peers else _join_with_tokens(me, workers)
-    if ephemeral and not peers:
+    if has_reusable_token or (ephemeral and not peers):
         steps.append([
             "Give ephemeral workers a new token, unless they join with a secret:",
             "grampus cluster token --role worker --reusable",
