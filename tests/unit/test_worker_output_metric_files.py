@@ -44,3 +44,11 @@ def test_files_of_forgotten_attempts_are_kept_unless_they_may_have_secrets(files
     files.collect_unknown({f"{RUN}/live.1"})
     left = sorted(path.name for path in tmp_path.rglob("*") if path.is_file())
     assert left == [f"{RUN}.live.1.private", "fit.3.1.metrics"]
+
+
+def test_a_data_folder_that_is_gone_is_not_made_again(tmp_path):
+    (worker := tmp_path / "data" / "worker").mkdir(parents=True)
+    files = MetricFiles(worker / "attempts")
+    (tmp_path / "data").rename(tmp_path / "away")
+    files.enforce_caps()
+    assert not (tmp_path / "data").exists()

@@ -86,9 +86,11 @@ class MetricFiles:
                     stream.enforce_cap()
 
     def _names(self) -> list[str]:
-        """Also makes the folder, which somebody may have removed to get room on the disk."""
+        """Also makes the folder, which somebody may have removed to get room on the disk. It
+        makes no parents, because a new data folder would be in the way of the real one."""
         try:
-            os.makedirs(self.folder, 0o700, exist_ok=True)
+            with suppress(FileExistsError):
+                os.mkdir(self.folder, 0o700)
             return os.listdir(self.folder)
         except OSError:
             return []
