@@ -1,8 +1,15 @@
 """What a restore warns about and holds, and what an admin's decisions do."""
 
+from contextlib import suppress
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
+from grampus.api.routes.runs import control
+from grampus.domain.access.caller import Caller, CallerKind
+from grampus.domain.access.roles import Grant, Role
 from grampus.domain.workflow import Schedule, Shell, Task
+from grampus.errors import Forbidden
 from grampus.ledger.backfills.commands import SteerBackfill
 from grampus.ledger.commands import Refusal
 from grampus.ledger.restores.commands import DecideHeld, EndHold, MarkRestored, NotePeers
@@ -12,6 +19,7 @@ from grampus.ledger.runs.events import RunResumed
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
 from grampus.scheduler.core.scheduler import Scheduler
 from tests.backfill_world import BackfillWorld, day
+from tests.looped import looped
 from tests.unit.deadline_world import HOUR
 from tests.unit.following_world import Flows
 from tests.unit.runs_book import Book
@@ -40,6 +48,20 @@ def test_without_a_hold_unfinished_runs_only_get_a_warning():
     book.submit("new")
     assert (warned(book.ledger), held(book.queries)) == ({"open"}, [])
     assert book.state("open") == "RUNNING"
+
+
+@pytest.mark.parametrize("role", ["admin", "author"])
+@looped
+async def test_only_an_admin_can_resume_a_held_run(role):
+    book = Book()
+    book.submit("open")
+    book.do(MarkRestored(30, True))
+    reads = Mock(query=AsyncMock(side_effect=lambda query: query(book.queries)))
+    backend = Mock(reads=reads, propose=AsyncMock(return_value=["RUNNING"]))
+    caller = Caller(kind=CallerKind.TOKEN, name="ada", grants=(Grant(Role(role), "*"),))
+    with suppress(Forbidden):
+        await control.resume_run(backend, Mock(caller=caller), "open")
+    assert backend.propose.await_count == (role == "admin")
 
 
 def test_running_and_queued_runs_are_held_and_paused_ones_stay_paused():

@@ -29,6 +29,7 @@ from grampus.api.reruns.dependent_backfills import (
 from grampus.api.reruns.dependents import dependents_of_range
 from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
+from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
@@ -348,6 +349,11 @@ async def steer_backfill(
         Literal["pause", "resume", "cancel", "retry"], Path(description="What to do.")
     ],
 ) -> BackfillState:
+    ids = [backfill.id]
+    if backfill.dependents:
+        ids += [id for id, _ in await backend.reads.query(caused_by, backfill)]
+    for id in ids if action in ("resume", "retry") else ():
+        await require_not_held(backend, rights.caller, id)
     command = SteerBackfill(backend.clock.now(), backfill.id, action, author_name())
     state = unwrap_answer(await backend.propose(command))
     if backfill.dependents:

@@ -18,6 +18,7 @@ from grampus.api.reruns.dependent_backfills import (
     with_dependents_of_run,
 )
 from grampus.api.reruns.preview import check_plan, why_replaced
+from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.schemas.runs.runs import RetryAnswer, RunStateAnswer
@@ -55,7 +56,8 @@ async def pause_run(backend: TheBackend, run: TheRun) -> RunStateAnswer:
     status_code=202,
     responses=_ENDS,
 )
-async def resume_run(backend: TheBackend, run: TheRun) -> RunStateAnswer:
+async def resume_run(backend: TheBackend, rights: TheRights, run: TheRun) -> RunStateAnswer:
+    await require_not_held(backend, rights.caller, run)
     answer = unwrap_answer(
         await backend.propose(ResumeRun(backend.clock.now(), run, author_name()))
     )
