@@ -57,3 +57,10 @@ def test_keeps_the_root_folder_if_a_container_has_settings_there(tmp_path, read_
 def test_keeps_a_cache_that_the_user_chose(tmp_path, read_only, name):
     environ = {"HOME": read_only, name: "/srv/cache"}
     assert with_installer_cache(environ, tmp_path) == environ
+
+
+def test_a_worker_that_is_offline_by_its_uv_toml_keeps_its_cache(tmp_path):
+    (tmp_path / ".config/uv").mkdir(parents=True)
+    (tmp_path / ".config/uv/uv.toml").write_text("offline = true")
+    environ = {"HOME": str(tmp_path)}
+    assert with_installer_cache(environ, tmp_path / "worker") == environ

@@ -9,7 +9,7 @@ from __future__ import annotations
 import configparser
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -137,6 +137,16 @@ def _uv_index_source(env: Mapping[str, str]) -> str:
     for name in _UV_VARIABLES:
         if env.get(name):
             return name
+    return _find_uv_setting(env, _INDEX_KEYS)
+
+
+def is_uv_offline(env: Mapping[str, str]) -> bool:
+    """Returns True if a variable or a `uv.toml` keeps uv away from the network."""
+    return bool(env.get("UV_OFFLINE") or _find_uv_setting(env, ("offline",)))
+
+
+def _find_uv_setting(env: Mapping[str, str], keys: Collection[str]) -> str:
+    """Returns the first of uv's files that sets one of the keys, or ""."""
     folders = (_user_folder(env), *_system_folders(env), Path("/etc"))
     own, *system = (folder / "uv/uv.toml" for folder in folders)
     # Of the system's files uv reads only the first.
@@ -147,7 +157,7 @@ def _uv_index_source(env: Mapping[str, str]) -> str:
         with suppress(OSError, ValueError):  # uv reports a damaged file itself.
             settings = load_toml(file.read_text("utf-8-sig"))
             for table in (settings, settings.get("pip")):
-                if isinstance(table, dict) and any(table.get(key) for key in _INDEX_KEYS):
+                if isinstance(table, dict) and any(table.get(key) for key in keys):
                     return str(file)
     return ""
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from grampus.system.user_folders import home_folder, is_usable
 from grampus.system.uv_program import has_uv_cache
+from grampus.tasks.installer.installer_settings import is_uv_offline
 
 _HOME = "home"
 #: Hidden files in `/` that the system has put there.
@@ -31,7 +32,7 @@ def with_installer_cache(environ: Mapping[str, str], folder: Path) -> Mapping[st
     """Returns the worker's variables with a cache for installers. `folder` is the worker's."""
     is_chosen = environ.get("UV_CACHE_DIR") or environ.get("XDG_CACHE_HOME")
     # Without a network, only the cache that the account has filled is of any use.
-    if is_chosen or (environ.get("UV_OFFLINE") and has_uv_cache(environ)):
+    if is_chosen or (is_uv_offline(environ) and has_uv_cache(environ)):
         return environ
     # Unlike UV_CACHE_DIR, this doesn't override `cache-dir` in a uv.toml.
     return {**environ, "XDG_CACHE_HOME": str((folder / _HOME / ".cache").absolute())}
