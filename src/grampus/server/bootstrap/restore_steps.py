@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
+
 from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.ledger.apply_versions import ELASTIC_VERSION, RESTORE_VERSION
-from grampus.ledger.commands import encode_command
 from grampus.ledger.keys.join_token_commands import RevokeToken
 from grampus.ledger.keys.join_tokens import list_tokens
 from grampus.ledger.ledger import Ledger
@@ -43,7 +44,7 @@ def revoke_join_tokens(
     ledger = Ledger(ledger_file)
     try:
         unused = [row.id for row in list_tokens(ledger.database) if row.used is None]
-        if commands := [encode_command(RevokeToken(now, id)) for id in unused]:
+        if commands := [msgspec.msgpack.encode(RevokeToken(now, id)) for id in unused]:
             ledger.apply(ledger.applied_index + 1, ledger.applied_term, commands)
     finally:
         ledger.close()
