@@ -63,3 +63,4 @@ def held(
             for e in found
         ]
         print_table(("ID", "KIND", "WORKFLOW", "TICK"), rows)
+        note("held runs count as active, so a schedule may skip its ticks until you decide")
