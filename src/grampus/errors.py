@@ -148,10 +148,6 @@ class NoQuorum(ServerUnreachable):
     """No majority of the servers is available. Nothing happened: try again when they are back."""
 
 
-class StillCopying(NoQuorum):
-    """A server has received a blob, and is still making it durable. Ask the same server again."""
-
-
 class OutcomeUnknown(ServerUnreachable):
     """No answer arrived in time. The request may have been executed, or may still be. A read shows
     the current state."""

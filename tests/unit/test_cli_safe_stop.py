@@ -10,7 +10,6 @@ import pytest
 from grampus.cli.commands import safe_stop
 from grampus.errors import NotFound, ServerUnreachable
 from grampus.processes.worker import _can_run_tasks
-from grampus.server.maintenance.lifecycle import ServerLifecycle
 from grampus.worker.ready_file import ReadyFile
 
 
@@ -89,23 +88,6 @@ def test_it_returns_when_the_majority_is_safe_or_lost_or_all_are_stopping():
     assert safe_stop._wait(Client(DEGRADED, whole), "a", 60) == []
     assert safe_stop._wait(Client(DEGRADED, LEADERLESS), "a", 60) == []
     assert safe_stop._wait(Client(DEGRADED, waiting=["b"]), "a", 60) == []
-
-
-@pytest.mark.parametrize(
-    ("voters", "has_started", "applied", "problem"),
-    [
-        ([1, 2, 3], True, 10**6, ""),
-        ([2, 3], True, 10**6, "this server is not a voter yet"),
-        ([1, 2, 3], False, 10**6, "this server is catching up"),
-        ([1, 2, 3], True, 0, "this server is catching up"),
-    ],
-)
-def test_only_a_voter_that_has_caught_up_is_ready(voters, has_started, applied, problem):
-    members = SimpleNamespace(conf=(voters, []))
-    replica = SimpleNamespace(id=1, members=members, commit_index=10**6, applied_index=applied)
-    lifecycle = ServerLifecycle(None, replica, None, None)
-    lifecycle._has_caught_up = has_started
-    assert lifecycle.membership_problem() == problem
 
 
 def test_a_worker_is_ready_only_while_it_can_run_tasks(tmp_path):

@@ -54,13 +54,13 @@ def test_without_a_hold_unfinished_runs_only_get_a_warning():
 @looped
 async def test_only_an_admin_can_resume_a_held_run(role):
     book = Book()
-    book.submit("open")
+    book.submit("a" * 12)
     book.do(MarkRestored(30, True))
     reads = Mock(query=AsyncMock(side_effect=lambda query: query(book.queries)))
     backend = Mock(reads=reads, propose=AsyncMock(return_value=["RUNNING"]))
     caller = Caller(kind=CallerKind.TOKEN, name="ada", grants=(Grant(Role(role), "*"),))
     with suppress(Forbidden):
-        await control.resume_run(backend, Mock(caller=caller), "open")
+        await control.resume_run(backend, Mock(caller=caller), "a" * 12)
     assert backend.propose.await_count == (role == "admin")
 
 

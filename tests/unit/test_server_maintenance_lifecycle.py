@@ -67,3 +67,20 @@ async def test_a_joined_server_reports_a_new_address_before_it_has_a_ledger(
         announcing.cancel()
         running.cancel()
     ledger.close()
+
+
+@pytest.mark.parametrize(
+    ("voters", "has_started", "applied", "problem"),
+    [
+        ([1, 2, 3], True, 10**6, ""),
+        ([2, 3], True, 10**6, "this server is not a voter yet"),
+        ([1, 2, 3], False, 10**6, "this server is catching up"),
+        ([1, 2, 3], True, 0, "this server is catching up"),
+    ],
+)
+def test_only_a_voter_that_has_caught_up_is_ready(voters, has_started, applied, problem):
+    members = SimpleNamespace(conf=(voters, []))
+    replica = SimpleNamespace(id=1, members=members, commit_index=10**6, applied_index=applied)
+    lifecycle = ServerLifecycle(None, replica, None, None)
+    lifecycle._has_caught_up = has_started
+    assert lifecycle.membership_problem() == problem

@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from grampus.errors import NoQuorum, ServerUnreachable, StillCopying
+from grampus.domain.cluster.copying import StillCopying
+from grampus.errors import NoQuorum, ServerUnreachable
 from grampus.ids import content_hash
 from grampus.protocol import GetBlob, PutBlob
 from grampus.rpc.wire.remote_errors import from_details, to_details

@@ -8,13 +8,13 @@ class.
 from __future__ import annotations
 
 from grampus.domain.cluster.bucket import BucketUnavailable
+from grampus.domain.cluster.copying import StillCopying
 from grampus.errors import (
     NOT_ADMITTED,
     GrampusError,
     NotFound,
     Refused,
     ServerUnreachable,
-    StillCopying,
     UsageError,
     name_of,
 )

@@ -14,7 +14,8 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from grampus.domain.cluster.bucket import BucketUnavailable
-from grampus.errors import NotFound, Refused, StillCopying
+from grampus.domain.cluster.copying import StillCopying
+from grampus.errors import NotFound, Refused
 from grampus.protocol import BlobPiece, BlobSizes, GetBlob, HasBlob, HasBlobs, PutBlob, PutBlobs
 from grampus.scheduler.workers.upload_limits import UploadLimits
 from grampus.storage.blob_store import DiskFull, LocalBlobStore

@@ -5,10 +5,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from typing import TYPE_CHECKING
 
-from grampus.consensus.membership.controller import MembershipController
-from grampus.consensus.raft.replica import RaftReplica
 from grampus.errors import GrampusError
+
+if TYPE_CHECKING:
+    from grampus.consensus.membership.controller import MembershipController
+    from grampus.consensus.raft.replica import RaftReplica
 
 log = logging.getLogger("grampus.bucket")
 

@@ -12,7 +12,8 @@ import zlib
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
-from grampus.errors import GrampusError, StillCopying
+from grampus.domain.cluster.copying import StillCopying
+from grampus.errors import GrampusError
 from grampus.protocol import HasBlob, Message, PutBlob
 from grampus.rpc.connection import Connection
 from grampus.storage.blob_store import DiskFull
