@@ -8,7 +8,7 @@ from tests.simulation.play import Seeds, in_turn, soaks
 
 SEEDS = Seeds(run_seed, MODULE)
 #: Together, these seeds contain every fault and rare event.
-COVERING = (2, 5)
+COVERING = (1, 2)
 
 
 def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
@@ -18,9 +18,8 @@ def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
 
 def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
     monkeypatch.setattr(worker_sessions, "SITE_VERSION", 1000)
-    with pytest.raises(
-        (AssertionError, pytest.fail.Exception), match="is LOST, but its warden runs"
-    ):
+    ended_too_early = "is LOST, but its warden runs|is final in the ledger, but has processes"
+    with pytest.raises((AssertionError, pytest.fail.Exception), match=ended_too_early):
         Seeds(run_seed, MODULE).end_well(range(1, 7))
 
 
