@@ -127,12 +127,16 @@ def test_a_job_that_keeps_nothing_leaves_its_new_files_on_the_worker(ground):
         ("head -c 70M /dev/zero", "64 MiB to stdout"),
         ('echo loss=1 >> "$GRAMPUS_METRICS"', "skipped 1 of the lines"),
         ("""echo '{"loss": "0.3"}' >> "$GRAMPUS_METRICS" """, "no curve for loss"),
-        ("""seq -f '{"m%g": 1}' 51 >> "$GRAMPUS_METRICS" """, "table lacks m51"),
     ],
 )
 def test_dropped_logs_and_metrics_are_warnings(run_tasks, command, words):
     [warning] = run_tasks(a={"shell": command}).warnings
     assert words in warning.text
+
+
+def test_metrics_beyond_the_comparison_table_are_no_warning(run_tasks):
+    run = run_tasks(a={"shell": """seq -f '{"m%g": 1}' 51 >> "$GRAMPUS_METRICS" """})
+    assert not run.warnings
 
 
 RETURNS = """
