@@ -125,7 +125,7 @@ CALLED = {
         "s2", "server", at=now() - 366 * DAY
     ),
     "a server whose certificate does not hold yet": lambda nodes, strange: nodes.issue(
-        "s2", "server", at=now() + DAY
+        "s2", "server", at=now() + 2 * DAY
     ),
 }
 WHY_CALLED = {

@@ -19,11 +19,11 @@ NOW = 1_800_000_000_000
 CHILD = """
 import sys
 from pathlib import Path
-from grampus.rpc.certificates import validity
+from grampus.rpc.certificates import CLOCK_SKEW_MS, validity
 from grampus.rpc.tls_folder import TlsFolder
 folder = TlsFolder(Path(sys.argv[1]))
 own, authority = folder.subject(), folder.authority()
-now = validity(folder.certificate.read_bytes())[0] + 3_600_000
+now = validity(folder.certificate.read_bytes())[0] + CLOCK_SKEW_MS
 while True:
     now += 1000
     issued = authority.issue(folder.request(), own.cluster, own.role, own.name, [], now)
