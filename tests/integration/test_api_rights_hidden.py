@@ -55,6 +55,7 @@ def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
             if (rule := RULES.get(getattr(route, "operation_id", ""))) and rule.on is On.LIST
             and "{" not in route.path and "workbench" not in route.endpoint.__module__
         ]  # fmt: skip
+        paths[paths.index("/lineage")] += f"?run={hr.run}"
         for path in (*paths, "/pools/db", "/models/etl_main"):
             everything, seen = [(await by.send("GET", path)) for by in (root, vera)]
             assert seen.status_code == 200, path
