@@ -18,9 +18,10 @@ def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
 
 def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
     monkeypatch.setattr(worker_sessions, "SITE_VERSION", 1000)
-    ended_too_early = "is LOST, but its warden runs|is final in the ledger, but has processes"
-    with pytest.raises((AssertionError, pytest.fail.Exception), match=ended_too_early):
-        Seeds(run_seed, MODULE).end_well(range(1, 7))
+    with pytest.raises(
+        (AssertionError, pytest.fail.Exception), match="is LOST, but its warden runs"
+    ):
+        Seeds(run_seed, MODULE).end_well([7])
 
 
 @in_turn(set(range(1, 7)) - set(COVERING), size=1)
