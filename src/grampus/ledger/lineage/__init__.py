@@ -1,1 +1,1 @@
-"""Lineage: the runs that a model comes from, who has promoted it, and when services served it."""
+"""Lineage: the runs that a model comes from, who promoted it, and when services served it."""

@@ -44,7 +44,7 @@ class Promotion(Struct, frozen=True):
 
 class Lineage(Struct, frozen=True):
     runs: list[SourceRun] = []
-    #: Those of the runs that haven't been deleted.
+    #: The source runs that still exist.
     existing: frozenset[str] = frozenset()
     #: How many runs the caller may not see. The runs before those are left out too.
     hidden: int = 0

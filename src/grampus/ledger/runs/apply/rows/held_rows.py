@@ -9,7 +9,7 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import RunPaused
 
-#: Who has paused a held run or backfill.
+#: Who paused a held run or backfill.
 RESTORE = "the restore"
 
 
