@@ -4,6 +4,7 @@ import { Ago } from "../parts/live"
 import { bytes } from "../parts/text"
 import { href, runPath } from "../routes/hash"
 import { metric, metricNames } from "./present"
+import { PromoteButton } from "./promote"
 import "./versions.css"
 
 /** More metrics would need a wider table. `grampus model show` has them all. */
@@ -35,6 +36,7 @@ export function Versions({ model }: { model: ModelDetail }) {
               <th scope="col" className="right">
                 Added
               </th>
+              <td />
             </tr>
           </thead>
           <tbody>
@@ -101,6 +103,9 @@ function Row({
       <td className="number right">{bytes(size)}</td>
       <td className="quiet right">
         <Ago time={created} />
+      </td>
+      <td className="right">
+        <PromoteButton model={model.name} version={version.version} plain />
       </td>
     </tr>
   )
