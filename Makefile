@@ -40,7 +40,7 @@ help: ## this list
 	@echo "make test   ruff and the quick tests, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)"
 	@echo "make test-all  everything that CI runs: make test, then make test-slow; resumes an interrupted run"
 	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
-	@echo "make test-peers  the tests with heavy programs of others, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
+	@echo "make test-peers  the tests with large third-party programs, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
 	@echo "make test-platforms  the manual's systemd units, the compose file and the chart's pods in virtual machines (needs root; ONLY=word for some)"
 	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
 	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"

@@ -165,7 +165,7 @@ class Bucket:
             yield bytes(part)
 
     async def link(self, name: str) -> str:
-        """Returns a URL with which anybody can read an object for LINK_S, or that of its file."""
+        """Returns a URL that lets anybody read an object for LINK_S, or a file URL for a folder."""
         if self._folder is not None:
             return f"file://{self._folder / name}"
         from obstore import sign_async

@@ -35,7 +35,7 @@ class ExpiryLine(Answer):
 
 
 class ExpiryAnswer(Answer):
-    """What expires, soonest first. The certificates are those of the responding server."""
+    """What expires, soonest first. It lists the responding server's certificates."""
 
     items: list[ExpiryLine]
     last_snapshot: str | None

@@ -44,7 +44,7 @@ def mark_restored(tx: RunTransaction, command: MarkRestored) -> None:
 
 
 def _note_schedules(tx: RunTransaction) -> None:
-    """A schedule with `after` has no next tick. It takes those of the runs that it follows."""
+    """A schedule with `after` has no next tick. It inherits its upstream runs' ticks."""
     db = tx.db
     db.execute("DELETE FROM restored_schedule")
     db.execute(
@@ -95,7 +95,7 @@ def decide_held(tx: RunTransaction, command: DecideHeld) -> bool | Refusal:
 
 
 def _cancel_held_runs(tx: RunTransaction, command: DecideHeld) -> None:
-    """Cancels those of a backfill, which would let them clean up."""
+    """Cancels a backfill's held runs without their cleanup tasks."""
     sql = "SELECT run FROM held_run CROSS JOIN origin USING (run) WHERE owner = ? ORDER BY run"
     for (run,) in tx.db.query(sql, (command.name,)):
         end_cleanup(tx, EndCleanup(command.at, run, command.by))

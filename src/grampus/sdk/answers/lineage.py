@@ -22,7 +22,7 @@ class SourceRun(Struct, frozen=True, kw_only=True):
     `relation`: `trained`, `read`, `awaited`, `started`, `called` or `reused`.
     `dirty`: True if its code had changes that weren't committed.
     `models`: the versions that its tasks have applied.
-    `packages`, `image`: those of the training task.
+    `packages`, `image`: what the training task ran with.
     `is_cut`: True if a limit has left out tasks or earlier runs.
     """
 

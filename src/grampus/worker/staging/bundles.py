@@ -158,7 +158,7 @@ def unpack_archive(
     content: IO[bytes] | None = None,
 ) -> None:
     """Unpacks the zip file in `aside` and renames the result to `final`. `limits` are the most
-    files and bytes; by default those of a bundle. With `content`, it reads that instead."""
+    files and bytes, and default to a bundle's. With `content`, it reads that instead."""
     max_files, max_bytes = limits or (MAX_FILES, MAX_UNPACKED_BYTES)
     old = aside.with_suffix(".old")
     try:

@@ -1,4 +1,4 @@
-"""Decides who is to blame when a shim dies, and when the warden is unfit for attempts.
+"""Decides whether a task caused its shim's death, and when the warden can't run attempts.
 
 After each death, the warden tests a new shim with an attempt of its own. If that one dies too, the
 machine is at fault: the lost attempt isn't charged, and nothing starts until a test succeeds. If it
