@@ -50,7 +50,7 @@ def test_help_loads_little_and_needs_no_server() -> None:
     """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
-    assert "run start hello.py --wait" in done.stdout
+    assert "run start orders --wait" in done.stdout
     assert "grampus.cli.app" in done.stderr.split()
     assert HEAVY.isdisjoint(done.stderr.split())
 

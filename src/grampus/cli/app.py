@@ -29,9 +29,11 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog="\b\nExamples:\n"
-    "  grampus up                            start a node on this machine\n"
-    "  grampus run start hello.py --wait     run a workflow and wait for it\n"
-    "  grampus console                       see it in the browser",
+    "  grampus up                        start a node on this machine\n"
+    "  grampus init                      create a project in this folder\n"
+    "  grampus deploy                    publish its workflows\n"
+    "  grampus run start orders --wait   run one and wait for it\n"
+    "  grampus console                   see it in the browser",
 )
 app.command(name="up", cls=LeafCommand)(up.up)
 app.command(name="init", cls=LeafCommand)(init)

@@ -9,7 +9,7 @@ import typer
 from grampus.cli.options import Connect, Format, Output, Yes, confirm
 from grampus.errors import UsageError
 
-Groups = Annotated[list[str], typer.Argument(metavar="GROUP...", help="Names of worker groups.")]
+Groups = Annotated[list[str], typer.Argument(metavar="GROUP", help="Names of worker groups.")]
 Patterns = Annotated[
     list[str] | None,
     typer.Option(

@@ -24,7 +24,7 @@ def held(
         Action, typer.Argument(metavar="ACTION", help="list (the default), release or cancel.")
     ] = Action.list,
     ids: Annotated[
-        list[str] | None, typer.Argument(metavar="ID...", help="IDs of runs or backfills.")
+        list[str] | None, typer.Argument(metavar="ID", help="IDs of runs or backfills.")
     ] = None,
     everything: Annotated[
         bool, typer.Option("--all", help="Release or cancel everything that is held.")
