@@ -332,7 +332,7 @@ def farewell(out: Path, code: int) -> None:
 def wait_for(
     look: Callable[[], T | None], timeout: float, problem: str, interval: float = LOOK
 ) -> T:
-    """Asks again and again until the answer is true. While no server leads, there is none."""
+    """Asks again and again until the answer is true. Without a leader, there is none."""
     deadline = time.monotonic() + timeout
     while time.monotonic() < deadline:
         with contextlib.suppress(GrampusError):

@@ -185,7 +185,7 @@ def test_a_leader_whose_followers_stand_still_refuses_at_once(ground: Site) -> N
         assert_at_once(write_and_read)
         done = ground.cli("kv", "put", "/k", "x", "--server", f"http://{ground.address(left)}")
         assert done.returncode == 3, done.stderr
-        assert "no server leads" in done.stderr
+        assert "there is no leader" in done.stderr
     for name in ground.others(left):
         ground.go_on(name)
     with ground.client() as client:

@@ -133,7 +133,7 @@ class Standing:
 
     async def barrier(self) -> None:
         if self.cut_off:
-            raise NoQuorum("no server leads")
+            raise NoQuorum("there is no leader")
         await self._log.read_barrier()
 
     async def presence(self) -> Mapping[int, WorkerLoad]:

@@ -171,7 +171,7 @@ def test_the_token_of_the_node_logs_in_with_users_and_in_an_outage(tmp_path, mon
         assert "already been used" in refusal(await two.log_in(code=code))
 
         async def refuse(*_):
-            raise NoQuorum("no server leads")
+            raise NoQuorum("there is no leader")
 
         monkeypatch.setattr(SingleNodeReplica, "propose", refuse)
         await two.log_in(token=TOKEN)

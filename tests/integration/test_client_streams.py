@@ -146,7 +146,7 @@ def test_a_stream_that_ends_for_want_of_a_majority_goes_on_when_there_is_one(
     monkeypatch.setattr(streams, "REPORT_SILENCE_AFTER_MS", 0)
     told: list[str] = []
     client.on_silence(told.append)
-    nobody = {"type": "urn:grampus:problem:no-quorum", "detail": "no server leads"}
+    nobody = {"type": "urn:grampus:problem:no-quorum", "detail": "there is no leader"}
     refused = [lambda r: r.json(503, nobody)] * 4
     script.answer = one_after_another(
         lambda r: r.stream(fact(3)),
@@ -195,7 +195,7 @@ def test_a_first_stream_does_not_fail_because_one_server_is_cut_off(
     script: Script, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("GRAMPUS_STATE", str(tmp_path))
-    nobody = {"type": "urn:grampus:problem:no-quorum", "detail": "no server leads"}
+    nobody = {"type": "urn:grampus:problem:no-quorum", "detail": "there is no leader"}
     script.answer = lambda r: r.stream(CHANGE)
     with serving() as first:
         first.answer = lambda r: r.json(503, nobody)
@@ -204,7 +204,7 @@ def test_a_first_stream_does_not_fail_because_one_server_is_cut_off(
         script.answer = first.answer
         with (
             Client([first.url, script.url], token="t0k", timeout=2) as client,
-            pytest.raises(NoQuorum, match="no server leads"),
+            pytest.raises(NoQuorum, match="there is no leader"),
         ):
             next(client.kv.watch("/a"))
 

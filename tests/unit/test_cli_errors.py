@@ -171,10 +171,10 @@ def test_an_error_in_a_group_is_that_error(capsys: pytest.CaptureFixture[str]) -
 
 def test_who_finds_no_majority_is_told_where_to_look(capsys: pytest.CaptureFixture[str]) -> None:
     def fail() -> None:
-        raise NoQuorum("no server leads")
+        raise NoQuorum("there is no leader")
 
     assert run_guarded(fail) == 3
-    told = "error: no server leads\n  to see which servers are missing: grampus cluster status\n"
+    told = "error: there is no leader\n  to see which servers are missing: grampus cluster status\n"
     assert capsys.readouterr().err == told
 
 

@@ -235,7 +235,7 @@ def test_without_a_leader_the_way_out_comes_first() -> None:
     rows = member_statuses(members([1, 2, 3]), 0, {}, 1000, {3: "connection refused"}, 1)
     assert [row.state for row in rows] == ["waits", "unknown", "silent"]
     first, second = advice(rows, 3, None, -1)
-    assert first.startswith("No server leads: writes are refused until 2 of 3 voters")
+    assert first.startswith("There is no leader: writes are refused until 2 of 3 voters")
     assert "grampus cluster recover" in first
     assert second.endswith(
         "c does not respond at 127.0.0.1:8003: connection refused. Start it again."

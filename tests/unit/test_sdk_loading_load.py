@@ -294,7 +294,7 @@ def first(n: int):
     ]
     assert "schedule.cron: bad hour" in found[0]
     assert "tasks.a.timeout: cannot be used (found 'soon'" in found[1]
-    assert "tasks.shell.shell: unknown param `x` (allowed: the workflow has no params)" in found[2]
+    assert "tasks.shell.shell: unknown param `x`: the workflow has no params" in found[2]
     assert "`params.n > 3` cannot decide an `if`" in found[3]
 
 

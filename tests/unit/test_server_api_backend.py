@@ -205,7 +205,7 @@ async def test_the_clock_of_the_leader_can_be_confirmed_on_any_server() -> None:
 @looped
 async def test_no_other_clock_is_confirmed_if_the_leader_does_not_answer() -> None:
     follower, _ = a_pair()
-    follower.fault = NoQuorum("no server leads")
+    follower.fault = NoQuorum("there is no leader")
     clock: Any = follower
     doubt = ForwardedClockStatus(follower.leads, clock, follower)
     with pytest.raises(NoQuorum):

@@ -30,7 +30,7 @@ async def record(backend: Backend, target: str) -> None:
     row = As(backend.clock.now(), "system", "", "", NO_STAMP, "", "", target, b"")
     try:
         if is_node and backend.unheard() >= MAX_SILENCE_MS:
-            raise NoQuorum("no server leads")
+            raise NoQuorum("there is no leader")
         unwrap_answer(await backend.propose(row))
     except (ServerUnreachable, Overloaded, NotLeader) as error:
         if not is_node:

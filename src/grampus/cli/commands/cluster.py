@@ -463,7 +463,7 @@ def _change_member(connect: Connect, name: str, action: str) -> ClusterInfo:
 
 def _wait_for_silence(client: Client, name: str) -> None:
     """Waits some seconds while server `name` counts as active, as it does if it has just ended, or
-    while no server leads."""
+    while there is no leader."""
     from time import sleep
 
     for number in range(SILENCE_CHECKS):

@@ -154,7 +154,7 @@ class MembershipController:
         if request.action == "status" and not self._peers.is_connected(leader):
             return self._make_answer()
         if not leader:
-            raise NoQuorum("no server leads, so the members cannot change: see cluster status")
+            raise NoQuorum("there is no leader, so the members cannot change: see cluster status")
         try:
             within = STATUS_TIMEOUT_S if request.action == "status" else CHANGE_TIMEOUT_S + 1.0
             response = await self._peers.request(leader, request, within)

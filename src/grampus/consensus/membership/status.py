@@ -168,9 +168,9 @@ def advice(
     if leader is None:
         also = f", and {len(before) // 2 + 1} of {', '.join(before)}" if before else ""
         sentences.append(
-            f"No server leads: writes are refused until {voters // 2 + 1} of {voters} voters{also}"
-            " can reach each other. Start the others; if most of them are lost for good, stop this"
-            " server and run: grampus cluster recover --data DIR"
+            f"There is no leader: writes are refused until {voters // 2 + 1} of {voters} voters"
+            f"{also} can reach each other. Start the others; if most of them are lost for good,"
+            " stop this server and run: grampus cluster recover --data DIR"
         )
     for row in rows:
         if row.role == "lost":

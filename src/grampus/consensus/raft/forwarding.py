@@ -183,7 +183,7 @@ class ProposalForwarder:
                 raise NoQuorum("the disk of this server does not respond: ask another server")
             if self._loop.time() >= min(deadline, state.leader_since + NO_LEADER_TIMEOUT_S):
                 voters = len(state.members.voters)
-                raise NoQuorum(f"no server leads: a majority of {voters} servers is needed")
+                raise NoQuorum(f"there is no leader: a majority of {voters} servers is needed")
             await self._wait_before_retry()
 
     async def _wait_before_retry(self) -> None:

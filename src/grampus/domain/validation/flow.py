@@ -120,7 +120,9 @@ def check_references(
     for name in found.params:
         if name not in params:
             text, place = f"unknown param `{name}`{did_you_mean(name, params)}", "params"
-            allowed = list_names(params) or "the workflow has no params"
+            if not params:
+                text += ": the workflow has no params"
+            allowed = list_names(params) or None
             yield Problem(text, field=_field_of(task, name, place), allowed=allowed)
 
 

@@ -329,7 +329,7 @@ class SimCluster:
         """Returns why the cluster has not reached its final state, or "" if it has."""
         leader = self.leader()
         if leader is None or leader.replica is None:
-            return "no server leads"
+            return "there is no leader"
         replica = leader.replica
         if self.operator.lost_member is not None:
             return f"{self.operator.lost_member} is not replaced"

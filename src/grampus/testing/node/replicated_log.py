@@ -95,7 +95,7 @@ class SimLog:
         self._disk.ledger.check_apply_version(commands)
         full = self._in_flight + len(commands) > MAX_IN_FLIGHT
         if not self._leads.is_set() and self._world.rng.random() < 0.3:
-            raise NoQuorum("no server leads")
+            raise NoQuorum("there is no leader")
         if self._world.time < self.refuse_until:
             full = full or self._world.rng.random() < 0.5
         if full:
@@ -220,7 +220,7 @@ class SimLog:
 
     async def read_barrier(self) -> None:
         if not self._leads.is_set() and self._world.rng.random() < 0.3:
-            raise NoQuorum("no server leads")
+            raise NoQuorum("there is no leader")
 
     async def wait_until_leader(self) -> None:
         if not self._stopped:
