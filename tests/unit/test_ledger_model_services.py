@@ -71,6 +71,32 @@ def test_a_service_follows_its_alias_without_a_gap() -> None:
     assert book.answering() == [4, 4]
 
 
+def test_the_health_checks_of_a_start_share_one_line(monkeypatch: pytest.MonkeyPatch) -> None:
+    book = ModelServices()
+    monkeypatch.setattr(book, "is_broken", lambda run: True)
+    book.serve()
+    book.settle()
+    (key,) = book.live
+
+    def lines() -> list[str]:
+        story = read_service_story(book.queries, "web", 100) or []
+        return [line.text for line in story if line.run][1:]
+
+    book.tell(key, False, "nothing listens")
+    assert [line.rpartition(": ")[2] for line in lines()] == ["nothing listens"]
+    loading = "GET /ready returned status 503: the model is being opened, at inspect.py:"
+    for line in (1, 2):
+        book.tell(key, False, f"{loading}{line}")
+    book.tell(key)
+    book.tell(key, False, "GET /ready returned status 503")
+    assert [line.partition(" on ")[0] for line in lines()] == [
+        "replica is loading the model",
+        "replica responds",
+        "replica does not respond",
+    ]
+    assert "503" not in lines()[0]
+
+
 def test_the_newest_wins_and_those_between_never_start() -> None:
     book = ModelServices()
     book.serve(replicas=3, alias="prod")
@@ -101,7 +127,7 @@ def test_an_update_in_steps_ends_before_the_service_follows_its_alias_again() ->
     assert (book.answering(), book.begun) == ([2, 2, 4], {1, 2, 4})
     story = read_service_story(book.queries, "web", 100)
     assert story is not None
-    assert story[-1].text.startswith("responds on")
+    assert story[-1].text.startswith("replica responds on")
     applied = [line.text for line in story if "applied" in line.text]
     assert (
         applied[-1]

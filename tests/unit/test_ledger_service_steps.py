@@ -66,7 +66,7 @@ def test_one_replica_of_the_next_version_answers_until_the_last_step() -> None:
         "revision 2 applied by ann: 2 replicas wanted",
         "revision 2 gets 25 % of requests, by ann: 0 of 200 requests failed",
         "revision 2 gets 100 % of requests, by ann",
-        "complete: 2 replicas of revision 2 answer",
+        "update complete: 2 replicas of revision 2 answer",
     ]
 
 

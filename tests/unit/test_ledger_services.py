@@ -372,15 +372,15 @@ def test_the_story_of_a_service() -> None:
     assert [line.text for line in lines] == [
         "revision 1 applied by ann: 1 replica wanted",
         "attempt 1 starts on w1, revision 1",
-        "responds on w1",
-        "complete: 1 replica of revision 1 answers",
-        "does not respond on w1: HTTP 500",
+        "replica responds on w1",
+        "update complete: 1 replica of revision 1 answers",
+        "replica does not respond on w1: HTTP 500",
         "attempt 1 FAILED on w1 after 0.005s: exit code 1",
         "attempt 2 starts on w1, revision 1",
-        "responds on w1",
+        "replica responds on w1",
         "scaled to 0 replicas by bob",
-        "is ended: 0 replicas are wanted",
-        "stopped on w1 after 0.005s",
+        "replica is stopping: 0 replicas are wanted",
+        "replica stopped on w1 after 0.005s",
     ]
     assert read_service_story(book.queries, "web", 2) == lines[-2:]
 

@@ -90,7 +90,7 @@ def test_the_same_file_does_not_undo_a_rollback(steps: StepwiseUpdate | None) ->
     assert book.serving() == [[1]]
     assert "eve rolled web back (m@2 → m@1), and m@prod is version 1" in book.why_unchanged()
     assert "rollback by eve: m@2 → m@1, as revision 3" in story(book)
-    assert "is ended: replaced by revision 3 (m@1)" in story(book)
+    assert "replica is stopping: replaced by revision 3 (m@1)" in story(book)
     assert not [line for line in story(book) if "CANCELLED" in line]
     book.promote(2)
     assert book.serving() == [[2]]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from grampus.domain.run import AttemptState
 from grampus.ledger.apply_versions import SERVICE_VERSION
@@ -17,7 +18,7 @@ from grampus.ledger.runs.events import (
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.story import describe_end, span, with_reason
 from grampus.ledger.services.queries.views import ServiceLine
-from grampus.ledger.services.queries.wording import revision_name, reword
+from grampus.ledger.services.queries.wording import model_name, revision_name, reword
 from grampus.ledger.services.reconcile import requester
 
 #: Maximum number of runs that are read, and of their newest events.
@@ -54,21 +55,39 @@ def read_service_story(queries: RunQueries, name: str, limit: int) -> list[Servi
             " ORDER BY seq DESC LIMIT ?",
             (name, first, MAX_RUNS),
         ):
-            lines += _run_lines(queries, name, run, version, min(limit, MAX_EVENTS))
+            lines += _run_lines(queries, name, run, version)
     return sorted(lines, key=lambda line: line.revision)[-limit:]
 
 
-def _run_lines(
-    queries: RunQueries, name: str, run: str, version: int, limit: int
-) -> list[ServiceLine]:
-    return [
-        ServiceLine(revision, at, run, _describe(queries, _RUN_DECODER.decode(data), name, version))
-        for revision, at, data in queries.database.query(
-            f"SELECT revision, at, data FROM event WHERE run = ? AND kind IN ({_KINDS})"
-            " ORDER BY revision DESC LIMIT ?",
-            (run, limit),
-        )
-    ]
+def _run_lines(queries: RunQueries, name: str, run: str, version: int) -> list[ServiceLine]:
+    """All health checks that fail while an attempt starts share one line."""
+    rows = queries.database.query(
+        f"SELECT revision, at, data FROM event WHERE run = ? AND kind IN ({_KINDS})"
+        " ORDER BY revision DESC LIMIT ?",
+        (run, MAX_EVENTS),
+    )
+    has_model = bool(model_name(queries, name, version))
+    lines: list[ServiceLine] = []
+    is_starting, start_line = False, None
+    for revision, at, data in reversed(rows):
+        event = _RUN_DECODER.decode(data)
+        if is_starting and isinstance(event, EndpointChanged) and not event.ready:
+            if start_line is None:
+                start_line = len(lines)
+                lines.append(ServiceLine(revision, at, run, ""))
+            lines[start_line] = replace(lines[start_line], text=_describe_start(event, has_model))
+            continue
+        if not isinstance(event, RunCancelling):
+            is_starting, start_line = isinstance(event, AttemptStarted), None
+        lines.append(ServiceLine(revision, at, run, _describe(queries, event, name, version)))
+    return lines
+
+
+def _describe_start(event: EndpointChanged, has_model: bool) -> str:
+    """A server of models answers its health checks with 503 until the model is loaded."""
+    if has_model and "returned status 503" in event.reason:
+        return f"replica is loading the model on {event.worker}"
+    return with_reason(f"replica is not ready yet on {event.worker}", event.reason)
 
 
 def _describe(queries: RunQueries, event: _RunEvent, name: str, version: int) -> str:
@@ -80,17 +99,17 @@ def _describe(queries: RunQueries, event: _RunEvent, name: str, version: int) ->
             return f"attempt {event.attempt} starts on {event.worker}, {revision}"
         case EndpointChanged():
             answers = "responds" if event.ready else "does not respond"
-            return with_reason(f"{answers} on {event.worker}", event.reason)
+            return with_reason(f"replica {answers} on {event.worker}", event.reason)
         case AttemptFinished():
             took = "" if event.took is None else f" after {span(event.took)}"
             if event.state == AttemptState.CANCELLED and own in event.error:
-                return f"stopped on {event.worker}{took}"
+                return f"replica stopped on {event.worker}{took}"
             what = f"attempt {event.attempt} {event.state} on {event.worker}{took}"
             return what if own in event.error else with_reason(what, describe_end(event))
         case RunCancelling():
             if event.by.startswith(own):
-                return f"is ended: {reword(queries, name, event.by.removeprefix(own))}"
-            return f"is ended by {event.by}"
+                return f"replica is stopping: {reword(queries, name, event.by.removeprefix(own))}"
+            return f"replica is cancelled by {event.by}"
 
 
 def _describe_change(queries: RunQueries, change: ServiceChanged) -> str:
@@ -134,6 +153,6 @@ def _describe_change(queries: RunQueries, change: ServiceChanged) -> str:
             return f"{revision} failed its probation: {reason}"
         case "updated":
             verb = "answers" if change.replicas == 1 else "answer"
-            return f"complete: {count} of {revision} {verb}"
+            return f"update complete: {count} of {revision} {verb}"
         case other:
             return other
