@@ -6,16 +6,24 @@ import asyncio
 import threading
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
+import msgspec
 import pytest
 from api_node import Node, play, problem_of, shell
 
 from grampus.api import shared_answer
 from grampus.api.shared_answer import SharedAnswer
+from grampus.cli.submit.definition import job_task
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.errors import Overloaded
+from grampus.ledger.restores.commands import MarkRestored
+from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.sdk.models.scoring import score_workflow
+from grampus.sdk.models.update_task import update_workflow
+from tests.integration.api_team import Member, add_user, upgrade
 
 OVERVIEW = "/api/v1/overview"
 
@@ -61,6 +69,61 @@ def test_the_overview_shows_what_fails_and_what_waits(
         assert found["waiting"]["runs"][0]["id"] == waiting
         assert (found["more"], found["next"]) == (0, [])
         assert found["revision"] > 0
+
+    play(tmp_path, scenario)
+
+
+async def submit(member: Member, name: str, *command: str, each: tuple[str, ...] = ()) -> str:
+    action = {"type": "shell", "command": job_task(command, each, [], [], {})["shell"]}
+    task: dict[str, Any] = {"name": "job", "action": action}
+    if each:
+        task["map"] = [{"lr": 1}]
+    body = {"definition": {"name": name, "tasks": [task]}}
+    id: str = (await member.do("POST", "/runs:trial", body))["id"]
+    return id
+
+
+def test_jobs_and_held_work_are_shown_to_those_who_may_see_them(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        ann = await add_user(node, "ann", "author", "ml_*")
+        bob = await add_user(node, "bob", "author", "ml_*", "hr_*")
+        first = await submit(ann, "ml_job", "train", "postgres://u:hunter22@db/x", "{a}")
+        await ann.do("POST", "/runs:trial", {"definition": shell("ml_no_job")})
+        for number in range(MAX_JOBS_OF_USER + 1):
+            await submit(bob, "hr_job", "train", "--seed", str(number))
+        await submit(ann, "ml_sweep", "train", "--lr={lr}", each=("lr=1",))
+        await node.proposer.propose(MarkRestored(1, True))
+
+        hers = await ann.get("/overview")
+        assert [each["job"] for each in hers["jobs"]] == [
+            {"command": "train --lr={lr}", "by": "ann"},
+            {"command": "train postgres://u:***@db/x '{a}'", "by": "ann"},
+        ]
+        assert (await ann.get("/runs"))["items"][-1] == hers["jobs"][1]
+        everyone = await root.get("/overview")
+        assert [each["job"]["by"] for each in everyone["jobs"]].count("bob") == MAX_JOBS_OF_USER
+        assert everyone["jobs"][-1]["id"] == first
+        assert (hers["held"], everyone["held"]) == (3, 4 + MAX_JOBS_OF_USER)
+
+    play(tmp_path, scenario)
+
+
+def test_scoring_and_updating_a_model_are_jobs(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        await root.add_model("m", b"weights")
+        for loaded in (
+            update_workflow("m@prod", Mock(requires=()), "new.npz", [], None),
+            score_workflow("m", ["/in/*.csv"], "/out", parts=2),
+        ):
+            await root.do(
+                "POST", "/runs:trial", {"definition": msgspec.to_builtins(loaded.workflow)}
+            )
+        assert [each["job"]["command"] for each in (await root.get("/overview"))["jobs"]] == [
+            "model score m --in '/in/*.csv' --out /out",
+            "model update m@prod new.npz",
+        ]
 
     play(tmp_path, scenario)
 

@@ -228,3 +228,27 @@ def test_a_stream_ends_with_the_right(tmp_path: Path) -> None:
             assert b"second" not in await events.read_until(None)
 
     play(tmp_path, scenario)
+
+
+def test_the_usage_of_a_quota_names_only_visible_workflows(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        for pattern in ("ml_*", "hr_*"):
+            await root.do("PUT", f"/quotas/{pattern}", {"slots": 2})
+        train = shell("ml_train", "a", "b", "c")
+        train["tasks"][0] |= {"slots": 2}
+        for definition in (train, shell("ml_other"), shell("hr_main")):
+            await root.apply(definition)
+        await node.begin(await root.start("ml_train"))
+        await root.start("ml_other")
+        await node.begin(await root.start("hr_main"))
+        assert (await root.get("/quotas?usage=true"))["usage"] == {
+            "ml_*": {"slots": 2, "gpus": 0, "waiting": {"ml_train": 2, "ml_other": 1}},
+            "hr_*": {"slots": 1, "gpus": 0, "waiting": {}},
+        }
+        vera = await add_user(node, "vera", "viewer", "ml_train")
+        assert (await vera.get("/quotas?usage=true"))["usage"] == {
+            "ml_*": {"slots": 2, "gpus": 0, "waiting": {"ml_train": 2}}
+        }
+
+    play(tmp_path, scenario)

@@ -1027,6 +1027,10 @@ export interface components {
         InvitationRequest: {
             invitation: string;
         };
+        JobAnswer: {
+            by: string;
+            command: string;
+        };
         KernelAnswer: {
             display_name: string;
             group: string;
@@ -1711,6 +1715,8 @@ export interface components {
             file: string;
         };
         OverviewAnswer: {
+            held: number;
+            jobs: components["schemas"]["RunAnswer"][];
             more: number;
             next: components["schemas"]["NextTickAnswer"][];
             revision: number;
@@ -1921,6 +1927,9 @@ export interface components {
         };
         QuotaList: {
             items: components["schemas"]["QuotaAnswer"][];
+            usage: {
+                [key: string]: components["schemas"]["QuotaUsageAnswer"];
+            };
         };
         QuotaRequest: {
             /** @default null */
@@ -1929,6 +1938,13 @@ export interface components {
             priority: number | null;
             /** @default null */
             slots: number | null;
+        };
+        QuotaUsageAnswer: {
+            gpus: number;
+            slots: number;
+            waiting: {
+                [key: string]: number;
+            };
         };
         Readiness: {
             alarms: string[];
@@ -2156,6 +2172,7 @@ export interface components {
             ended: string | null;
             failure: components["schemas"]["FailureAnswer"] | null;
             id: string;
+            job: components["schemas"]["JobAnswer"] | null;
             late: string;
             params: {
                 [key: string]: unknown;
@@ -2530,6 +2547,7 @@ export interface components {
             history: components["schemas"]["TrafficHistoryAnswer"] | null;
             seconds: number;
             step: components["schemas"]["VersionTrafficAnswer"][];
+            total: components["schemas"]["VersionTrafficAnswer"];
             versions: components["schemas"]["VersionTrafficAnswer"][];
         };
         ServiceTryAnswer: {

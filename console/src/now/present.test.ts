@@ -9,6 +9,7 @@ import type {
   WorkflowSummary,
 } from "../api/types"
 import { describeFailure, explainWait, follow, keepRows, NOTHING, sentence } from "./present"
+import { chooseJobs } from "./present_jobs"
 
 const NOW = Date.UTC(2026, 0, 15, 2, 41)
 const time = (secondsAgo: number) => new Date(NOW - secondsAgo * 1000).toISOString()
@@ -36,6 +37,7 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
     late: "",
     backfill: "",
     dag_run: null,
+    job: null,
     cleaning: [],
     warnings: [],
     parent: null,
@@ -57,6 +59,8 @@ function overview(workflows: WorkflowSummary[], running: Run[] = []): Overview {
     runs: [],
     workflows,
     more: 0,
+    jobs: [],
+    held: 0,
     running: { count: running.length, runs: running },
     waiting: none,
     next: [],
@@ -92,23 +96,56 @@ describe("workflows that fail", () => {
     const running = { ...a, state: "RUNNING" as const, ended: null }
     const during = follow(both, overview([workflow("a", older, [running])]), NOW)
     expect(during.trouble[0]).toMatchObject({ state: "RUNNING", failing: { run: { id: "aaaa" } } })
-    expect(sentence(during, 0)).toBe("Nothing needs your attention")
+    expect(sentence(during)).toBe("Nothing needs your attention")
     const done = { ...a, state: "SUCCEEDED" as const, ended: time(1) }
     const after = follow(during, overview([workflow("a", null, [done])]), NOW)
     expect(after.trouble[0]?.state).toBe("SUCCEEDED")
-    expect(sentence(after, 0)).toBe("All is well")
+    expect(sentence(after)).toBe("All is well")
     const later = follow(after, overview([workflow("a", null, [done])]), NOW + 60_000)
     expect([names(later.trouble), names(later.others)]).toEqual([[], ["a"]])
   })
 
   test("are counted in the sentence", () => {
-    expect(sentence(both, 0)).toBe("2 workflows need attention")
-    expect(sentence({ ...both, trouble: both.trouble.slice(1) }, 3)).toBe(
+    expect(sentence(both)).toBe("2 workflows need attention")
+    expect(sentence({ ...both, trouble: both.trouble.slice(1) }, { stuck: 3 })).toBe(
       "1 workflow needs attention",
     )
-    expect(sentence(NOTHING, 0)).toBe("All is well")
-    expect(sentence(NOTHING, 3, 1)).toBe("1 service needs attention")
-    expect(sentence(both, 0, 1)).toBe("2 workflows and 1 service need attention")
+    expect(sentence(NOTHING)).toBe("All is well")
+    expect(sentence(NOTHING, { stuck: 3, services: 1 })).toBe("1 service needs attention")
+    expect(sentence(both, { services: 1 })).toBe("2 workflows and 1 service need attention")
+  })
+})
+
+test("all is not well while work is held, a job has failed, a run is late or something is unknown", () => {
+  expect(sentence(NOTHING, { held: 2, stuck: 1 })).toBe("Work is held after a restore")
+  expect(sentence(NOTHING, { jobs: 1 })).toBe("1 job failed")
+  expect(sentence({ ...NOTHING, running: [run("a", 1, { late: "not done" })] })).toBe(
+    "1 run is late",
+  )
+  expect(sentence(NOTHING, { isIncomplete: true })).toBe("Part of the status is unknown")
+})
+
+describe("jobs", () => {
+  const job = (id: string, by: string, more: Partial<Run> = {}) =>
+    run(id, 1, { job: { command: "python train.py", by }, ...more })
+  const shown = (jobs: Run[], name: string, has_users = true) => {
+    const { title, runs, failed } = chooseJobs(jobs, { name, has_users }, NOW)
+    return [title, runs.map(({ id }) => id).join(""), failed]
+  }
+
+  test("are yours, or those of others if you have none", () => {
+    const jobs = [job("a", "ann", { state: "SUCCEEDED" }), job("b", "bob")]
+    expect(shown(jobs, "ann")).toEqual(["Your jobs", "a", 0])
+    expect(shown(jobs, "bob")).toEqual(["Your jobs", "b", 1])
+    expect(shown(jobs, "cy")).toEqual(["Recent jobs", "ab", 0])
+    expect(shown(jobs.slice(1), "user", false)).toEqual(["Recent jobs", "b", 1])
+  })
+
+  test("count as failed for a day, or until the next one of their name", () => {
+    const again = job("a", "ann", { state: "RUNNING", ended: null })
+    expect(shown([again, job("b", "ann")], "ann")).toEqual(["Your jobs", "ab", 0])
+    const old = [2, 8].map((days) => job(String(days), "ann", { ended: time(days * 86_400) }))
+    expect(shown(old, "ann")).toEqual(["Your jobs", "2", 0])
   })
 })
 
@@ -153,7 +190,7 @@ describe("a run that waits", () => {
     const explanation = explain("no-worker", "no worker in group gpu")
     expect(explainWait(waiting, explanation, NOW).isStuck).toBe(true)
     expect(explainWait(waiting, explanation, NOW - 60_000).isStuck).toBe(false)
-    expect(sentence(NOTHING, 1)).toBe("1 run is stuck")
+    expect(sentence(NOTHING, { stuck: 1 })).toBe("1 run is stuck")
   })
 })
 

@@ -15,7 +15,13 @@ from grampus.api.schemas.base import EPOCH, Answer, time_text
 from grampus.api.schemas.overview import RunBrief
 from grampus.api.schemas.room import ResourcesAnswer
 from grampus.api.schemas.runs.outcomes import outcome_fields
-from grampus.api.schemas.runs.runs import DagRunAnswer, FailureAnswer, RunAnswer, RunWarningAnswer
+from grampus.api.schemas.runs.runs import (
+    DagRunAnswer,
+    FailureAnswer,
+    JobAnswer,
+    RunAnswer,
+    RunWarningAnswer,
+)
 from grampus.api.schemas.runs.tasks import AttemptAnswer, ElementCountsAnswer, TaskAnswer
 from grampus.api.schemas.workers import WorkerAnswer
 from grampus.api.schemas.workflows.sources import OriginAnswer
@@ -97,6 +103,7 @@ def run_answer(view: RunView, tz: str | None = None, dates: Dates | None = None)
         parent_task="" if view.owner is None else view.owner.task,
         warnings=[RunWarningAnswer.of(each) for each in view.warnings],
         dag_run=None if dates is None else _dag_run_answer(dates),
+        job=None if view.job is None else JobAnswer.of(view.job),
     )
 
 

@@ -21,6 +21,7 @@ from grampus.api.schemas.overview import (
 )
 from grampus.api.schemas.runs.runs import RunAnswer
 from grampus.api.shared_answer import SharedAnswer
+from grampus.ledger.restores.queries import list_held
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import FailingView, OverviewView, RunSelection, WorkflowSummary
 
@@ -49,11 +50,12 @@ async def get_overview(shared: TheState, rights: TheRights, stale: Stale, tag: T
     async def compute() -> bytes:
         view = await backend.reads.query(RunQueries.overview, visible)
         failed = [each.failing.run for each in view.workflows if each.failing]
-        runs = (*failed, *view.running.runs, *view.waiting.runs)
+        runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
+        held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
         answers = {each.id: each for each in await run_answers(backend, runs)}
         # On a thread, because the answer has thousands of runs.
         return await asyncio.to_thread(
-            lambda: overview_answer(view, answers).model_dump_json().encode()
+            lambda: overview_answer(view, answers, held).model_dump_json().encode()
         )
 
     body, applied = await answer.get(backend.clock, backend.status, stale, compute)
@@ -61,8 +63,8 @@ async def get_overview(shared: TheState, rights: TheRights, stale: Stale, tag: T
     return Response(body, headers=tag.headers, media_type="application/json")
 
 
-def overview_answer(view: OverviewView, answers: dict[str, RunAnswer]) -> OverviewAnswer:
-    """`answers` has the failed, running and waiting runs by ID."""
+def overview_answer(view: OverviewView, answers: dict[str, RunAnswer], held: int) -> OverviewAnswer:
+    """`answers` has the failed, running and waiting runs and the jobs by ID."""
     return OverviewAnswer(
         revision=view.revision,
         runs=[run_brief(run) for run in view.runs],
@@ -76,6 +78,8 @@ def overview_answer(view: OverviewView, answers: dict[str, RunAnswer]) -> Overvi
             )
             for each in view.next
         ],
+        jobs=[answers[run.id] for run in view.jobs],
+        held=held,
     )
 
 

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from fastapi import Path
+from fastapi import Path, Query
 
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.rights.rights import TheRights
-from grampus.api.schemas.quotas import QuotaAnswer, QuotaList, QuotaRequest
+from grampus.api.schemas.quotas import QuotaAnswer, QuotaList, QuotaRequest, QuotaUsageAnswer
 from grampus.domain.access.roles import EVERYTHING
+from grampus.domain.access.visible import Visible
 from grampus.domain.definition.workflow_pattern import is_workflow_pattern
+from grampus.domain.resources.booking import WHOLE_GPU
 from grampus.errors import InvalidInput, NotFound, Problem
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
 from grampus.ledger.quotas.queries import list_quotas
+from grampus.ledger.quotas.usage import Usage, read_usage
 
 router = new_router("/api/v1", wait_until_current, tags=["quotas"])
 
@@ -28,9 +31,26 @@ def _newer(version: int) -> str:
 
 
 @router.get("/quotas", operation_id="listQuotas", summary="List the quotas of teams")
-async def get_quotas(backend: TheBackend, rights: TheRights) -> QuotaList:
+async def get_quotas(
+    backend: TheBackend,
+    rights: TheRights,
+    usage: Annotated[bool, Query(description="Also what each team is using.")] = False,
+) -> QuotaList:
     found, visible = await backend.reads.query(list_quotas), rights.visible
-    return QuotaList(items=[QuotaAnswer.of(q) for q in found if visible.is_affected_by(q.pattern)])
+    used = await backend.reads.query(read_usage, backend.clock.now()) if usage else {}
+    return QuotaList(
+        items=[QuotaAnswer.of(q) for q in found if visible.is_affected_by(q.pattern)],
+        usage={
+            pattern: _usage(each, visible)
+            for pattern, each in used.items()
+            if visible.is_affected_by(pattern)
+        },
+    )
+
+
+def _usage(usage: Usage, visible: Visible) -> QuotaUsageAnswer:
+    waiting = {name: count for name, count in usage.waiting.most_common() if visible.has(name)}
+    return QuotaUsageAnswer(slots=usage.slots, gpus=usage.gpus / WHOLE_GPU, waiting=waiting)
 
 
 @router.put(

@@ -7,6 +7,7 @@ from pydantic import Field
 from grampus.api.schemas.base import Answer, RunIdText, Time
 from grampus.api.schemas.runs.runs import RunAnswer
 from grampus.domain.run import RunState
+from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
 from grampus.ledger.runs.queries.overview.overview import (
     MAX_HISTORY,
     MAX_IN_A_ROW,
@@ -85,3 +86,7 @@ class OverviewAnswer(Answer):
     next: list[NextTickAnswer] = Field(
         description=f"The next ticks of at most {MAX_LISTED} schedules that are not paused."
     )
+    jobs: list[RunAnswer] = Field(
+        description=f"Recent jobs, newest first: at most {MAX_JOBS_OF_USER} of each person."
+    )
+    held: int = Field(description="Number of runs and backfills that are held after a restore.")

@@ -30,5 +30,20 @@ class QuotaAnswer(Answer):
     priority: int | None = Field(description=_PRIORITY)
 
 
+class QuotaUsageAnswer(Answer):
+    """What a team is using now."""
+
+    slots: int
+    gpus: float
+    waiting: dict[str, int] = Field(
+        description="Number of tasks that are ready and haven't started, for whatever reason, by"
+        " workflow.",
+        examples=[{"ml_train": 3}],
+    )
+
+
 class QuotaList(Answer):
     items: list[QuotaAnswer]
+    usage: dict[str, QuotaUsageAnswer] = Field(
+        description="By pattern; empty unless you ask for it."
+    )

@@ -348,12 +348,13 @@ def list_(
             f"{each.tick_local:%Y-%m-%d %H:%M}" if each.tick_local else "",
             _logical_date(each),
             _params(each),
+            _command(each),
             ago(each.created, now),
             brief_reason(each),
         )
         for each in found
     ]
-    optional = ("TICK", "LOGICAL DATE", "PARAMS")
+    optional = ("TICK", "LOGICAL DATE", "PARAMS", "COMMAND")
     head = ("ID", "WORKFLOW", "STATE", "DONE", "TOOK", *optional, "CREATED", "REASON")
     unused = {n for n in map(head.index, optional) if not any(row[n] for row in rows)}
     table = [[cell for n, cell in enumerate(row) if n not in unused] for row in (head, *rows)]
@@ -377,10 +378,19 @@ def _params(run: Run, width: int = 40) -> str:
     return line if len(line) <= width else f"{line[: width - 1]}…"
 
 
+def _command(run: Run, width: int = 48) -> str:
+    """Cuts a job's command in the middle, because its last arguments often tell jobs apart."""
+    line = " ".join(run.job.command.split()) if run.job else ""
+    start = width // 3
+    return line if len(line) <= width else f"{line[:start]}…{line[start + 1 - width :]}"
+
+
 def _kind(run: Run) -> str:
     """Returns the origin of a run for the list, or "" if a schedule or a user has started it."""
     if run.parent:
         return f" (for {run.parent})"
+    if run.job:
+        return f" (job by {run.job.by})" if run.job.by else " (job)"
     return " (trial)" if run.trial else f" ({run.backfill})" if run.backfill else ""
 
 

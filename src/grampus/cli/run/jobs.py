@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import re
-
 import msgspec
 
-from grampus.domain.training.job_files import JOB_TASK
-from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.domain.training.job_command import submitted_task
+from grampus.domain.workflow import Task, Workflow
 from grampus.errors import GrampusError, UsageError
 from grampus.sdk.answers import Run
 from grampus.sdk.client import Client
-
-_COMMAND = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
 
 
 def read_job(client: Client, run: Run, *, passwords: bool = False) -> tuple[Task, str] | None:
@@ -20,11 +16,7 @@ def read_job(client: Client, run: Run, *, passwords: bool = False) -> tuple[Task
     if not run.trial:
         return None
     definition = client.workflow(run.workflow, run.version, passwords=passwords).definition
-    match msgspec.convert(definition, Workflow).tasks:
-        case [Task(action=Shell(command=command)) as task] if task.name == JOB_TASK:
-            if found := _COMMAND.search(command):
-                return task, found[1]
-    return None
+    return submitted_task(msgspec.convert(definition, Workflow))
 
 
 def command_after_fix(client: Client, run: Run) -> str:

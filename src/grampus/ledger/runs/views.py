@@ -77,6 +77,14 @@ class WarningView(Struct, frozen=True):
     count: int
 
 
+class JobView(Struct, frozen=True):
+    """What tells a job from others with the same name."""
+
+    command: str
+    #: Who submitted it, or "" if that isn't known.
+    by: str
+
+
 class RunView(Struct, frozen=True, kw_only=True):
     id: str
     #: Sequence number of the submit: the newest run has the highest one.
@@ -112,6 +120,7 @@ class RunView(Struct, frozen=True, kw_only=True):
     warnings: tuple[WarningView, ...] = ()
     #: The rerun that counts instead of this run.
     replaced_by: str | None = None
+    job: JobView | None = None
 
 
 class VersionView(Struct, frozen=True):
@@ -188,6 +197,8 @@ class OverviewView(Struct, frozen=True, kw_only=True):
     running: RunSelection
     waiting: RunSelection
     next: tuple[NextTickView, ...]
+    #: The newest jobs of each person, newest first.
+    jobs: tuple[RunView, ...]
 
 
 class GridView(Struct, frozen=True):

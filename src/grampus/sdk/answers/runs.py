@@ -61,6 +61,13 @@ class DagRun(Struct, frozen=True, kw_only=True):
     data_interval_end: datetime | None = None
 
 
+class JobInfo(Struct, frozen=True, kw_only=True):
+    """The `command` of a job, and `by` whom it was submitted."""
+
+    command: str
+    by: str = ""
+
+
 class Run(Struct, frozen=True, kw_only=True):
     """A run of a workflow.
 
@@ -82,6 +89,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `warnings`: what it lost, replaced or skipped, even if it succeeded.
     `replaced_by`: the ID of the rerun that has taken its place, or None.
     `dag_run`: Airflow's run id and dates, if the workflow is a DAG.
+    `job`: its command and owner, if the run is a job.
     """
 
     id: str
@@ -110,6 +118,7 @@ class Run(Struct, frozen=True, kw_only=True):
     warnings: tuple[RunWarning, ...] = ()
     replaced_by: str | None = None
     dag_run: DagRun | None = None
+    job: JobInfo | None = None
 
     @property
     def final(self) -> bool:

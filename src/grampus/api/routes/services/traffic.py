@@ -3,6 +3,7 @@ all gateways, and an example of one."""
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import suppress
 from typing import Annotated, Literal
 
@@ -34,6 +35,7 @@ router = new_router("/api/v1", wait_until_current, tags=["services"])
 
 #: The values of `history` in ms.
 _SPANS: dict[str | None, int] = {"15m": 900_000, "3h": 10_800_000, "24h": 86_400_000}
+_COUNTS = set(VersionTraffic.__struct_fields__) - {"service", "version", "latency"}
 
 
 @router.get(
@@ -63,6 +65,7 @@ async def get_traffic(
     return ServiceTrafficAnswer(
         seconds=found.window // 1000,
         versions=[_traffic(each, models[each.version]) for each in found.recent],
+        total=_traffic(_total(name, found.recent), ""),
         step=[_traffic(each, models[each.version]) for each in found.step],
         history=None if found.history is None else _history(found.history, now),
     )
@@ -98,6 +101,14 @@ def _traffic(counted: VersionTraffic, model: str) -> VersionTrafficAnswer:
         p95_ms=_milliseconds(counted, 0.95),
         model=model,
     )
+
+
+def _total(service: str, versions: list[VersionTraffic]) -> VersionTraffic:
+    latency = Counter[int]()
+    for each in versions:
+        latency.update(each.latency)
+    counts = {name: sum(getattr(each, name) for each in versions) for name in _COUNTS}
+    return VersionTraffic(service, 0, latency=latency, **counts)
 
 
 def _history(found: TrafficHistory, now: int) -> TrafficHistoryAnswer:

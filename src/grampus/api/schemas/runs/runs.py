@@ -193,6 +193,11 @@ class DagRunAnswer(Answer):
     data_interval_end: Time | None
 
 
+class JobAnswer(Answer):
+    command: str = Field(examples=["python train.py --lr 3e-5"])
+    by: str = Field(description="Who submitted it; empty if that isn't known.")
+
+
 class RunAnswer(Answer):
     id: RunIdText
     seq: int = Field(description="Number that increases with every submitted run.")
@@ -247,6 +252,9 @@ class RunAnswer(Answer):
         description="ID of the newest rerun that has taken the place of this run, or null."
     )
     dag_run: DagRunAnswer | None = Field(description="Null unless the workflow is an Airflow DAG.")
+    job: JobAnswer | None = Field(
+        description="Null unless `grampus submit`, `model score` or `model update` started it."
+    )
 
 
 class RunPage(Answer):

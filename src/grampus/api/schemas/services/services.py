@@ -137,6 +137,7 @@ class ServiceTrafficAnswer(Answer):
 
     seconds: int = Field(description="Time that `versions` is about.", examples=[300])
     versions: list[VersionTrafficAnswer]
+    total: VersionTrafficAnswer = Field(description="The sum of `versions`; its `version` is 0.")
     step: list[VersionTrafficAnswer] = Field(
         description="The requests since the present step of an update began. The gates of the"
         " update compare them."

@@ -24,6 +24,7 @@ from grampus.ledger.apply_versions import (
 from grampus.ledger.runs.gate import Gate
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.gate import read_gate, schedule_of_alone
+from grampus.ledger.runs.queries.jobs import read_job
 from grampus.ledger.runs.queries.overview.outcomes import (
     Outcome,
     OutcomeCache,
@@ -125,6 +126,7 @@ class RunViews:
             cleaning=self._cleaning(row[0], workflow, row[3]) if state == "CANCELLING" else (),
             warnings=self._warnings(row[0]) if is_warned else (),
             replaced_by=repair[0] if repair else None,
+            job=read_job(self._db, self._graphs, row[0], workflow, row[3]) if row[15] else None,
         )  # fmt: skip
 
     def _without_hidden(self, outcome: Outcome, run: str, workflow: str, version: int) -> Outcome:

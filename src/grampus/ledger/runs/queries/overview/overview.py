@@ -1,4 +1,4 @@
-"""Reads the overview: failing workflows, running and waiting runs, and the next ticks.
+"""Reads the overview: failing workflows, running and waiting runs, jobs, and the next ticks.
 
 Every list has a limit, and every statement uses an index, so that the effort grows with the number
 of workflows and live attempts, not with the number of runs. Call it within one transaction, so that
@@ -18,6 +18,7 @@ from grampus.domain.schedules.schedule_names import time_zone_of, workflow_of
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.labels.rows import read_labels
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.jobs import newest_jobs
 from grampus.ledger.runs.queries.overview.repaired import after_repairs
 from grampus.ledger.runs.queries.run_list import NO_ENDPOINT, only_visible
 from grampus.ledger.runs.views import (
@@ -136,6 +137,7 @@ def read_overview(
         runs=_briefs(db, has_trials, only, MAX_RUNS),
         workflows=workflows, more=more, running=running, waiting=waiting,
         next=_next_ticks(db, graphs, visible),
+        jobs=tuple(map(read_run, newest_jobs(db, graphs, visible))) if has_trials else (),
     )  # fmt: skip
 
 

@@ -1,0 +1,50 @@
+"""Recognizes jobs, which `grampus submit`, `model score` and `model update` start as unpublished
+workflows, and tells their commands."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+from grampus.domain.secrets.url_passwords import hide_passwords
+from grampus.domain.training.job_files import JOB_TASK
+from grampus.domain.workflow import Python, Score, Shell, Task, Workflow
+
+#: A longer command is cut.
+MAX_LENGTH = 500
+_EXEC = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
+_ITEM = re.compile(r'\{\{ item(?:\.(\w+)|\["(\w+)"\]) \}\}')
+_UPDATE = "grampus.sdk.models.update_task:run_update"
+
+
+def submitted_task(workflow: Workflow) -> tuple[Task, str] | None:
+    """Returns the task of `grampus submit` and its command from `exec` on, or None."""
+    match workflow.tasks:
+        case [Task(action=Shell(command=command)) as task] if task.name == JOB_TASK:
+            if found := _EXEC.search(command):
+                return task, found[1]
+    return None
+
+
+def job_command(workflow: Workflow) -> str:
+    """Returns the command of a job for people to read, or "" if the workflow is no job."""
+    text: str = hide_passwords(_command(workflow))
+    return text if len(text) <= MAX_LENGTH else f"{text[: MAX_LENGTH - 1]}…"
+
+
+def _command(workflow: Workflow) -> str:
+    if submitted := submitted_task(workflow):
+        return _as_typed(submitted[1])
+    match [task.action for task in workflow.tasks[:1]]:
+        case [Score() as score] if workflow.tasks[0].name == "part_1":
+            sources = [word for path in score.source for word in ("--in", path)]
+            return shlex.join(["model", "score", score.model, *sources, "--out", score.target])
+        case [Python(function, {"model": str(model), "file": str(file)})] if function == _UPDATE:
+            return shlex.join(["model", "update", model, file])
+    return ""
+
+
+def _as_typed(command: str) -> str:
+    """Undoes what `grampus submit` does to turn a command into a template."""
+    text = command.removeprefix("exec ").replace('"$GRAMPUS_CHECKPOINTS"', "{checkpoints}")
+    return _ITEM.sub(lambda found: f"{{{found[1] or found[2]}}}", text).replace("{''", "{")
