@@ -89,6 +89,37 @@ def test_requests_and_their_errors_are_counted(site: Site, tabs: Tabs, services:
     expect(page.get_by_text("% CPU")).to_have_count(0)
     latency = requests.get_by_text("p50")
     assert latency.evaluate("text => text.getClientRects().length === 1 && text.clientHeight < 30")
+    page.goto("/#/services")
+    row = page.get_by_role("listitem").filter(has_text="counted")
+    expect(row).to_contain_text("2 requests, 1 error, 50 %")
+    expect(row).to_contain_text("p95")
+    page.goto("/#/")
+    expect(page.get_by_role("region", name="Services")).to_contain_text("counted")
+
+
+def test_now_and_the_runs_show_a_job_with_its_command(site: Site, tabs: Tabs) -> None:
+    command = "exec sh -c 'echo diverged >&2; exit 3' --lr 10"
+    job = {
+        "name": "job_try",
+        "tasks": [{"name": "job", "action": {"type": "shell", "command": command}}],
+    }
+    headers = {"Authorization": f"Bearer {site.token}", "Grampus-Author": "ann"}
+    url = f"{site.url}/api/v1/runs:trial"
+    httpx.post(url, json={"definition": job}, headers=headers, timeout=30).raise_for_status()
+    page = tabs.open("/")
+    jobs = page.get_by_role("region", name="Recent jobs")
+    expect(jobs).to_contain_text("--lr 10")
+    expect(jobs).to_contain_text("exit code 3: diverged")
+    page.goto("/#/runs")
+    expect(page.get_by_role("link", name="job_try by ann")).to_contain_text("--lr 10")
+
+
+def test_now_says_that_work_is_held(site: Site, tabs: Tabs) -> None:
+    page = tabs.new()
+    answer_with(page, "overview", read(site, "overview") | {"workflows": [], "held": 2})
+    page.goto("/")
+    expect(page.get_by_role("heading", level=1)).to_have_text("Work is held after a restore")
+    expect(page.get_by_role("article")).to_contain_text("grampus cluster held")
 
 
 def test_now_says_why_a_service_does_not_answer(site: Site, tabs: Tabs, services: Services) -> None:

@@ -1,12 +1,14 @@
-/** The lists beside the workflows: what runs, what waits and why, and what comes next. */
+/** The lists beside the workflows: what runs, what waits and why, services, and what comes next. */
 
 import { memo, useState } from "react"
-import type { NextTick, Run } from "../api/types"
+import type { NextTick, Run, Service } from "../api/types"
 import { Took, Until } from "../parts/live"
 import { TaskCounts } from "../parts/task_counts"
 import { number } from "../parts/text"
-import { href, runPath, workflowPath } from "../routes/hash"
+import { href, runPath, servicePath, workflowPath } from "../routes/hash"
 import { dataDate, paramsText } from "../run/tick"
+import { JobCommand } from "../runs/job_command"
+import { conditionOf, MARKS, order } from "../services/present"
 import { Mark } from "../states/mark"
 import type { Wait } from "./present"
 import "./beside.css"
@@ -26,14 +28,14 @@ export function Running({ count, rows }: RunningProps) {
     <section>
       <Title title="Running" count={count} />
       <div style={{ minHeight: most * ROW_PX }}>
-        {rows.length === 0 && <p className="beside-row quiet">Nothing is running.</p>}
+        {rows.length === 0 && <p className="beside-row quiet">No workflow or job is running.</p>}
         {rows.map((run, index) => (
           <div key={index} className="beside-row">
             {run && <RunningRow run={run} />}
           </div>
         ))}
       </div>
-      <More count={count - rows.filter(Boolean).length} state="open" />
+      <More count={count - rows.filter(Boolean).length} to="/runs?state=open" />
     </section>
   )
 }
@@ -43,7 +45,7 @@ const RunningRow = memo(function RunningRow({ run }: { run: Run }) {
     <a className="beside-link" href={href(runPath(run.id))}>
       <Mark state={run.late ? "LATE" : "RUNNING"} />
       <RunName run={run} />
-      <TaskCounts run={run} />
+      {!run.job && <TaskCounts run={run} />}
       <span className="beside-time">
         <Took started={run.started} ended={null} />
       </span>
@@ -53,6 +55,7 @@ const RunningRow = memo(function RunningRow({ run }: { run: Run }) {
 
 /** The workflow, and what tells its runs apart. */
 function RunName({ run }: { run: Run }) {
+  if (run.job) return <JobCommand command={run.job.command} />
   const detail = `${dataDate(run)} ${paramsText(run)}`.trim()
   return (
     <span className="cut-text" title={detail}>
@@ -74,7 +77,7 @@ export function Waiting({ count, waits }: WaitingProps) {
       {waits.map((wait) => (
         <WaitingRow key={wait.run.id} {...wait} />
       ))}
-      <More count={count - waits.length} state="open" />
+      <More count={count - waits.length} to="/runs?state=open" />
     </section>
   )
 }
@@ -94,6 +97,32 @@ const WaitingRow = memo(function WaitingRow({ run, why, isStuck }: Wait) {
     </a>
   )
 })
+
+const MAX_SERVICES = 6
+
+/** The services that aren't stopped, those in trouble first. */
+export function Services({ services, now }: { services: Service[]; now: number }) {
+  if (services.length === 0) return null
+  return (
+    <section aria-label="Services">
+      <Title title="Services" count={services.length} />
+      {order(services, now)
+        .slice(0, MAX_SERVICES)
+        .map((service) => (
+          <a
+            key={service.name}
+            className="beside-row beside-link"
+            href={href(servicePath(service.name))}
+          >
+            <Mark state={MARKS[conditionOf(service, now)]} silent />
+            <b className="cut-text">{service.name}</b>
+            <span className="beside-time quiet">{conditionOf(service, now)}</span>
+          </a>
+        ))}
+      <More count={services.length - MAX_SERVICES} to="/services" />
+    </section>
+  )
+}
 
 export const Next = memo(function Next({ ticks }: { ticks: NextTick[] }) {
   if (ticks.length === 0) return null
@@ -121,10 +150,10 @@ function Title({ title, count }: { title: string; count?: number }) {
   )
 }
 
-function More({ count, state }: { count: number; state: string }) {
+function More({ count, to }: { count: number; to: string }) {
   if (count <= 0) return null
   return (
-    <a className="beside-row beside-link quiet" href={href(`/runs?state=${state}`)}>
+    <a className="beside-row beside-link quiet" href={href(to)}>
       and {number(count)} more
     </a>
   )

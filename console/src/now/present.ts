@@ -129,11 +129,24 @@ export function explainWait(run: Run, explanation: Explanation | undefined, now:
   }
 }
 
-/**
- * The state of everything in one sentence. `stuck` is the number of runs that wait for a person,
- * `services` that of services that need one, and `asked` that of questions that you may approve.
- */
-export function sentence({ trouble }: Present, stuck: number, services = 0, asked = 0): string {
+/** The numbers of things that need a person, besides failing workflows. */
+export interface Needs {
+  /** Runs that wait for a person. */
+  stuck?: number
+  services?: number
+  /** Questions that you may approve. */
+  asked?: number
+  /** Runs and backfills that are held after a restore. */
+  held?: number
+  /** Your jobs that have failed. */
+  jobs?: number
+  /** True if a part of this couldn't be read. */
+  isIncomplete?: boolean
+}
+
+/** The state of everything in one sentence. */
+export function sentence({ trouble, running, waiting }: Present, needs: Needs = {}): string {
+  const { stuck = 0, services = 0, asked = 0, held = 0, jobs = 0 } = needs
   const failed = trouble.filter(({ state }) => state === "FAILED").length
   const who = [
     ...(failed > 0 ? [count(failed, "workflow")] : []),
@@ -141,8 +154,13 @@ export function sentence({ trouble }: Present, stuck: number, services = 0, aske
   ]
   if (who.length > 0)
     return `${who.join(" and ")} ${failed + services === 1 ? "needs" : "need"} attention`
+  if (held > 0) return "Work is held after a restore"
   if (asked > 0) return `${count(asked, "question")} ${asked === 1 ? "needs" : "need"} your answer`
   if (stuck > 0) return `${count(stuck, "run")} ${stuck === 1 ? "is" : "are"} stuck`
+  if (jobs > 0) return `${count(jobs, "job")} failed`
+  const late = [...running, ...waiting.runs].filter((run) => run?.late).length
+  if (late > 0) return `${count(late, "run")} ${late === 1 ? "is" : "are"} late`
+  if (needs.isIncomplete) return "Part of the status is unknown"
   if (trouble.some(({ state }) => state !== "SUCCEEDED")) return "Nothing needs your attention"
   return "All is well"
 }

@@ -1,5 +1,6 @@
 import { useState } from "react"
 import { address } from "../api/http"
+import { useMe } from "../api/me"
 import { LIVE_MS, useRead, useReads } from "../api/queries"
 import { toServerTime } from "../api/server_time"
 import type {
@@ -11,9 +12,12 @@ import type {
   ServiceList,
   WorkflowSummary,
 } from "../api/types"
-import { Next, Running, Waiting } from "../now/beside"
+import { Next, Running, Services, Waiting } from "../now/beside"
 import { FirstSteps } from "../now/first_steps"
+import { Held } from "../now/held"
+import { Jobs } from "../now/jobs"
 import { explainWait, follow, NOTHING, sentence, type Wait } from "../now/present"
+import { chooseJobs } from "../now/present_jobs"
 import { ServiceTrouble } from "../now/service_trouble"
 import { TroubleItem } from "../now/trouble_item"
 import { Ago } from "../parts/live"
@@ -31,7 +35,7 @@ import { Mark } from "../states/mark"
 import { tone } from "../states/states"
 import "./now.css"
 
-/** What needs a person, what runs, what waits and what comes next. */
+/** What needs a person, your jobs, what runs, what waits and what comes next. */
 export function NowPage() {
   const { data, error, dataUpdatedAt } = useRead<Overview>(address(["overview"]), {
     every: LIVE_MS,
@@ -50,17 +54,27 @@ export function NowPage() {
   const questions = useRead<QuestionList>(address(["questions"]))
   const asked = questions.data?.items ?? []
   const mine = asked.filter(({ may_approve }) => may_approve).length
-  const text = sentence(present, stuck, services.length, mine)
+  const me = useMe()
+  const jobs = me && chooseJobs(data?.jobs ?? [], me, shown.at)
+  const text = sentence(present, {
+    stuck,
+    services: services.length,
+    asked: mine,
+    held: data?.held ?? 0,
+    jobs: jobs?.failed ?? 0,
+    isIncomplete: Boolean(error ?? all.error ?? questions.error),
+  })
   useTitle(data ? text : "")
   // What needs a person is at the top, so that the rest would move if the services came later.
-  if (!data || all.isPending || questions.isPending) {
+  if (!data || all.isPending || questions.isPending || (!jobs && data.jobs.length > 0)) {
     return (
       <main className="page" aria-busy={!error}>
         <ProblemText error={error} />
       </main>
     )
   }
-  if (data.workflows.length === 0 && data.runs.length === 0 && services.length === 0) {
+  const active = all.data?.items.filter(({ stopped }) => !stopped) ?? []
+  if (data.workflows.length + data.runs.length + services.length + active.length === 0) {
     return (
       <main className="page">
         <h1>No workflows yet</h1>
@@ -77,6 +91,7 @@ export function NowPage() {
       <History runs={data.runs} />
       <div className="now-columns">
         <div className="now-workflows">
+          {data.held > 0 && <Held />}
           <OpenQuestions questions={asked} />
           <div>
             {asked.length > 0 && present.trouble.length + services.length > 0 && (
@@ -89,11 +104,12 @@ export function NowPage() {
               <TroubleItem key={trouble.name} trouble={trouble} />
             ))}
           </div>
+          {jobs && <Jobs jobs={jobs} />}
           <Others
             title={
               present.trouble.length + services.length === 0
                 ? "Workflows"
-                : stuck > 0
+                : stuck + data.held > 0
                   ? "Other workflows"
                   : "Healthy workflows"
             }
@@ -104,6 +120,7 @@ export function NowPage() {
         <aside className="now-beside">
           <Running count={data.running.count} rows={present.running} />
           <Waiting count={present.waiting.count} waits={waits} />
+          <Services services={active} now={shown.at} />
           <Next ticks={data.next} />
         </aside>
       </div>

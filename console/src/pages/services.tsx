@@ -30,6 +30,7 @@ export function ServicesPage() {
           <span />
           <span>Service</span>
           <span>Replicas</span>
+          <span>Last 5 minutes</span>
           <span>Workers</span>
         </div>
       )}

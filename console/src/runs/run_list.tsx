@@ -11,6 +11,7 @@ import { warningCount } from "../run/warnings"
 import { State } from "../states/mark"
 import { shownState } from "../states/states"
 import { RunTick, TickedRuns } from "../tracking/ticks"
+import { JobCommand } from "./job_command"
 import "./run_list.css"
 
 const ROW_PX = 36
@@ -58,7 +59,7 @@ export function RunList({ runs, onMore }: RunListProps) {
         <span>Workflow</span>
         <span>State</span>
         <span className="wide">Run date</span>
-        <span className="wide widest">Params</span>
+        <span className="wide widest">Params or command</span>
         <span className="wide">Tasks</span>
         <span className="wide">Details</span>
         <span className="right">Duration</span>
@@ -125,6 +126,7 @@ function useStay(box: RefObject<HTMLElement | null>, runs: Run[], topOf: (row: n
 /** Says of a run that neither a schedule nor a user has started what it is for. */
 function kind(run: Run): string {
   if (run.parent) return run.parent_task ? `for ${run.parent_task}` : "for a run"
+  if (run.job) return run.job.by ? `by ${run.job.by}` : "job"
   return run.trial ? "trial" : run.backfill ? "backfill" : ""
 }
 
@@ -133,6 +135,26 @@ interface RowProps {
   /** Position in px. */
   top: number
   isChosen: boolean
+}
+
+function Inputs({ run }: { run: Run }) {
+  return (
+    <>
+      <time
+        className="run-list-date cut-text"
+        dateTime={run.tick}
+        title={run.dag_run ? `Logical date: ${dataDate(run)}` : (run.tick_local ?? undefined)}
+      >
+        {runDate(run)}
+      </time>
+      <code className="wide widest cut-text quiet" title={paramsText(run)}>
+        {paramsText(run)}
+      </code>
+      <span className="wide">
+        <TaskCounts run={run} />
+      </span>
+    </>
+  )
 }
 
 const Row = memo(function Row({ run, top, isChosen }: RowProps) {
@@ -147,19 +169,11 @@ const Row = memo(function Row({ run, top, isChosen }: RowProps) {
         <b>{run.workflow}</b> <span className="quiet">{kind(run)}</span>
       </span>
       <State state={shownState(run)} />
-      <time
-        className="run-list-date cut-text"
-        dateTime={run.tick}
-        title={run.dag_run ? `Logical date: ${dataDate(run)}` : (run.tick_local ?? undefined)}
-      >
-        {runDate(run)}
-      </time>
-      <code className="wide widest cut-text quiet" title={paramsText(run)}>
-        {paramsText(run)}
-      </code>
-      <span className="wide">
-        <TaskCounts run={run} />
-      </span>
+      {run.job ? (
+        <JobCommand className="run-list-command" command={run.job.command} />
+      ) : (
+        <Inputs run={run} />
+      )}
       <span className="run-list-why cut-text">
         {run.failure ? (
           <>

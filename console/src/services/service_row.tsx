@@ -5,6 +5,7 @@ import { href, servicePath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { OpenLink } from "./open_link"
 import { conditionOf, describeVersion, MARKS, needsPerson } from "./present"
+import { TrafficSummary } from "./traffic_summary"
 import { Why } from "./why"
 import "./service_row.css"
 
@@ -14,7 +15,7 @@ interface ServiceRowProps {
   now: number
 }
 
-/** One service: its state, how many replicas answer, where they are, and what is wrong. */
+/** One service: its state, how many replicas answer, its traffic, where it runs, and what is wrong. */
 export const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
   const { service, why, now } = props
   const { name, ready, replicas, restarts, workers, note, stopped } = service
@@ -35,6 +36,7 @@ export const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
         </b>
         <span className="quiet">{describeVersion(service)}</span>
       </p>
+      <TrafficSummary service={service} />
       <p className="service-row-where">
         <Where workers={workers} />
         {restarts > 0 && <span className="quiet">{count(restarts, "restart")}</span>}
