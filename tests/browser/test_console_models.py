@@ -9,6 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Site, Tabs
+from tests.browser.made_up_api import answer_with, read
 
 
 @pytest.fixture
@@ -42,3 +43,34 @@ def test_an_alias_gets_another_version(tabs: Tabs) -> None:
     expect(page.get_by_role("dialog")).to_contain_text("delay@2 → delay@1")
     page.get_by_role("button", name="Roll back to delay@1").click()
     expect(page.get_by_role("row", name="delay@1 prod")).to_be_visible()
+
+
+@pytest.mark.usefixtures("two_versions")
+def test_a_version_is_promoted_with_two_clicks(site: Site, tabs: Tabs) -> None:
+    page = tabs.open("/models/delay")
+    page.get_by_role("button", name="Promote delay@2").click()
+    dialog = page.get_by_role("dialog", name="Promote delay@2")
+    expect(dialog).to_contain_text("This moves prod from delay@1 to delay@2")
+    dialog.get_by_role("button", name="Promote").click()
+    expect(page.get_by_role("row", name="delay@2 prod")).to_be_visible()
+
+    page.get_by_role("button", name="Promote delay@1").click()
+    page.get_by_role("dialog").get_by_label("Alias").fill("staging")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("row", name="delay@1 staging")).to_be_visible()
+    with site.client() as client:
+        assert client.models.resolve("delay@staging").version == 1
+
+
+@pytest.mark.usefixtures("two_versions")
+def test_a_version_links_to_its_experiment_run(site: Site, tabs: Tabs) -> None:
+    model = read(site, "models/delay")
+    model["versions"][0]["format"] = "mlflow"
+    found = {"model_versions": [{"version": "2", "run_id": "ab" * 16}, {"version": "1"}]}
+    page = tabs.new()
+    answer_with(page, "models/delay", model)
+    answer_with(page, "mlflow/api/2.0/mlflow/model-versions/search", found)
+    page.goto("/#/models/delay")
+    for region in ("Table of versions", "Lineage"):
+        link = page.get_by_role("region", name=region).get_by_role("link", name="experiment run")
+        expect(link).to_have_attribute("href", f"#/experiments/runs/{'ab' * 16}")

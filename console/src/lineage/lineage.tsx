@@ -2,6 +2,7 @@ import { useEffect, useRef } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Lineage, ModelDetail, ServedPeriod, SourceRun } from "../api/types"
+import { experimentRunPath, useExperimentRuns } from "../models/experiment_runs"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count } from "../parts/text"
 import { moment, useNow } from "../parts/time"
@@ -19,6 +20,7 @@ export function LineagePicture({ model }: { model: ModelDetail }) {
   const { data, error } = useRead<Lineage>(
     address(["models", model.name, "versions", version, "lineage"]),
   )
+  const experimentRun = useExperimentRuns(model).get(Number(version))
   const section = useRef<HTMLElement>(null)
   const isLoaded = data !== undefined
   useEffect(() => {
@@ -43,12 +45,18 @@ export function LineagePicture({ model }: { model: ModelDetail }) {
         </select>
       </header>
       <ProblemText error={error} />
-      {data && !error && <Picture lineage={data} />}
+      {data && !error && <Picture lineage={data} experimentRun={experimentRun} />}
     </section>
   )
 }
 
-function Picture({ lineage }: { lineage: Lineage }) {
+interface PictureProps {
+  lineage: Lineage
+  /** The ID of the MLflow run that the version was registered from. */
+  experimentRun: string | undefined
+}
+
+function Picture({ lineage, experimentRun }: PictureProps) {
   const now = useNow()
   const { model, version, runs, hidden, promotions, periods } = lineage
   const services = latestByService(periods)
@@ -68,6 +76,11 @@ function Picture({ lineage }: { lineage: Lineage }) {
             <b>
               {model}@{version}
             </b>
+            {experimentRun && (
+              <a className="text" href={href(experimentRunPath(experimentRun))}>
+                Experiment run {experimentRun.slice(0, 8)}
+              </a>
+            )}
             {promotions.slice(0, SHOWN_PROMOTIONS).map(({ alias, at, by }) => (
               <span key={`${alias} ${at}`}>
                 Promoted to <code>{alias}</code> by {by}, {moment(at, now)}
@@ -78,7 +91,7 @@ function Picture({ lineage }: { lineage: Lineage }) {
         </div>
       </div>
       {hidden > 0 && <p className="quiet">Your roles hide {count(hidden, "earlier run")}.</p>}
-      {hidden === 0 && runs.length === 0 && (
+      {hidden === 0 && runs.length === 0 && !experimentRun && (
         <p className="quiet">No run is recorded for this version.</p>
       )}
     </>

@@ -14,6 +14,12 @@ test("the columns of a table of versions are the metrics that most of them have"
   expect(metricNames(versions as unknown as ModelVersion[])).toEqual(["auc", "rare"])
 })
 
+test("scores that differ come before equal ones and before timings", () => {
+  const versions = [1, 2].map((n) => ({ metrics: { eval_runtime: n, rows: 5, eval_f1: n } }))
+  const names = metricNames(versions as unknown as ModelVersion[])
+  expect(names).toEqual(["eval_f1", "rows", "eval_runtime"])
+})
+
 test("a signature has names, types and sizes", () => {
   const inputs = [
     { name: "X", datatype: "FP32", shape: [-1, 3] },

@@ -1,5 +1,6 @@
 /** What the pages about models say, without React, for tests. */
 
+import { own } from "../api/names"
 import type { ModelVersion } from "../api/types"
 
 /** As "auc 0.912, brier 0.1". */
@@ -21,13 +22,26 @@ export const metric = (value: number): string =>
     ? value.toExponential(3)
     : fourDigits(value)
 
-/** Metrics that any of the versions has, those of most versions first. */
+/** Trainers log these beside the scores, but they say nothing about a model's quality. */
+const BOOKKEEPING = /(^|[_/])(runtime|per_second|flos|epoch|steps?|learning_rate|grad_norm)$/
+
+/**
+ * Metrics that any of the versions has. Those that help to choose come first: scores that differ,
+ * and among them those of most versions.
+ */
 export function metricNames(versions: ModelVersion[]): string[] {
   const found = new Map<string, number>()
   for (const { metrics } of versions) {
     for (const name of Object.keys(metrics)) found.set(name, (found.get(name) ?? 0) + 1)
   }
-  return [...found].sort(([, a], [, b]) => b - a).map(([name]) => name)
+  const rank = (name: string) => {
+    const values = new Set(versions.map(({ metrics }) => own(metrics, name)))
+    return BOOKKEEPING.test(name) ? 2 : values.size > 1 ? 0 : 1
+  }
+  return [...found]
+    .map(([name, count]) => ({ name, count, rank: rank(name) }))
+    .sort((a, b) => a.rank - b.rank || b.count - a.count)
+    .map(({ name }) => name)
 }
 
 export interface Tensor {

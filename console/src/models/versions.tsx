@@ -1,21 +1,33 @@
+import { useState } from "react"
 import { own } from "../api/names"
 import type { ModelDetail, ModelVersion } from "../api/types"
 import { Ago } from "../parts/live"
 import { bytes } from "../parts/text"
 import { href, runPath } from "../routes/hash"
+import { experimentRunPath, useExperimentRuns } from "./experiment_runs"
 import { metric, metricNames } from "./present"
 import { PromoteButton } from "./promote"
 import "./versions.css"
 
-/** More metrics would need a wider table. `grampus model show` has them all. */
+/** More metrics need a wider table, so they are shown on request. */
 const MAX_METRICS = 5
 
 /** The versions of a model, newest first, with their metrics side by side. */
 export function Versions({ model }: { model: ModelDetail }) {
-  const names = metricNames(model.versions).slice(0, MAX_METRICS)
+  const [hasAll, setAll] = useState(false)
+  const all = metricNames(model.versions)
+  const names = hasAll ? all : all.slice(0, MAX_METRICS)
+  const experimentRuns = useExperimentRuns(model)
   return (
     <section aria-label="Versions">
-      <h2>Versions</h2>
+      <header className="versions-head">
+        <h2>Versions</h2>
+        {all.length > MAX_METRICS && (
+          <button type="button" className="button plain" onClick={() => setAll(!hasAll)}>
+            {hasAll ? "Show fewer metrics" : `Show all ${all.length} metrics`}
+          </button>
+        )}
+      </header>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a wide table is scrolled by keyboard */}
       <section className="versions-scroll" tabIndex={0} aria-label="Table of versions">
         <table className="versions">
@@ -23,12 +35,12 @@ export function Versions({ model }: { model: ModelDetail }) {
             <tr>
               <th scope="col">Version</th>
               <th scope="col">Aliases</th>
-              <th scope="col">Served by</th>
               {names.map((name) => (
                 <th key={name} scope="col" className="right">
                   {name}
                 </th>
               ))}
+              <th scope="col">Served by</th>
               <th scope="col">Created by</th>
               <th scope="col" className="right">
                 Size
@@ -36,12 +48,18 @@ export function Versions({ model }: { model: ModelDetail }) {
               <th scope="col" className="right">
                 Added
               </th>
-              <td />
+              <td className="versions-action" />
             </tr>
           </thead>
           <tbody>
             {model.versions.map((version) => (
-              <Row key={version.version} model={model} version={version} names={names} />
+              <Row
+                key={version.version}
+                model={model}
+                version={version}
+                names={names}
+                experimentRun={experimentRuns.get(version.version)}
+              />
             ))}
           </tbody>
         </table>
@@ -59,10 +77,12 @@ function Row({
   model,
   version,
   names,
+  experimentRun,
 }: {
   model: ModelDetail
   version: ModelVersion
   names: string[]
+  experimentRun: string | undefined
 }) {
   const { metrics, origin, author, base, size, created } = version
   const aliases = model.aliases.filter((each) => each.version === version.version)
@@ -77,7 +97,6 @@ function Row({
           .map(({ alias, rejected }) => (rejected ? `${alias} (rejected)` : alias))
           .join(", ")}
       </td>
-      <td>{services.map(({ name }) => name).join(", ")}</td>
       {names.map((name) => {
         const value = own(metrics, name)
         return (
@@ -86,6 +105,7 @@ function Row({
           </td>
         )
       })}
+      <td>{services.map(({ name }) => name).join(", ")}</td>
       <td>
         {origin ? (
           <a className="text" href={href(runPath(origin.run, origin.task))}>
@@ -93,6 +113,14 @@ function Row({
           </a>
         ) : (
           author
+        )}
+        {experimentRun && (
+          <>
+            {", "}
+            <a className="text" href={href(experimentRunPath(experimentRun))}>
+              experiment run
+            </a>
+          </>
         )}
         {base !== null && (
           <span className="quiet">
@@ -104,7 +132,7 @@ function Row({
       <td className="quiet right">
         <Ago time={created} />
       </td>
-      <td className="right">
+      <td className="versions-action">
         <PromoteButton model={model.name} version={version.version} plain />
       </td>
     </tr>
