@@ -117,3 +117,68 @@ def test_backup_key_is_saved_and_opens_locked_secrets(site: Site, tabs: Tabs) ->
     page.unroute("**/api/v1/secrets")
     page.get_by_label("Unlock with the key file").set_input_files(file)
     expect(page.get_by_role("heading", name="One secret is locked")).to_be_hidden()
+
+
+def search_for(page: Page, text: str, option: str) -> None:
+    page.get_by_role("button", name="Search").click()
+    page.get_by_role("dialog").get_by_role("combobox").fill(text)
+    page.get_by_role("option", name=option).click()
+
+
+def test_a_variable_is_added_found_marked_as_secret_and_deleted(site: Site, tabs: Tabs) -> None:
+    page = tabs.open("/secrets")
+    dialog = page.get_by_role("dialog")
+    row = page.get_by_role("listitem").filter(has_text="etl/region")
+
+    def add(value: str) -> None:
+        page.get_by_role("button", name="Add a variable").click()
+        dialog.get_by_role("textbox", name="Name", exact=True).fill("etl/region")
+        dialog.get_by_label("Value").fill(value)
+        dialog.get_by_role("button", name="Save").click()
+
+    add("eu\nwest")
+    expect(row).to_be_visible()
+    add("another")
+    expect(dialog.get_by_role("alert")).to_contain_text("exists already")
+    dialog.get_by_role("button", name="Cancel").click()
+    with site.client() as client:
+        assert client.variables.get("etl/region") == "eu\nwest"
+
+    page.goto("/#/runs")
+    search_for(page, "regi", "etl/region")
+    expect(row).to_have_attribute("aria-current", "true")
+    row.get_by_role("button", name="Show").click()
+    expect(row).to_contain_text("eu west")
+    row.get_by_role("button", name="Edit").click()
+    expect(dialog.get_by_label("Value")).to_have_value("eu\nwest")
+    dialog.get_by_label("Value").fill(VALUE)
+    dialog.get_by_role("checkbox").check()
+    dialog.get_by_role("button", name="Save").click()
+    expect(row).to_contain_text("Contains a secret")
+    expect(dialog).to_be_hidden()
+    assert VALUE not in fields_of(page)
+    row.get_by_role("button", name="Delete").click()
+    dialog.get_by_role("button", name="Delete").click()
+    expect(row).to_have_count(0)
+
+
+def test_a_quota_is_added_changed_and_deleted(tabs: Tabs) -> None:
+    page = tabs.open("/runs")
+    search_for(page, "quot", "Quotas")
+    dialog = page.get_by_role("dialog")
+    page.get_by_role("button", name="Add a quota").click()
+    dialog.get_by_label("Team").fill("ml_*")
+    dialog.get_by_label("Slots").fill("4")
+    dialog.get_by_role("button", name="Save").click()
+    row = page.get_by_role("region", name="Quotas").get_by_role("listitem")
+    expect(row).to_contain_text("0 of 4 slots used")
+    row.get_by_role("button", name="Edit").click()
+    dialog.get_by_label("Slots").fill("")
+    dialog.get_by_role("button", name="Save").click()
+    expect(dialog.get_by_role("alert")).to_contain_text("To remove a limit")
+    dialog.get_by_label("Slots").fill("0")
+    dialog.get_by_role("button", name="Save").click()
+    expect(row).to_contain_text("0 of 0 slots used")
+    row.get_by_role("button", name="Delete").click()
+    dialog.get_by_role("button", name="Delete").click()
+    expect(row).to_have_count(0)

@@ -2,7 +2,15 @@ import { type KeyboardEvent, useEffect, useId, useMemo, useRef, useState } from 
 import { address } from "../api/http"
 import { useMe } from "../api/me"
 import { useRead } from "../api/queries"
-import type { Overview, Run, ServiceList, WorkerList, WorkflowSearch } from "../api/types"
+import type {
+  Overview,
+  QuotaList,
+  Run,
+  ServiceList,
+  VariableList,
+  WorkerList,
+  WorkflowSearch,
+} from "../api/types"
 import { useSettled } from "../parts/settled"
 import { count } from "../parts/text"
 import { go } from "../routes/hash"
@@ -57,11 +65,17 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
   )
   const workers = useRead<WorkerList>(address(["workers"]), { every: false })
   const services = useRead<ServiceList>(address(["services"]), { every: false })
+  const variables = useRead<VariableList>(address(["variables"]), { every: false }).data
+  const quotas = useRead<QuotaList>(address(["quotas"]), { every: false }).data
   const grants = useMe()?.grants
   const start = text.trim()
   const older = useRead<Run>(isIdStart(start) ? address(["runs", start]) : null, { every: false })
   const matches = useMemo(() => {
-    const runs = [...(overview.data?.runs ?? []), ...(older.data ? [older.data] : [])]
+    const runs = [
+      ...(overview.data?.runs ?? []),
+      ...(overview.data?.jobs ?? []),
+      ...(older.data ? [older.data] : []),
+    ]
     return findMatches(text, {
       grants,
       workflows: all.data?.names ?? [],
@@ -70,12 +84,25 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
       ),
       services: services.data?.items.map(({ name }) => name) ?? [],
       workers: workers.data?.items.map(({ name }) => name) ?? [],
+      variables: variables?.items.map(({ name }) => name) ?? [],
+      quotas: quotas?.items.map(({ pattern }) => pattern) ?? [],
       runs: [...new Map(runs.map((run) => [run.id, run])).values()].map((run) => ({
         ...run,
         state: word(run.state),
       })),
     })
-  }, [text, overview.data, all.data, found.data, services.data, workers.data, older.data, grants])
+  }, [
+    text,
+    overview.data,
+    all.data,
+    found.data,
+    services.data,
+    workers.data,
+    older.data,
+    variables,
+    quotas,
+    grants,
+  ])
   const hint = older.error?.kind === "ambiguous-id" ? older.error.message : ""
   const isSearching = q !== text.trim().slice(0, MAX_TEXT) || found.isFetching
   return { matches, isReading: all.isPending || isSearching || older.isLoading, hint }

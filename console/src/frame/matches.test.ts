@@ -20,6 +20,13 @@ test("names that begin with the text come first, then words, then the rest", () 
   expect(findMatches("dash", SOURCES)[0]?.to).toBe("/services/dashboard")
 })
 
+test("variables and quotas are found by their names, and so are their sections", () => {
+  const sources = { ...SOURCES, variables: ["ml/region", "ml/region"], quotas: ["ml_*"] }
+  const routes = (text: string) => findMatches(text, sources).map(({ to }) => to)
+  expect(routes("ml")).toEqual(["/secrets?variable=ml%2Fregion", "/workers?quota=ml_*"])
+  expect([routes("variab"), routes("quota")]).toEqual([["/secrets?variable="], ["/workers?quota="]])
+})
+
 test("a run is found by the beginning of its ID only", () => {
   expect(names("k3v5")).toEqual(["k3v5x2m4q7ab"])
   expect(names("x2m4")).toEqual([])

@@ -1,10 +1,12 @@
-/** What is found for a text: pages, workflows, tasks, services, workers and runs. Without React, for tests. */
+/** What is found for a text: pages, workflows, runs and other things. Without React, for tests. */
 
 import type { Grant } from "../api/rights"
+import type { Run } from "../api/types"
 import { runPath, servicePath, workflowPath } from "../routes/hash"
 import { mayOpen, PAGES } from "./pages"
 
-export type Kind = "page" | "workflow" | "task" | "service" | "worker" | "run"
+export type Kind =
+  "page" | "workflow" | "task" | "service" | "worker" | "run" | "variable" | "quota"
 
 export interface Match {
   kind: Kind
@@ -21,7 +23,9 @@ export interface Sources {
   tasks?: { name: string; workflow: string }[]
   services: string[]
   workers: string[]
-  runs: { id: string; workflow: string; state: string }[]
+  variables?: string[]
+  quotas?: string[]
+  runs: { id: string; workflow: string; state: string; job?: Run["job"] }[]
   /** Those of the person. Pages that they can't read are left out. */
   grants?: Grant[] | undefined
 }
@@ -31,6 +35,12 @@ const MAX_MATCHES = 16
 const MIN_ID = 2
 
 const ROUTES: Match[] = PAGES.map(([to, name]) => ({ kind: "page", name, detail: "page", to }))
+
+/** Parts of pages. They are listed only for a text. */
+const SECTIONS: Match[] = [
+  { kind: "page", name: "Airflow variables", detail: "in Secrets", to: "/secrets?variable=" },
+  { kind: "page", name: "Quotas", detail: "in Workers", to: "/workers?quota=" },
+]
 
 const ofWorkflow = (name: string): Match => ({
   kind: "workflow",
@@ -60,10 +70,24 @@ const ofWorker = (name: string): Match => ({
   to: `/workers?name=${encodeURIComponent(name)}`,
 })
 
-const ofRun = ({ id, workflow, state }: Sources["runs"][number]): Match => ({
+const ofVariable = (name: string): Match => ({
+  kind: "variable",
+  name,
+  detail: "Airflow variable",
+  to: `/secrets?variable=${encodeURIComponent(name)}`,
+})
+
+const ofQuota = (name: string): Match => ({
+  kind: "quota",
+  name,
+  detail: "quota",
+  to: `/workers?quota=${encodeURIComponent(name)}`,
+})
+
+const ofRun = ({ id, workflow, state, job }: Sources["runs"][number]): Match => ({
   kind: "run",
   name: id,
-  detail: `run of ${workflow}, ${state}`,
+  detail: job ? `job, ${state}: ${job.command}` : `run of ${workflow}, ${state}`,
   to: runPath(id),
 })
 
@@ -85,7 +109,13 @@ export function findMatches(text: string, sources: Sources): Match[] {
   const services = sources.services.map(ofService)
   const workers = sources.workers.map(ofWorker)
   const tasks = sources.tasks?.map(ofTask) ?? []
-  return [...workflows, ...services, ...pages, ...workers, ...sources.runs.map(ofRun), ...tasks]
+  const settings = [
+    ...SECTIONS,
+    ...[...new Set(sources.variables)].map(ofVariable),
+    ...(sources.quotas ?? []).map(ofQuota),
+  ]
+  const runs = sources.runs.map(ofRun)
+  return [...workflows, ...services, ...pages, ...workers, ...runs, ...tasks, ...settings]
     .map((match) => ({ match, rank: rank(match, wanted) }))
     .filter((found): found is { match: Match; rank: number } => found.rank !== null)
     .sort((a, b) => a.rank - b.rank)

@@ -2,37 +2,41 @@ import { useState } from "react"
 import { address } from "../api/http"
 import { useMayAs } from "../api/me"
 import { useRead } from "../api/queries"
-import type { Cluster, ConnectionList, SecretList } from "../api/types"
+import type { Cluster, ConnectionList, SecretList, VariableList } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { useTitle } from "../parts/title"
+import { useHashSearch } from "../routes/hash"
 import { Locked, MissingBackup } from "../secrets/backup_key"
 import { ConnectionForm } from "../secrets/connection_form"
 import { ItemList } from "../secrets/list"
 import { SecretForm } from "../secrets/secret_form"
+import { Variables } from "../secrets/variables"
 import "./secrets.css"
 
 /** The cluster gives this advice while nobody has its backup key. */
 const BACKUP_ADVICE = /cluster snapshot FILE, which also writes FILE\.key/
 
-/** Names of secrets and connections, and what keeps them readable. No value is ever shown. */
+/** Secrets, connections and variables, and what keeps them readable. No secret is ever shown. */
 export function SecretsPage() {
   useTitle("Secrets")
   const [adding, setAdding] = useState<"secret" | "connection" | null>(null)
   const secrets = useRead<SecretList>(address(["secrets"]))
   const connections = useRead<ConnectionList>(address(["connections"]))
+  const variables = useRead<VariableList>(address(["variables"]))
+  const chosen = new URLSearchParams(useHashSearch()).get("variable")
   const cluster = useRead<Cluster>(address(["cluster"]))
   const mayChange = useMayAs("author")
-  const error = secrets.error ?? connections.error
+  const error = secrets.error ?? connections.error ?? variables.error
   // What has to be done is above the lists, which would move if it came later.
-  if (!secrets.data || !connections.data || cluster.isPending) {
+  if (!secrets.data || !connections.data || variables.isPending || cluster.isPending) {
     return (
       <main className="page" aria-busy={!error}>
         <ProblemText error={error} />
       </main>
     )
   }
-  const all = [...secrets.data.items, ...connections.data.items]
+  const all = [...secrets.data.items, ...connections.data.items, ...(variables.data?.items ?? [])]
   const locked = all.filter((item) => item.locked).length
   const needsBackup = cluster.data?.advice.some((text) => BACKUP_ADVICE.test(text))
   const close = () => setAdding(null)
@@ -89,6 +93,7 @@ export function SecretsPage() {
         )}
         <ItemList items={connections.data.items} />
       </section>
+      {variables.data && <Variables items={variables.data.items} chosen={chosen} />}
       {adding === "secret" && <SecretForm onClose={close} />}
       {adding === "connection" && <ConnectionForm onClose={close} />}
     </main>

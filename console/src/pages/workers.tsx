@@ -10,13 +10,15 @@ import { useHashSearch } from "../routes/hash"
 import { Pools } from "../workers/pools"
 import { describeSlots, order, sentence } from "../workers/present"
 import { Queue } from "../workers/queue"
+import { Quotas } from "../workers/quotas"
 import { Reservations } from "../workers/reservations"
 import { RemoveWorker, WorkerRow } from "../workers/worker_row"
 import "./workers.css"
 
 /** All workers with their slots, their load and what they run. */
 export function WorkersPage() {
-  const chosen = new URLSearchParams(useHashSearch()).get("name")
+  const search = new URLSearchParams(useHashSearch())
+  const chosen = search.get("name")
   const list = useListKeys<HTMLUListElement>()
   const workers = useRead<WorkerList>(address(["workers"]), { every: LIVE_MS })
   const attempts = useRead<LiveAttemptList>(address(["attempts"]), { every: LIVE_MS })
@@ -54,6 +56,7 @@ export function WorkersPage() {
       {ended.length > 0 && <Ended workers={ended} canRemove={canRemove} />}
       <Reservations />
       <Pools />
+      {workers.data && <Quotas chosen={search.get("quota")} />}
     </main>
   )
 }
