@@ -1,5 +1,4 @@
 import { readFileSync } from "node:fs"
-import react from "@vitejs/plugin-react"
 import { defineConfig } from "vite"
 
 /** For `make console-dev`: the node that answers the API, and its token. */
@@ -7,7 +6,10 @@ const server = process.env.GRAMPUS_SERVER ?? "http://127.0.0.1:8470"
 const tokenFile = process.env.GRAMPUS_TOKEN_FILE
 
 export default defineConfig({
-  plugins: [react()],
+  // Preact implements React's API in a fraction of its size.
+  resolve: {
+    alias: { "react-dom": "preact/compat", react: "preact/compat" },
+  },
   // Relative addresses, so that a proxy can serve the page below any path.
   base: "./",
   build: {
@@ -19,6 +21,8 @@ export default defineConfig({
     modulePreload: false,
     license: { fileName: "licenses.md" },
     rolldownOptions: {
+      // Libraries mark their modules with "use client", which only servers need.
+      checks: { moduleLevelDirective: false },
       output: {
         // One script with a fixed name: parts of two versions never mix, and rebuilds compare well.
         codeSplitting: false,

@@ -1,5 +1,5 @@
 import { QueryClientProvider } from "@tanstack/react-query"
-import { StrictMode } from "react"
+import { options } from "preact"
 import { createRoot } from "react-dom/client"
 import { Router } from "wouter"
 import { queries } from "./api/queries"
@@ -10,17 +10,18 @@ import "./look/tokens.css"
 import "./look/base.css"
 import { applyTheme } from "./look/theme"
 
+// Effects run before the next event, not after the next frame. Otherwise a dialog would miss the
+// first keys that somebody types after opening it.
+options.requestAnimationFrame = (effects) => queueMicrotask(effects)
 applyTheme()
 
 const root = document.getElementById("root")
 if (root) {
   createRoot(root).render(
-    <StrictMode>
-      <QueryClientProvider client={queries}>
-        <Router hook={useHashLocation}>
-          <App />
-        </Router>
-      </QueryClientProvider>
-    </StrictMode>,
+    <QueryClientProvider client={queries}>
+      <Router hook={useHashLocation}>
+        <App />
+      </Router>
+    </QueryClientProvider>,
   )
 }
