@@ -21,6 +21,7 @@ from grampus.api import problems
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState, check_query_parameters
 from grampus.api.directory import Directory
+from grampus.api.experiments import artifact_pages
 from grampus.api.experiments.curves import read_log_or_blob
 from grampus.api.experiments.journal import Journal
 from grampus.api.http.compression import Compression
@@ -249,6 +250,7 @@ def create_app(
 
     check_rules(app.routes)
     files.add_pages(app)
+    artifact_pages.add_pages(app)
     console_paths = add_console(app, read_files())
     url = backend.url if isinstance(backend, Backend) else None
     app.add_middleware(OnBehalf, backend=backend, directory=directory, authenticator=authenticator)

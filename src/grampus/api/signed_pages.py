@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import hmac
+from pathlib import PurePosixPath
 
 from grampus.api.dependencies import AppState
 from grampus.api.http.request_guard import PAGES
@@ -28,6 +29,26 @@ PAGE_HEADERS = {
     ),
     "Referrer-Policy": "no-referrer",
 }
+_TEXTS = "txt log md rst csv tsv json jsonl yaml yml toml ini cfg xml py sql sh out err diff"
+#: By suffix. The types of the operating system would differ from server to server.
+_MEDIA_TYPES = {
+    **dict.fromkeys(["", *_TEXTS.split()], "text/plain"),
+    **{name: f"image/{name}" for name in ("png", "jpeg", "gif", "webp", "avif")},
+    "jpg": "image/jpeg",
+    "svg": "image/svg+xml",
+    "html": "text/html",
+    "htm": "text/html",
+    "css": "text/css",
+    "js": "text/javascript",
+    "mp4": "video/mp4",
+    "mp3": "audio/mpeg",
+    "wav": "audio/wav",
+}
+
+
+def media_type(name: str) -> str:
+    """Returns the type as which a browser gets a file."""
+    return _MEDIA_TYPES.get(PurePosixPath(name).suffix[1:].lower(), "application/octet-stream")
 
 
 def sign_page(shared: AppState, kind: str, subject: str) -> str:

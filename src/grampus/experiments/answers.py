@@ -16,9 +16,11 @@ from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore as TrackingSt
 
 from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
+from grampus.domain.tracking.mlflow_address import VIEW_ROUTE
 from grampus.experiments import access, registry
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, Call, Reply
+from grampus.experiments.views.answer import answer_view
 
 
 class Answers:
@@ -52,6 +54,8 @@ class Answers:
             return Reply(body=body)
         self._caller = call.caller
         try:
+            if call.path.startswith(VIEW_ROUTE):
+                return answer_view(self._db, self.store, call)
             with self._app.test_request_context(
                 call.path, method=call.method, query_string=call.query, data=call.body,
                 content_type="application/json",

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 
 import msgspec
 
+from grampus.api.backend import Backend
 from grampus.api.experiments.journal import Journal, read_blob, write_blob
 from grampus.api.notes.note_room import require_spare
 from grampus.api.problems import unwrap_answer
@@ -91,11 +92,6 @@ class Artifact:
             found[name] = {"path": name, "is_dir": bool(slash), **size}
         return [found[name] for name in sorted(found) if name]
 
-    async def read(self, file: ModelFile) -> AsyncIterator[bytes]:
-        for hash in file.parts:
-            async for piece in self._backend.blobs.open(hash):
-                yield piece
-
     async def write(self, pieces: AsyncIterator[bytes]) -> None:
         await self._require(writer_role(self._caller))
         backend, parts, size = self._backend, [], 0
@@ -110,6 +106,12 @@ class Artifact:
         await self._require(writer_role(self._caller))
         command = DeleteArtifacts(self._backend.clock.now(), self.path)
         unwrap_answer(await self._backend.propose(command))
+
+
+async def read_file(backend: Backend, file: ModelFile) -> AsyncIterator[bytes]:
+    for hash in file.parts:
+        async for piece in backend.blobs.open(hash):
+            yield piece
 
 
 async def _in_parts(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -12,7 +12,7 @@ from msgspec import msgpack
 from msgspec.structs import replace
 
 from grampus.api.backend import Backend
-from grampus.api.experiments.artifacts import Artifact
+from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import Journal, write_blob
 from grampus.api.experiments.process import end_program, start_program
 from grampus.api.notes.note_room import require_spare
@@ -47,7 +47,7 @@ async def describe_model(journal: Journal, caller: Caller, source: str) -> Manif
             path = folder / "model" / (name or Path(file.path).name)
             path.parent.mkdir(parents=True, exist_ok=True)
             with path.open("wb") as copy:
-                async for piece in artifact.read(file):
+                async for piece in read_file(journal.backend, file):
                     await asyncio.to_thread(copy.write, piece)
         manifest, made = await _describe(folder)
     finally:

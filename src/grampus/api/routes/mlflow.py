@@ -11,7 +11,8 @@ from fastapi import Depends, Request, Response
 from starlette.responses import JSONResponse, StreamingResponse
 
 from grampus.api.dependencies import caller_of
-from grampus.api.experiments.artifacts import Artifact
+from grampus.api.experiments.artifact_pages import list_files
+from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command
 from grampus.api.experiments.upkeep import include_ended_tasks
@@ -29,6 +30,7 @@ from grampus.domain.tracking.mlflow_address import (
     KEY_HEADER,
     MLFLOW_PATH,
     STATUS_ROUTE,
+    VIEW_ROUTE,
 )
 from grampus.errors import (
     Forbidden,
@@ -42,13 +44,19 @@ from grampus.errors import (
 )
 from grampus.experiments.messages import Call, Reply
 from grampus.ids import content_hash
-from grampus.ledger.experiments.queries import read_registry
+from grampus.ledger.experiments.queries import measure_journal, read_registry
 from grampus.ledger.models.commands import DeleteModel
 from grampus.ledger.models.queries import read_model
 
 MAX_BODY_BYTES = 16 * 1024 * 1024
 #: How often a request runs again because the changes of other servers came first.
 MAX_ROUNDS = 50
+_RUN_VIEW = f"{VIEW_ROUTE}run"
+#: These must find the tasks that have ended, with their outcomes.
+_SEARCHES = (
+    "/runs/search", "/experiments/search", "/experiments/get-by-name",
+    f"{VIEW_ROUTE}experiments", f"{VIEW_ROUTE}table", _RUN_VIEW,
+)  # fmt: skip
 _ERRORS: tuple[tuple[type[GrampusError], int, str], ...] = (
     (NotFound, 404, "RESOURCE_DOES_NOT_EXIST"),
     (Forbidden, 403, "PERMISSION_DENIED"),
@@ -91,6 +99,14 @@ async def call_mlflow(request: Request, path: str) -> Response:
             raise NotFound("this server has none of MLflow's optional features")
         if f"{path}/".startswith(f"{ARTIFACT_ROUTE}/"):
             return await _use_artifact(journal, request, path.removeprefix(ARTIFACT_ROUTE))
+        if path == f"{VIEW_ROUTE}files":
+            query = request.query_params
+            folder = Artifact(journal, caller_of(request), query.get("path", ""))
+            shared = request.app.state.shared
+            return JSONResponse(await list_files(shared, folder, query.get("find", "")))
+        # The console's search box must not start MLflow on a cluster that has never used it.
+        if path == f"{VIEW_ROUTE}names" and not await _has_experiments(journal):
+            return JSONResponse([])
         reply = await _call(journal, request, path)
     except GrampusError as error:
         status, code = next(each[1:] for each in _ERRORS if isinstance(error, each[0]))
@@ -99,6 +115,10 @@ async def call_mlflow(request: Request, path: str) -> Response:
         refusal = msgspec.json.decode(reply.body)
         return _error(reply.status, refusal["error_code"], refusal["message"])
     return Response(reply.body, media_type="application/json")
+
+
+async def _has_experiments(journal: Journal) -> bool:
+    return any(await journal.backend.reads.query(measure_journal))
 
 
 def _error(status: int, code: str, text: str) -> Response:
@@ -125,7 +145,8 @@ async def _use_artifact(journal: Journal, request: Request, path: str) -> Respon
             if (file := (await artifact.files()).get("")) is None:
                 raise NotFound(f"there is no artifact {artifact.path}")
             headers = {"Content-Length": str(file.size), "Content-Disposition": "attachment"}
-            return StreamingResponse(artifact.read(file), 200, headers, "application/octet-stream")
+            pieces = read_file(journal.backend, file)
+            return StreamingResponse(pieces, 200, headers, "application/octet-stream")
         case "PUT":
             await artifact.write(read_body(request, MAX_MODEL_BYTES, "an artifact"))
         case "DELETE":
@@ -143,12 +164,12 @@ async def _call(journal: Journal, request: Request, path: str) -> Reply:
     given = request.headers.get(KEY_HEADER) or backend.entropy(16).hex()
     key = content_hash(msgspec.json.encode([caller.name, given, request.method, path]) + body)[:32]
     call = Call(caller, request.method, quote(path), request.url.query, body, key)
-    if path.endswith(("/runs/search", "/experiments/search", "/experiments/get-by-name")):
+    if path.endswith(_SEARCHES):
         await include_ended_tasks(journal)
     manifests: dict[str, Manifest] = {}
     for _ in range(MAX_ROUNDS):
         async with journal.turn():
-            if "/registered-models/" in path or "/model-versions/" in path:
+            if "/registered-models/" in path or "/model-versions/" in path or path == _RUN_VIEW:
                 call.registry = await backend.reads.query(read_registry)
             reply = await journal.ask(call)
             if not reply.change:

@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
+from grampus.domain.tracking.mlflow_address import TASK_USER
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
@@ -20,7 +21,6 @@ from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
 MAX_BODY_BYTES = 16 * 1024 * 1024
 #: Variables that are meant for another server, and would make the client fail with this one.
 FOREIGN_VARIABLES = ("MLFLOW_TRACKING_AUTH", "MLFLOW_TRACKING_AWS_SIGV4", "MLFLOW_WORKSPACE")
-USER = "grampus"
 
 
 class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
@@ -30,7 +30,7 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
     def __init__(self, handler: type[Handler]) -> None:
         super().__init__(("127.0.0.1", 0), handler)
         self.token = os.urandom(24).hex()
-        basic = base64.b64encode(f"{USER}:{self.token}".encode())
+        basic = base64.b64encode(f"{TASK_USER}:{self.token}".encode())
         #: The values of `Authorization` that it accepts.
         self.logins = (f"Bearer {self.token}".encode(), b"Basic " + basic)
 
@@ -48,7 +48,7 @@ class LoopbackServer(socketserver.ThreadingTCPServer, ABC):
             "MLFLOW_TRACKING_URI": f"http://127.0.0.1:{self.server_address[1]}",
             "MLFLOW_TRACKING_TOKEN": self.token,
             # Without these, the client would send the login in ~/.mlflow/credentials.
-            "MLFLOW_TRACKING_USERNAME": USER,
+            "MLFLOW_TRACKING_USERNAME": TASK_USER,
             "MLFLOW_TRACKING_PASSWORD": self.token,
             # The client would print links to pages that this server doesn't have.
             "MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT": "true",

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
-from pathlib import PurePosixPath
 from typing import Annotated
 from urllib.parse import quote
 
@@ -30,7 +29,7 @@ from grampus.api.problems import responses
 from grampus.api.routes.runs.archive_index import index_of, read_archive
 from grampus.api.routes.runs.runs import RAW, TaskName, TheRun
 from grampus.api.schemas.runs.tracking import TaskFile, TaskFiles
-from grampus.api.signed_pages import PAGE_HEADERS, read_page_token, sign_page
+from grampus.api.signed_pages import PAGE_HEADERS, media_type, read_page_token, sign_page
 from grampus.domain.training.outcome import KeptFiles
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.work.tracking import files_of_attempt
@@ -38,21 +37,6 @@ from grampus.ledger.runs.queries.work.tracking import files_of_attempt
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 _KIND = "files"
-_TEXTS = "txt log md rst csv tsv json jsonl yaml yml toml ini cfg xml py sql sh out err diff"
-#: By suffix. The types of the operating system would differ from server to server.
-_MEDIA_TYPES = {
-    **dict.fromkeys(["", *_TEXTS.split()], "text/plain"),
-    **{name: f"image/{name}" for name in ("png", "jpeg", "gif", "webp", "avif")},
-    "jpg": "image/jpeg",
-    "svg": "image/svg+xml",
-    "html": "text/html",
-    "htm": "text/html",
-    "css": "text/css",
-    "js": "text/javascript",
-    "mp4": "video/mp4",
-    "mp3": "audio/mpeg",
-    "wav": "audio/wav",
-}
 Attempt = Annotated[
     int | None, Query(ge=0, le=2**31, description="Default: the last attempt that has kept files.")
 ]
@@ -76,7 +60,7 @@ async def list_files(
         for member in sorted(members, key=lambda each: each.filename):
             name, url = member.filename, f"{base}/{quote(member.filename)}"
             items.append(
-                TaskFile(name=name, size=member.file_size, media_type=_type(name), url=url)
+                TaskFile(name=name, size=member.file_size, media_type=media_type(name), url=url)
             )
     return TaskFiles(attempt=number, items=items, left_out=kept.left_out.splitlines())
 
@@ -113,7 +97,7 @@ def add_pages(app: FastAPI) -> None:
         shared: AppState = request.app.state.shared
         hash = read_page_token(shared, _KIND, request.path_params["token"])
         name = request.path_params["name"]
-        return await _send(shared.backend, hash, name, _type(name), PAGE_HEADERS)
+        return await _send(shared.backend, hash, name, media_type(name), PAGE_HEADERS)
 
     app.router.add_route(
         f"{PAGES}{_KIND}/{{token}}/{{name:path}}", get_page, include_in_schema=False
@@ -129,12 +113,8 @@ async def _find(
     return found[0], found[1] or KeptFiles(None, 0, 0)
 
 
-def _type(name: str) -> str:
-    return _MEDIA_TYPES.get(PurePosixPath(name).suffix[1:].lower(), RAW)
-
-
 async def _send(
-    backend: Backend, hash: str, name: str, media_type: str, headers: Mapping[str, str]
+    backend: Backend, hash: str, name: str, kind: str, headers: Mapping[str, str]
 ) -> Response:
     async def read() -> AsyncIterator[bytes]:
         with await backend.blobs.open_file(hash) as file:
@@ -148,4 +128,4 @@ async def _send(
 
     sent, pieces = dict(headers), read()
     await anext(pieces)  # Before the status is sent, because it can raise NotFound.
-    return StreamingResponse(pieces, headers=sent, media_type=media_type)
+    return StreamingResponse(pieces, headers=sent, media_type=kind)

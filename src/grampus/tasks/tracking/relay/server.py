@@ -7,10 +7,10 @@ import tempfile
 import threading
 from collections.abc import Mapping
 
-from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE
+from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, TASK_USER
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError
-from grampus.tasks.tracking.mlflow_server import USER, Handler, LoopbackServer
+from grampus.tasks.tracking.mlflow_server import Handler, LoopbackServer
 from grampus.tasks.tracking.relay.exit_plugin import CRASHED, EXIT_HEADER
 from grampus.tasks.tracking.relay.requests import Relay
 from grampus.tasks.tracking.relay.servers import Servers
@@ -96,6 +96,6 @@ def connect_notebook(secrets: Mapping[str, str]) -> None:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     variables = server.variables()
     # With the login in the address, a cell can still choose another server with its own login.
-    address = variables["MLFLOW_TRACKING_URI"].replace("//", f"//{USER}:{server.token}@")
+    address = variables["MLFLOW_TRACKING_URI"].replace("//", f"//{TASK_USER}:{server.token}@")
     os.environ.update({name: text for name, text in variables.items() if "_TRACKING_" not in name})
     os.environ["MLFLOW_TRACKING_URI"] = address

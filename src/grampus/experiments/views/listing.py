@@ -1,0 +1,71 @@
+"""The list of experiments, each with a summary of its runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from grampus.domain.tracking.mlflow_address import TASK_USER
+from grampus.experiments.database import Database
+
+MAX_METRICS = 50
+_RUNS = """
+SELECT experiment_id, user_id, count(*), sum(status = 'RUNNING'), sum(status = 'FAILED'),
+    max(start_time) AS started
+FROM runs WHERE lifecycle_stage = 'active' GROUP BY experiment_id, user_id ORDER BY started
+"""
+_METRICS = """
+SELECT experiment_id, key, count(*) AS runs, min(value), max(value)
+FROM runs CROSS JOIN latest_metrics USING (run_uuid)
+WHERE lifecycle_stage = 'active' AND status = 'FINISHED' AND NOT is_nan
+GROUP BY experiment_id, key ORDER BY runs DESC, key
+"""
+
+
+class MetricRange(Struct):
+    """The last values of a metric in the finished runs."""
+
+    name: str
+    runs: int
+    least: float
+    greatest: float
+
+
+class Summary(Struct):
+    id: str
+    name: str
+    runs: int = 0
+    running: int = 0
+    failed: int = 0
+    #: When the newest run started.
+    started: int | None = None
+    #: The most recent first.
+    users: list[str] = []
+    #: The most common first.
+    metrics: list[MetricRange] = []
+
+
+def visible_experiments(db: Database, may_see: Callable[[str], bool]) -> dict[int, str]:
+    """Returns names by ID, without those of deleted experiments."""
+    rows = db.sql.execute(
+        "SELECT experiment_id, name FROM experiments WHERE lifecycle_stage = 'active' ORDER BY name"
+    )
+    return {id: name for id, name in rows if may_see(name)}
+
+
+def summarize(db: Database, experiments: dict[int, str]) -> list[Summary]:
+    """Returns the experiment with the newest run first."""
+    found = {id: Summary(str(id), name) for id, name in experiments.items()}
+    for id, user, runs, running, failed, started in db.sql.execute(_RUNS):
+        if summary := found.get(id):
+            summary.runs += runs
+            summary.running += running
+            summary.failed += failed
+            summary.started = started
+            if user and user != TASK_USER:
+                summary.users.insert(0, user)
+    for id, *metric in db.sql.execute(_METRICS):
+        if id in found and len(found[id].metrics) < MAX_METRICS:
+            found[id].metrics.append(MetricRange(*metric))
+    return sorted(found.values(), key=lambda each: -(each.started or 0))
