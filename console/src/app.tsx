@@ -15,7 +15,9 @@ import { AuditPage } from "./pages/audit"
 import { CliLoginPage } from "./pages/cli_login"
 import { ClusterPage } from "./pages/cluster"
 import { ComparePage } from "./pages/compare"
-import { ExperimentPage, ExperimentsPage } from "./pages/experiments"
+import { ExperimentPage } from "./pages/experiment"
+import { ExperimentRunPage } from "./pages/experiment_run"
+import { ExperimentsPage } from "./pages/experiments"
 import { KeysPage } from "./pages/keys"
 import { ModelPage } from "./pages/model"
 import { ModelsPage } from "./pages/models"
@@ -102,7 +104,15 @@ function Pages() {
         <Route path="/services" component={ServicesPage} />
         <Route path="/services/:name">{({ name }) => <ServicePage key={name} name={name} />}</Route>
         <Route path="/experiments" component={ExperimentsPage} />
-        <Route path="/experiments/:id">{({ id }) => <ExperimentPage key={id} id={id} />}</Route>
+        <Route path="/experiments/runs/:id">
+          {({ id }) => <ExperimentRunPage key={id} id={id} />}
+        </Route>
+        <Route path="/experiments/of/:job">
+          {({ job }) => <ExperimentPage key={job} job={job} />}
+        </Route>
+        <Route path="/experiments/:id">
+          {({ id }) => <ExperimentPage key={id} experiment={id} />}
+        </Route>
         <Route path="/models" component={ModelsPage} />
         <Route path="/models/:name">{({ name }) => <ModelPage key={name} name={name} />}</Route>
         <Route path="/workers" component={WorkersPage} />

@@ -11,6 +11,8 @@ import type {
   WorkerList,
   WorkflowSearch,
 } from "../api/types"
+import type { Link } from "../experiments/present"
+import { useExperimentView } from "../experiments/read"
 import { useSettled } from "../parts/settled"
 import { count } from "../parts/text"
 import { go } from "../routes/hash"
@@ -67,6 +69,8 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
   const services = useRead<ServiceList>(address(["services"]), { every: false })
   const variables = useRead<VariableList>(address(["variables"]), { every: false }).data
   const quotas = useRead<QuotaList>(address(["quotas"]), { every: false }).data
+  // The server may have to start MLflow for these, so they are read only for a text.
+  const experiments = useExperimentView<Link[]>("names", q ? {} : null)
   const grants = useMe()?.grants
   const start = text.trim()
   const older = useRead<Run>(isIdStart(start) ? address(["runs", start]) : null, { every: false })
@@ -83,6 +87,7 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
         tasks.map((name) => ({ name, workflow })),
       ),
       services: services.data?.items.map(({ name }) => name) ?? [],
+      experiments: experiments.data ?? [],
       workers: workers.data?.items.map(({ name }) => name) ?? [],
       variables: variables?.items.map(({ name }) => name) ?? [],
       quotas: quotas?.items.map(({ pattern }) => pattern) ?? [],
@@ -97,6 +102,7 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
     all.data,
     found.data,
     services.data,
+    experiments.data,
     workers.data,
     older.data,
     variables,
@@ -104,7 +110,8 @@ function useMatches(text: string): { matches: Match[]; isReading: boolean; hint:
     grants,
   ])
   const hint = older.error?.kind === "ambiguous-id" ? older.error.message : ""
-  const isSearching = q !== text.trim().slice(0, MAX_TEXT) || found.isFetching
+  const isSearching =
+    q !== text.trim().slice(0, MAX_TEXT) || found.isFetching || experiments.isLoading
   return { matches, isReading: all.isPending || isSearching || older.isLoading, hint }
 }
 

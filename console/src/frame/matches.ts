@@ -2,11 +2,11 @@
 
 import type { Grant } from "../api/rights"
 import type { Run } from "../api/types"
-import { runPath, servicePath, workflowPath } from "../routes/hash"
+import { experimentPath, runPath, servicePath, workflowPath } from "../routes/hash"
 import { mayOpen, PAGES } from "./pages"
 
 export type Kind =
-  "page" | "workflow" | "task" | "service" | "worker" | "run" | "variable" | "quota"
+  "page" | "workflow" | "task" | "service" | "experiment" | "worker" | "run" | "variable" | "quota"
 
 export interface Match {
   kind: Kind
@@ -22,6 +22,7 @@ export interface Sources {
   workflows: string[]
   tasks?: { name: string; workflow: string }[]
   services: string[]
+  experiments?: { id: string; name: string }[]
   workers: string[]
   variables?: string[]
   quotas?: string[]
@@ -61,6 +62,13 @@ const ofService = (name: string): Match => ({
   name,
   detail: "service",
   to: servicePath(name),
+})
+
+const ofExperiment = ({ id, name }: { id: string; name: string }): Match => ({
+  kind: "experiment",
+  name,
+  detail: "experiment",
+  to: experimentPath(id),
 })
 
 const ofWorker = (name: string): Match => ({
@@ -107,6 +115,7 @@ export function findMatches(text: string, sources: Sources): Match[] {
   if (wanted === "") return [...pages, ...workflows].slice(0, MAX_MATCHES)
   // Equal matches stay in this order.
   const services = sources.services.map(ofService)
+  const experiments = sources.experiments?.map(ofExperiment) ?? []
   const workers = sources.workers.map(ofWorker)
   const tasks = sources.tasks?.map(ofTask) ?? []
   const settings = [
@@ -115,7 +124,8 @@ export function findMatches(text: string, sources: Sources): Match[] {
     ...(sources.quotas ?? []).map(ofQuota),
   ]
   const runs = sources.runs.map(ofRun)
-  return [...workflows, ...services, ...pages, ...workers, ...runs, ...tasks, ...settings]
+  const named = [...workflows, ...services, ...experiments]
+  return [...named, ...pages, ...workers, ...runs, ...tasks, ...settings]
     .map((match) => ({ match, rank: rank(match, wanted) }))
     .filter((found): found is { match: Match; rank: number } => found.rank !== null)
     .sort((a, b) => a.rank - b.rank)

@@ -31,6 +31,8 @@ export const useHashSearch = (): string => useSyncExternalStore(subscribe, searc
 export const href = (to: string) => `#${to}`
 export const backfillRunsPath = (id: string) => `/runs?backfill=${encodeURIComponent(id)}`
 export const subRunsPath = (run: string) => `/runs?parent=${encodeURIComponent(run)}`
+export const experimentPath = (id: string) => `/experiments/${encodeURIComponent(id)}`
+export const experimentRunPath = (id: string) => `/experiments/runs/${encodeURIComponent(id)}`
 export const modelPath = (name: string) => `/models/${encodeURIComponent(name)}`
 export const lineagePath = (model: string, version: number | string) =>
   `${modelPath(model)}?version=${version}`

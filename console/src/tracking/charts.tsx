@@ -1,7 +1,8 @@
-import { useMemo, useRef, useState } from "react"
-import { count } from "../parts/text"
+import { type ReactNode, useMemo, useRef } from "react"
 import { beginOf, type Curves, SYSTEM } from "./curves"
 import { type Line, MetricChart } from "./metric_chart"
+import { valueText } from "./scale"
+import { interest } from "./scores"
 import { useSettings } from "./settings"
 import "./charts.css"
 
@@ -25,7 +26,7 @@ function useStable(sources: Source[]): Source[] {
   return kept.current
 }
 
-/** The lines of each metric. The worker's samples come last. */
+/** The lines of each metric, by name as the server sorts them. The worker's samples come last. */
 function linesByName(sources: Source[]): [string, Line[]][] {
   const lines = new Map<string, Line[]>()
   for (const { curves, ...source } of sources) {
@@ -34,17 +35,32 @@ function linesByName(sources: Source[]): [string, Line[]][] {
       lines.set(name, [...(lines.get(name) ?? []), { ...source, points, begin }])
     }
   }
-  return [...lines].sort(([a], [b]) => Number(a.startsWith(SYSTEM)) - Number(b.startsWith(SYSTEM)))
+  const order = (name: string) => `${Number(name.startsWith(SYSTEM))}${name}`
+  return [...lines].sort(([a], [b]) => (order(a) < order(b) ? -1 : 1))
 }
 
-/** A chart for each metric, with a line for each source. The address holds the settings. */
-export function Charts({
-  sources,
-  stressed,
-}: {
+/** Which charts the address asks for. */
+export function useWantedCharts(): { find: string; limit: number } {
+  const [settings] = useSettings()
+  return { find: settings.get("find") ?? "", limit: Number(settings.get("charts")) || FIRST_CHARTS }
+}
+
+interface ChartsProps {
   sources: Source[]
   stressed?: string | undefined
-}) {
+  /** True if the sources have only their first curves. */
+  hasMore?: boolean
+  /** True if the page shows metrics with a single value elsewhere. */
+  onlyCurves?: boolean
+  /** Another chart, which comes after the first one. */
+  children?: ReactNode
+}
+
+const isCurve = ([name, lines]: [string, Line[]]) =>
+  name.startsWith(SYSTEM) || lines.some(({ points }) => points.length > 1)
+
+/** A chart for each metric, with a line for each source. The address holds the settings. */
+export function Charts({ sources, stressed, hasMore, onlyCurves, children }: ChartsProps) {
   const [settings, change] = useSettings()
   const isByTime = settings.get("x") === "time"
   const isLog = settings.has("log")
@@ -52,13 +68,29 @@ export function Charts({
   const drawing = useMemo(() => ({ isByTime, isLog, smoothing }), [isByTime, isLog, smoothing])
   const stable = useStable(sources)
   const all = useMemo(() => linesByName(stable), [stable])
-  const [showsAll, setShowsAll] = useState(false)
-  const find = settings.get("find") ?? ""
+  const { find, limit } = useWantedCharts()
   const found = all.filter(([name]) => name.toLowerCase().includes(find.toLowerCase()))
-  const shown = showsAll ? found : found.slice(0, FIRST_CHARTS)
+  const curves = found.filter(isCurve)
+  const values = onlyCurves ? [] : found.filter((each) => !isCurve(each))
+  const charts = curves
+    .slice(0, limit)
+    .sort(([a], [b]) => interest(b) - interest(a))
+    .map(([name, lines]) => (
+      <MetricChart key={name} name={name} lines={lines} drawing={drawing} stressed={stressed} />
+    ))
   return (
     <div className="metrics">
-      <div className="metrics-bar">
+      {values.length > 0 && (
+        <dl className="metrics-values">
+          {values.map(([name, [line]]) => (
+            <div key={name}>
+              <dt className="cut-text">{name}</dt>
+              <dd className="number">{valueText(line?.points[0]?.value ?? Number.NaN)}</dd>
+            </div>
+          ))}
+        </dl>
+      )}
+      <div className="metrics-bar" hidden={curves.length === 0 && !find}>
         <Choice
           label="Horizontal axis"
           choices={{ "": "By step", time: "By time" }}
@@ -97,14 +129,14 @@ export function Charts({
         )}
       </div>
       <div className="metrics-charts">
-        {shown.map(([name, lines]) => (
-          <MetricChart key={name} name={name} lines={lines} drawing={drawing} stressed={stressed} />
-        ))}
+        {charts[0]}
+        {children}
+        {charts.slice(1)}
       </div>
       {find && found.length === 0 && <p className="empty">No metric has this in its name.</p>}
-      {shown.length < found.length && (
-        <button type="button" className="button" onClick={() => setShowsAll(true)}>
-          Show {count(found.length - shown.length, "more chart")}
+      {(hasMore || curves.length > limit) && (
+        <button type="button" className="button" onClick={() => change({ charts: `${limit * 2}` })}>
+          Show more charts
         </button>
       )}
     </div>

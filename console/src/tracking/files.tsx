@@ -8,7 +8,7 @@ import { useSettings } from "./settings"
 import "./files.css"
 
 /** The addresses of files are valid for about 10 minutes. */
-const RENEW_MS = 240_000
+export const RENEW_MS = 240_000
 /** Of a longer text only the beginning is shown. */
 const TEXT_BYTES = 256 * 1024
 
@@ -18,17 +18,39 @@ const isPicture = (file: TaskFile) => file.media_type.startsWith("image/")
 const isPage = (file: TaskFile) => file.media_type === "text/html"
 const isText = (file: TaskFile) => file.media_type === "text/plain"
 
-/** The files that an attempt has kept. Pictures and texts are shown here, HTML in a tab. */
-export function Files({ run, task, attempt }: { run: string; task: string; attempt: number }) {
+/** The files that an attempt has kept; by default the last one that has kept any. */
+export function Files({ run, task, attempt }: { run: string; task: string; attempt?: number }) {
   const path = address(["runs", run, "tasks", task, "files"], { attempt })
   const { data, error } = useRead<TaskFiles>(path, { every: RENEW_MS })
-  const [settings, change] = useSettings()
-  const open = data?.items.find(({ name }) => name === settings.get("file"))
   return (
     <section className="task-tab files" aria-label="Files">
       <ProblemText error={error} />
+      <FileList files={data?.items ?? []} place={path} />
+      {data?.left_out.map((line) => (
+        <p key={line} className="files-left-out">
+          Not kept: {line}
+        </p>
+      ))}
+    </section>
+  )
+}
+
+/** Pictures and texts are shown here, HTML in a tab. `place` tells folders apart. */
+export function FileList({ files, place }: { files: TaskFile[]; place: string }) {
+  const [settings, change] = useSettings()
+  const open = files.find(({ name }) => name === settings.get("file"))
+  return (
+    <>
+      <div className="files-pictures">
+        {files.filter(isPicture).map((file) => (
+          <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
+            <img src={urlOf(file)} alt="" loading="lazy" />
+            <span className="quiet cut-text">{file.name}</span>
+          </a>
+        ))}
+      </div>
       <ul className="files-list">
-        {data?.items.map((file) => (
+        {files.map((file) => (
           <li key={file.name}>
             <div className="files-row">
               {isPage(file) ? (
@@ -58,24 +80,11 @@ export function Files({ run, task, attempt }: { run: string; task: string; attem
               </a>
             </div>
             {file === open && isPicture(file) && <img src={urlOf(file)} alt={file.name} />}
-            {file === open && isText(file) && <Text file={file} place={path} />}
+            {file === open && isText(file) && <Text file={file} place={place} />}
           </li>
         ))}
       </ul>
-      {data?.left_out.map((line) => (
-        <p key={line} className="files-left-out">
-          Not kept: {line}
-        </p>
-      ))}
-      <div className="files-pictures">
-        {data?.items.filter(isPicture).map((file) => (
-          <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
-            <img src={urlOf(file)} alt="" loading="lazy" />
-            <span className="quiet cut-text">{file.name}</span>
-          </a>
-        ))}
-      </div>
-    </section>
+    </>
   )
 }
 
@@ -97,7 +106,7 @@ async function readBeginning(url: string, signal: AbortSignal): Promise<string> 
 
 function Text({ file, place }: { file: TaskFile; place: string }) {
   const { data, error } = useQuery({
-    queryKey: ["file", place, file.name],
+    queryKey: ["file", place, file.name, file.size],
     queryFn: ({ signal }) => readBeginning(urlOf(file), signal),
     staleTime: Number.POSITIVE_INFINITY,
   })

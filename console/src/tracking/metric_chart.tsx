@@ -25,11 +25,11 @@ export interface Drawing {
 }
 
 /** In px: the height, and the room around the plot. */
-const HEIGHT = 232
-const LEFT = 58
-const RIGHT = 14
-const TOP = 16
-const BOTTOM = 22
+export const HEIGHT = 232
+export const LEFT = 58
+export const RIGHT = 14
+export const TOP = 16
+export const BOTTOM = 22
 
 const size = (value: number) => bytes(value).replace(".0 ", " ")
 const percent = (value: number) => `${Math.round(value)} %`
@@ -125,6 +125,32 @@ function nearest({ drawn }: Layout, x: number, y: number) {
   return found.sort((a, b) => a.distance - b.distance)[0]
 }
 
+export interface Tick {
+  label: string
+  /** In px. */
+  at: number
+}
+
+export function Axes({ xTicks, yTicks, width }: { xTicks: Tick[]; yTicks: Tick[]; width: number }) {
+  return (
+    <>
+      {yTicks.map(({ label, at }) => (
+        <g key={label}>
+          <path className="metric-grid" d={`M${LEFT} ${at}H${width - RIGHT}`} />
+          <text x={LEFT - 8} y={at + 4} textAnchor="end">
+            {label}
+          </text>
+        </g>
+      ))}
+      {xTicks.map(({ label, at }) => (
+        <text key={at} x={at} y={HEIGHT - 4} textAnchor={at > width - 30 ? "end" : "middle"}>
+          {label}
+        </text>
+      ))}
+    </>
+  )
+}
+
 interface ChartProps {
   name: string
   lines: Line[]
@@ -174,19 +200,7 @@ export function MetricChart({ name, lines, drawing, stressed }: ChartProps) {
           onPointerMove={onMove}
           onPointerLeave={() => setPointer(null)}
         >
-          {layout.yTicks.map(({ label, at }) => (
-            <g key={label}>
-              <path className="metric-grid" d={`M${LEFT} ${at}H${width - RIGHT}`} />
-              <text x={LEFT - 8} y={at + 4} textAnchor="end">
-                {label}
-              </text>
-            </g>
-          ))}
-          {layout.xTicks.map(({ label, at }) => (
-            <text key={label} x={at} y={HEIGHT - 4} textAnchor={at > width - 30 ? "end" : "middle"}>
-              {label}
-            </text>
-          ))}
+          <Axes xTicks={layout.xTicks} yTicks={layout.yTicks} width={width} />
           {layout.drawn.map(({ line, path, raw, restarts, gaps, points }) => (
             <g
               key={line.id}

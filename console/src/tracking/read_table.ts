@@ -1,13 +1,43 @@
 import { address, read } from "../api/http"
 import type { MetricPage } from "../api/types"
-import type { Row } from "./rows"
+import { type Curves, SYSTEM } from "./curves"
+import type { CurveSource } from "./use_curves"
 
 /** A table has at most so many rows, and reads at most so many runs that tasks have started. */
 export const MAX_ROWS = 1_000
 const MAX_SUB_RUNS = 200
 
+export type Which = "last" | "least" | "greatest"
+
+export interface TaskRow extends CurveSource {
+  id: string
+  /** The task, after those through which its run was started. */
+  name: string
+  state: string
+  params: Map<string, string>
+  metrics: Map<string, Record<Which, number>>
+  /** False if attempts that run, or were lost, have values that only its curves show. */
+  isComplete: boolean
+}
+
+/** Returns the row with the values of its curves. */
+export function withCurves(row: TaskRow, curves: Curves): TaskRow {
+  const metrics = new Map(row.metrics)
+  for (const [name, points] of curves) {
+    const last = points.at(-1)
+    if (!last || name.startsWith(SYSTEM)) continue
+    const values = { last: last.value, least: Number.NaN, greatest: Number.NaN }
+    for (const { value } of points) {
+      if (value < values.least || Number.isNaN(values.least)) values.least = value
+      if (value > values.greatest || Number.isNaN(values.greatest)) values.greatest = value
+    }
+    metrics.set(name, values)
+  }
+  return { ...row, metrics }
+}
+
 export interface Table {
-  rows: Row[]
+  rows: TaskRow[]
   isCut: boolean
 }
 
@@ -15,11 +45,11 @@ export interface Table {
 export async function readTable(runs: string[], task: string | undefined, signal: AbortSignal) {
   const table: Table = { rows: [], isCut: false }
   let subRuns = 0
-  async function rowsOf(run: string, via: string[], given: [string, string][]): Promise<Row[]> {
+  async function rowsOf(run: string, via: string[], given: [string, string][]): Promise<TaskRow[]> {
     const query = { task: via.length ? undefined : task, limit: MAX_ROWS }
     const page = await read<MetricPage>(address(["runs", run, "metrics"], query), signal)
     table.isCut ||= page.next !== null
-    const parts = page.items.map(async (item): Promise<Row[]> => {
+    const parts = page.items.map(async (item): Promise<TaskRow[]> => {
       const own = Object.entries(item.params)
       if (item.sub_run) {
         if (++subRuns <= MAX_SUB_RUNS) return rowsOf(item.sub_run, [...via, item.task], own)

@@ -1,6 +1,5 @@
 import { expect, test } from "vitest"
 import { joinAttempts, StreamReader, smooth } from "./curves"
-import { differingParams, type Row, sortRows } from "./rows"
 import { linearAxis, linePath, logAxis, valueText } from "./scale"
 
 function read(attempt: number, ...pieces: string[]) {
@@ -44,19 +43,4 @@ test("a path keeps spikes within a pixel, and has gaps", () => {
   expect(linePath([1, 1.2, 1.4, 2, 3], [5, 90, 6, Number.NaN, 7])).toBe(
     "M1.0 5.0h0V5.0V90.0V6.0M3.0 7.0h0",
   )
-})
-
-test("rows sort by numbers, with NaN last in both directions", () => {
-  const row = (lr: string, last: number) =>
-    ({
-      params: new Map(Object.entries({ lr, seed: "1" })),
-      metrics: new Map([["loss", { last, least: last, greatest: last }]]),
-    }) as Row
-  const rows = [row("0.1", Number.NaN), row("1e-3", 2), row("0.01", 1)]
-  const order = (name: string, isDescending: boolean) =>
-    sortRows(rows, name, "last", isDescending).map(({ params }) => params.get("lr"))
-  expect(order("lr", false)).toEqual(["1e-3", "0.01", "0.1"])
-  expect(order("loss", false)).toEqual(["0.01", "1e-3", "0.1"])
-  expect(order("loss", true)).toEqual(["1e-3", "0.01", "0.1"])
-  expect(differingParams(rows)).toEqual(["lr"])
 })

@@ -1,0 +1,89 @@
+/** Reads the views of `experiments/views/` on the server. */
+
+import { useQueries, useQuery } from "@tanstack/react-query"
+import { connection } from "../api/connection"
+import { address, type Problem, send } from "../api/http"
+import { useSettled } from "../parts/settled"
+import { useWantedCharts } from "../tracking/charts"
+import { type Curves, loggedValue } from "../tracking/curves"
+import type { LoggedRow, Value } from "./present"
+
+/** The first request starts MLflow on the server. */
+export const TIMEOUT_MS = 120_000
+/** How often a page asks: while runs log, and otherwise. */
+export const LOGGING_MS = 5_000
+export const RESTING_MS = 30_000
+
+type Query = Record<string, string | number | undefined>
+
+const viewAddress = (view: string, query: Query) => address(["mlflow", "console", view], query)
+const ask = <T>(path: string, signal: AbortSignal) =>
+  send<T>(path, { method: "GET", signal, timeoutMs: TIMEOUT_MS })
+
+/** Reads a view, and again after the time in ms that `every` returns. */
+export function useExperimentView<T>(
+  view: string,
+  query: Query | null,
+  every: (data: T | undefined) => number = () => RESTING_MS,
+) {
+  const path = query && viewAddress(view, query)
+  return useQuery<T, Problem>({
+    queryKey: [path],
+    queryFn: ({ signal }) => ask<T>(path as string, signal),
+    enabled: path !== null,
+    structuralSharing: false,
+    refetchInterval: ({ state }) => connection.pause(every(state.data)),
+  })
+}
+
+interface CurvesAnswer {
+  curves: Record<string, [step: number, at: number, value: Value][]>
+  has_more: boolean
+}
+
+/** The server reads one run at a time. More requests would only take the page's connections. */
+let lastRead: Promise<unknown> = Promise.resolve()
+
+async function readCurves(path: string, signal: AbortSignal) {
+  const reading = lastRead.then(() => ask<CurvesAnswer>(path, signal))
+  lastRead = reading.catch(() => undefined)
+  const answer = await reading
+  const curves: Curves = new Map()
+  for (const [name, points] of Object.entries(answer.curves)) {
+    curves.set(
+      name,
+      points.map(([step, at, value]) => ({
+        step,
+        at,
+        value: loggedValue(Number(value)),
+        attempt: 1,
+      })),
+    )
+  }
+  return { curves, hasMore: answer.has_more }
+}
+
+/** The curves that the address asks for, of each run as it arrives. */
+export function useLoggedCurves(runs: LoggedRow[]) {
+  const { find, limit } = useWantedCharts()
+  const settled = useSettled(find)
+  const results = useQueries({
+    queries: runs.map(({ id, status, ended, metrics }) => {
+      const hasAll = Object.keys(metrics).length <= limit
+      const path = viewAddress("curves", { run: id, limit, find: hasAll ? undefined : settled })
+      return {
+        queryKey: ["logged curves", path, ended],
+        queryFn: ({ signal }: { signal: AbortSignal }) => readCurves(path, signal),
+        structuralSharing: false,
+        staleTime: RESTING_MS,
+        refetchInterval: () => status === "RUNNING" && connection.pause(LOGGING_MS),
+      }
+    }),
+  })
+  return {
+    curves: results.map(({ data }) => data?.curves),
+    hasMore: results.some(({ data }) => data?.hasMore),
+    isReading: results.some(({ isPending }) => isPending),
+    error: results.find(({ error }) => error)?.error,
+  }
+}

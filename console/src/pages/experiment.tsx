@@ -1,0 +1,104 @@
+import { useEffect, useMemo } from "react"
+import { Comparison } from "../comparison/comparison"
+import { sourcesOf, useView } from "../comparison/use_view"
+import { isFilter, type LoggedTable, toRow } from "../experiments/present"
+import { LOGGING_MS, RESTING_MS, useExperimentView, useLoggedCurves } from "../experiments/read"
+import { onSubmit } from "../login/form_fields"
+import { ProblemText } from "../parts/problem_text"
+import { count, number } from "../parts/text"
+import { useTitle } from "../parts/title"
+import { experimentRunPath, go, href, runPath } from "../routes/hash"
+import { comparePath, useSettings } from "../tracking/settings"
+import "./experiments.css"
+
+/** A table is read again after this time for each of its rows, in ms, or later. */
+const MS_PER_ROW = 6
+
+function pause(table: LoggedTable | undefined): number {
+  const isLogging = table?.rows.some(({ status }) => status === "RUNNING")
+  return Math.max(isLogging ? LOGGING_MS : RESTING_MS, (table?.rows.length ?? 0) * MS_PER_ROW)
+}
+
+/** Compares the runs of an experiment, or those that one of Grampus's runs has logged. */
+export function ExperimentPage({ experiment, job }: { experiment?: string; job?: string }) {
+  const [settings, change] = useSettings()
+  const text = settings.get("filter") ?? ""
+  const [filter, part] = isFilter(text) ? [text, ""] : [undefined, text.trim().toLowerCase()]
+  const { data, error } = useExperimentView<LoggedTable>(
+    "table",
+    { experiment, job, filter },
+    pause,
+  )
+  const logged = useMemo(() => {
+    const all = data?.rows ?? []
+    const found = all.filter(({ id, name }) => id === part || name?.toLowerCase().includes(part))
+    return new Map((part ? found : all).map((run) => [run.id, run]))
+  }, [data, part])
+  const view = useView(useMemo(() => [...logged.values()].map(toRow), [logged]))
+  const read = useLoggedCurves(view.drawn.flatMap(({ id }) => logged.get(id) ?? []))
+
+  const only = job && !text && data?.total === 1 ? data.rows[0]?.id : undefined
+  useEffect(() => {
+    if (only) go(experimentRunPath(only), { replace: true })
+  }, [only])
+  const name = data?.experiment || "Experiment"
+  useTitle(job ? `Logged by ${job}` : name)
+  return (
+    <main className="page compare-page" aria-busy={(!data && !error) || read.isReading}>
+      <div className="compare-head">
+        <h1>
+          {job ? (
+            <>
+              <span className="quiet">Logged by</span> <a href={href(runPath(job))}>{job}</a>
+            </>
+          ) : (
+            name
+          )}
+        </h1>
+        {data && <span className="quiet">{count(logged.size, "run")}</span>}
+        <form
+          className="experiment-filter"
+          onSubmit={onSubmit((field) => change({ filter: field("filter") }))}
+        >
+          <input
+            key={text}
+            className="field"
+            name="filter"
+            aria-label="Filter"
+            defaultValue={text}
+            placeholder="A name, or metrics.auc > 0.9 and params.model = 'tree'"
+          />
+          <button type="submit" className="button">
+            Filter
+          </button>
+        </form>
+      </div>
+      <ProblemText error={error} />
+      {!data && !error && <p className="empty">Loading…</p>}
+      {data && data.total > data.rows.length && (
+        <p className="alert">
+          This page has only the newest {number(data.rows.length)} of {count(data.total, "run")}. To
+          see others, add a filter such as <code>metrics.auc &gt; 0.9</code>.
+        </p>
+      )}
+      {data && logged.size === 0 && (
+        <p className="empty">{text ? "No run matches." : "No runs yet."}</p>
+      )}
+      {job && (error || data?.total === 0) && (
+        <a className="text" href={href(comparePath([job]))}>
+          Compare the metrics of its tasks instead
+        </a>
+      )}
+      {logged.size > 0 && (
+        <Comparison
+          view={view}
+          noun="Run"
+          sources={sourcesOf(view, read.curves)}
+          hasMoreCurves={read.hasMore}
+        >
+          <ProblemText error={read.error} />
+        </Comparison>
+      )}
+    </main>
+  )
+}

@@ -1,0 +1,39 @@
+/**
+ * What the name of a metric suggests. This only chooses what a page shows first: the page always
+ * names the metric and the direction, and you can change both.
+ */
+
+const LOWER = "loss error err mse rmse mae mape rmsle logloss mlogloss perplexity ppl wer cer nll"
+const HIGHER = "auc accuracy acc f1 r2 score precision recall map bleu rouge iou reward ndcg"
+const HELD_OUT = "val valid validation eval test dev cv oof"
+const BOOKKEEPING =
+  "system epoch epochs step steps runtime time second seconds flos lr rate std rank"
+
+function hasWord(name: string, words: string): boolean {
+  const own = name.toLowerCase().split(/[^a-z0-9]+/)
+  return words.split(" ").some((word) => own.includes(word))
+}
+
+/** scikit-learn negates errors, as in `neg_log_loss`, so that higher is better. */
+export const isLowerBetter = (name: string): boolean =>
+  !hasWord(name, "neg") && (hasWord(name, LOWER) || hasWord(name, "runtime time latency seconds"))
+
+/** 0 for bookkeeping such as `epoch`, and highest for a score on held-out data. */
+export function interest(name: string): number {
+  if (hasWord(name, BOOKKEEPING)) return 0
+  let points = 1
+  if (hasWord(name, HELD_OUT)) points += 4
+  if (hasWord(name, `${LOWER} ${HIGHER}`)) points += 2
+  if (!hasWord(name, "train training loss")) points += 1
+  return points
+}
+
+/** Sorts names, given how many runs have each. One that few runs have can't rank them. */
+export function byInterest(counts: Map<string, number>): string[] {
+  const most = [...counts.values()].reduce((a, b) => Math.max(a, b), 0)
+  const weighed = [...counts].map(([name, count]) => ({
+    name,
+    weight: interest(name) * (count >= most / 2 ? 1 : 0.1),
+  }))
+  return weighed.sort((a, b) => b.weight - a.weight).map(({ name }) => name)
+}
