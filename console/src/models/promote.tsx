@@ -87,6 +87,8 @@ function PromoteForm({ model: { name, aliases, services }, version, onClose }: F
           list={list}
           value={typed}
           required
+          // biome-ignore lint/a11y/noAutofocus: the form can arrive after its dialog has opened
+          autoFocus
           autoComplete="off"
           autoCapitalize="off"
           onFocus={(event) => event.target.select()}

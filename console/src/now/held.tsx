@@ -12,7 +12,7 @@ export function Held() {
       <div className="trouble-item-text">
         <h2>Held after a restore</h2>
         <p>
-          These runs and backfills may have done their work already, so they wait until{" "}
+          Some runs or backfills may have done their work already, so they wait until{" "}
           {isAdmin ? "you release or cancel them:" : "an admin releases or cancels them."}
         </p>
         {isAdmin && <Command text="grampus cluster held" />}
