@@ -127,6 +127,7 @@ def test_a_job_that_keeps_nothing_leaves_its_new_files_on_the_worker(ground):
         ("head -c 70M /dev/zero", "64 MiB to stdout"),
         ('echo loss=1 >> "$GRAMPUS_METRICS"', "skipped 1 of the lines"),
         ("""echo '{"loss": "0.3"}' >> "$GRAMPUS_METRICS" """, "no curve for loss"),
+        ("""seq -f '{"m%g": 1}' 51 >> "$GRAMPUS_METRICS" """, "table lacks m51"),
     ],
 )
 def test_dropped_logs_and_metrics_are_warnings(run_tasks, command, words):
@@ -134,9 +135,15 @@ def test_dropped_logs_and_metrics_are_warnings(run_tasks, command, words):
     assert words in warning.text
 
 
-def test_metrics_beyond_the_comparison_table_are_no_warning(run_tasks):
-    run = run_tasks(a={"shell": """seq -f '{"m%g": 1}' 51 >> "$GRAMPUS_METRICS" """})
-    assert not run.warnings
+def test_the_table_has_all_names_of_a_training_job_or_warns(run_tasks, client):
+    log = """(seq -f '{"m%g": 1}' 200; seq -f '{"params": {"p%g": 1}}' N) >> "$GRAMPUS_METRICS" """
+    counts = {"a": "500", "b": "501"}
+    run = run_tasks(
+        **{k: {"shell": log.replace(" N)", f" {n})"), "mlflow": True} for k, n in counts.items()}
+    )
+    assert [(len(row.metrics), len(row.params)) for row in client.metrics(run)] == [(200, 500)] * 2
+    [warning] = run.warnings
+    assert "table lacks p501:" in warning.text
 
 
 RETURNS = """

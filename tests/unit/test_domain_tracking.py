@@ -65,22 +65,37 @@ def read(*objects):
 
 
 def test_a_warning_lasts_until_the_same_text_is_withdrawn():
-    reader, _ = read(*({"warning": text} for text in "abca"), {"withdrawn_warning": "b"})
-    assert (list(reader.warnings), list(find_omissions(reader))) == (["a", "c"], [])
+    reader, summary = read(*({"warning": text} for text in "abca"), {"withdrawn_warning": "b"})
+    assert (list(reader.warnings), list(find_omissions(reader, summary))) == (["a", "c"], [])
 
 
 def test_only_real_losses_are_reported():
     harmless = "", "{}", {"loss": None, "system/cpu": 1, "x" * MAX_SUMMARY_NAME: 1}
-    assert list(find_omissions(read(*harmless)[0])) == []
+    assert list(find_omissions(*read(*harmless))) == []
     long = "x" * (MAX_SUMMARY_NAME + 1)
     lost = "noise", "[1]", dict.fromkeys("abcde", "high"), {"params": {long: 1}}
-    skipped, no_curve = find_omissions(read(*harmless, *lost)[0])
+    skipped, no_curve, no_column = find_omissions(*read(*harmless, *lost))
     assert skipped.startswith("skipped 2 of the lines")
     assert no_curve.startswith("has no curve for a, b, c and 2 more:")
+    assert no_column.startswith(f"the comparison table lacks {long[:-1]}:")
 
 
 def test_the_metrics_of_parts_do_not_crowd_out_the_result():
     parts = [f"trial-{n}/loss" for n in range(MAX_SUMMARY_NAMES)]
     reader, summary = read(dict.fromkeys(parts, 1), {"best": 1})
     assert list(summary.metrics) == [*parts[:-1], "best"]
-    assert not list(find_omissions(reader))
+    assert f"lacks {parts[-1]}:" in next(find_omissions(reader, summary))
+
+
+def test_the_summary_of_a_job_is_limited_by_its_size_too():
+    names = [f"{number:🐳>{MAX_SUMMARY_NAME}}" for number in range(600)]
+    written = [json.dumps(dict.fromkeys(names, 1) | {"params": dict.fromkeys(names, "🐳" * 300)})]
+    data = msgspec.msgpack.encode(summarize(written, is_job=True))
+    summary = msgspec.msgpack.decode(data, type=Summary)
+    assert len(data) < 128 * 1024
+    assert min(len(summary.metrics), len(summary.params)) >= MAX_SUMMARY_NAMES
+
+
+def test_long_params_that_differ_only_at_their_end_still_differ():
+    first, second = (read({"params": {"p": "x" * 300 + end}})[1].params["p"] for end in "ab")
+    assert first != second

@@ -117,7 +117,7 @@ class Invocation(Struct, frozen=True, array_like=True):
     later_uses: bytes = b""
     #: If the folder `checkpoints` doesn't exist yet, it begins as a copy of this one.
     checkpoint_origin: str = ""
-    #: Whether the large files that it keeps become blobs of their own.
+    #: Whether the large files that it keeps become blobs of their own, and its summary is larger.
     splits_files: bool = False
 
     def __repr__(self) -> str:

@@ -19,6 +19,9 @@ Cause = Literal["", "asked", "worker", "memory", "gpu", "stall"]
 
 #: Maximum number of metrics, and of params, in a summary.
 MAX_SUMMARY_NAMES = 50
+#: The same for a job or a task with `mlflow`, from apply version 10, and the maximum size of the
+#: names and texts of each kind in bytes. Any `MAX_SUMMARY_NAMES` of them fit into that.
+MAX_JOB_NAMES, MAX_METRIC_BYTES, MAX_PARAM_BYTES = 500, 24_000, 64_000
 #: Maximum lengths in characters.
 MAX_SUMMARY_NAME, MAX_PARAM_TEXT, MAX_LEFT_OUT = 120, 200, 1_000
 #: Maximum number of blobs with the large files of one archive (`storage.split_archive`).
@@ -58,8 +61,8 @@ class MetricSummary(Struct, frozen=True, array_like=True):
 class Summary(Struct, frozen=True, array_like=True):
     """The metrics and params that an attempt has logged, by name."""
 
-    metrics: Annotated[dict[_Name, MetricSummary], Meta(max_length=MAX_SUMMARY_NAMES)] = {}
-    params: Annotated[dict[_Name, _ParamText], Meta(max_length=MAX_SUMMARY_NAMES)] = {}
+    metrics: Annotated[dict[_Name, MetricSummary], Meta(max_length=MAX_JOB_NAMES)] = {}
+    params: Annotated[dict[_Name, _ParamText], Meta(max_length=MAX_JOB_NAMES)] = {}
 
 
 class KeptFiles(Struct, frozen=True, array_like=True):

@@ -146,7 +146,9 @@ class AttemptTracking:
             suppress(FileNotFoundError),
             open(self.metrics.finished_path(stem), "rb") as file,
         ):
-            return summarize(iter(partial(file.readline, _PIECE_BYTES), b""), reader)
+            # Only jobs and tasks with `mlflow` split files, and only if all servers are new enough.
+            is_job = (self.folder_of(stem) / _SPLIT).exists()
+            return summarize(iter(partial(file.readline, _PIECE_BYTES), b""), reader, is_job)
         reader.warnings["the worker could not read its metrics and warnings"] = None
         return Summary()
 

@@ -113,7 +113,7 @@ class OutputReader:
         stream, warnings = StreamReader(), _cut_streams(staged, ended)
         if staged.metrics:
             summary = await asyncio.to_thread(self._tracking.summary, staged.stem, stream)
-            warnings += [*find_omissions(stream), *stream.warnings]
+            warnings += [*find_omissions(stream, summary), *stream.warnings]
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]

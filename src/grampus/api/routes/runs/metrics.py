@@ -20,7 +20,7 @@ from grampus.api.schemas.runs.tracking import MetricPage, MetricRow, MetricValue
 from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.tracking.metric_lines import json_number
 from grampus.domain.tracking.summary import param_text
-from grampus.domain.training.outcome import MAX_SUMMARY_NAMES, MetricSummary
+from grampus.domain.training.outcome import MAX_JOB_NAMES, MetricSummary
 from grampus.errors import NotFound
 from grampus.ledger.runs.queries.work.tracking import MetricRowView, metric_rows
 
@@ -82,5 +82,5 @@ def _texts(data: bytes | None) -> dict[str, str]:
         if data is not None:
             value = hide_passwords(msgspec.json.decode(data))
             fields: dict[str, Any] = value if isinstance(value, dict) else {"item": value}
-            return {n: param_text(each) for n, each in islice(fields.items(), MAX_SUMMARY_NAMES)}
+            return {n: param_text(each) for n, each in islice(fields.items(), MAX_JOB_NAMES)}
     return {}

@@ -16,7 +16,6 @@ from grampus.cli.options import Connect, find_run
 from grampus.cli.output import csv_text, note, print_json, print_table
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.tracking.metric_lines import json_number
-from grampus.domain.training.outcome import MAX_SUMMARY_NAMES
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
@@ -93,10 +92,6 @@ def metrics(
             _print_points(client, rows, metric)
             return
     names = _metric_names(rows)
-    if any(len(row.metrics) >= MAX_SUMMARY_NAMES for row in rows):
-        note(f"the table has only the first {MAX_SUMMARY_NAMES} metrics of a task; -o csv has all")
-    if any(len(row.params) >= MAX_SUMMARY_NAMES for row in rows):
-        note(f"the table has only {MAX_SUMMARY_NAMES} params of a task; its experiment has all")
     for name in metric or ():
         if rows and name not in names:
             raise UsageError(f"no task has the metric {name!r}{did_you_mean(name, names)}")
