@@ -15,7 +15,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from grampus import ids
-from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, UsageError, VersionMismatch
+from grampus.errors import (
+    GrampusError,
+    InvalidInput,
+    NotFound,
+    OutcomeUnknown,
+    UsageError,
+    VersionMismatch,
+)
 from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted
 from grampus.sdk.http.naming import AnyRun, idempotency_key
@@ -246,12 +253,14 @@ class StartOperations(WorkflowOperations, RunOperations):
         }
         if like is not None:
             body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}
-        try:
-            # Imported late: a running task must be able to import the client after an upgrade.
-            from grampus.sdk.publishing.server import needing_features
+        # Imported late: a running task must be able to import the client after an upgrade.
+        from grampus.sdk.publishing.server import needing_features
+        from grampus.sdk.publishing.trial_origin import checkout_of, record_checkout
 
+        checkout = checkout_of(loaded)  # First, because the run doesn't wait for it.
+        try:
             with needing_features(self._api, loaded.workflow):
-                return self._submit(
+                started = self._submit(
                     "/runs:trial", body, key, time_to_check(b"".join([definition, *callees]))
                 )
         except NotFound as error:
@@ -261,6 +270,11 @@ class StartOperations(WorkflowOperations, RunOperations):
                 "this server does not support trials: install the newest Grampus on every server,"
                 " and try again"
             ) from error
+        if started.created and checkout.commit:
+            # The run has started, also if this token or this cluster can't record origins.
+            with contextlib.suppress(GrampusError):
+                record_checkout(self._transport, self.run(started.id), checkout)
+        return started
 
     def _uploaded_definition(self, loaded: Loaded) -> bytes:
         """Uploads the files of a workflow, and returns its definition as JSON."""
