@@ -28,7 +28,7 @@ def run_models(
     if output is Format.json:
         print_json(found)
     elif not found:
-        note("no model comes from this run")
+        note("no model that you may see comes from this run")
     else:
         rows = [
             (

@@ -35,7 +35,8 @@ def service_models(
     if output is Format.json:
         print_json(periods)
     elif not periods:
-        note(f"no model is recorded for {escape(name)}{' at that time' if moment else ''}")
+        when = " at that time" if moment else ""
+        note(f"no model that you may see is recorded for {escape(name)}{when}")
     else:
         rows = [
             (

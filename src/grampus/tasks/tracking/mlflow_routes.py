@@ -93,8 +93,9 @@ class MlflowRoutes:
             raise MlflowError(
                 501,
                 "NOT_IMPLEMENTED",
-                f"Without MLflow on its servers, Grampus has no {method} {path[:100]}. Install"
-                " the `mlflow` extra there, or use `grampus run metrics` and `models.add`",
+                f"In `local()`, and without MLflow on its servers, Grampus has no {method}"
+                f" {path[:100]}. Run this on a cluster with the `mlflow` extra, or use"
+                " `grampus run metrics` and `models.add`",
             )
         try:
             with self._lock:
