@@ -1,6 +1,7 @@
 """The cluster's MLflow address on a real node, with MLflow's real client."""
 
 import json
+import subprocess
 from contextlib import closing, suppress
 
 import httpx
@@ -458,6 +459,74 @@ def test_a_failed_attempt_does_not_end_the_runs_of_the_next(ground, tmp_path):
         assert statuses(client, run) == ["FAILED", "KILLED", "KILLED"]
 
 
+STEPS = """
+import os, pathlib, sys, mlflow
+
+step, run = sys.argv[1:]
+client = mlflow.MlflowClient()
+if step == "start":
+    with mlflow.start_run(run_name=run):
+        mlflow.log_metric("early", 1)
+    sys.exit()
+mlflow.start_run(run_id=run)
+if step == "killed":
+    os._exit(9)
+mlflow.artifacts.download_artifacts("models:/base/1")
+model = client.create_logged_model("0", "tuned", run).model_id
+client.log_model_artifacts(model, "model")
+mlflow.register_model(f"models:/{model}", "tuned_on")
+mlflow.log_metric("late", 2)
+sys.exit(3)
+"""
+
+
+def test_a_job_that_resumes_the_run_of_another_is_its_source(ground, laptop, tmp_path):
+    from tests.acceptance.mlflow_calls import MLMODEL
+
+    (tmp_path / "steps.py").write_text(STEPS)
+    (tmp_path / "model").mkdir()
+    (tmp_path / "model" / "MLmodel").write_text(MLMODEL)
+    git = ["git", "-C", str(tmp_path), "-c", "user.name=a", "-c", "user.email=a@example.com"]
+    for words in ("init -q", "add -A", "commit -qm one", "rev-parse HEAD"):
+        commit = subprocess.check_output([*git, *words.split()], text=True).strip()
+
+    def submit(*words):
+        options = "--mlflow", "--detach", "--name", "steps", "--folder", tmp_path
+        job = cli(ground, "submit", *options, "--", "python", "steps.py", *words).strip()
+        until(lambda: client.run(job).final, 200)
+        statuses(client, job)  # A search waits for the tasks that have ended.
+        return job
+
+    with ground.client() as client:
+        first = submit("start", "shared")
+        (found,) = client.experiments.runs("Default", filter=f"tags.grampus.run = '{first}'")
+        laptop.log_text(found.id, MLMODEL, "base/MLmodel")
+        laptop.create_registered_model("base")
+        laptop.create_model_version("base", f"runs:/{found.id}/base", found.id)
+        submit("killed", found.id)
+        after_kill = laptop.get_run(found.id).info.status
+        second = submit("tune", found.id)
+        laptop.create_registered_model("again")
+        laptop.create_model_version("again", "models:/tuned_on/1")
+        again = client.models.show("again")
+        seen = {
+            "tag": found.tags.get("mlflow.source.git.commit"),
+            "statuses": [after_kill, laptop.get_run(found.id).info.status],
+            "table": [[*row.metrics] for row in client.metrics(second)],
+            "has its own experiment": "steps" in client.experiments.names(),
+            "metrics": [client.models.show("tuned_on").metrics, again.metrics],
+            "lineage": [(each.run, each.commit) for each in client.models.lineage("again").runs],
+        }
+    assert seen == {
+        "tag": commit,
+        "statuses": ["FAILED", "FAILED"],
+        "table": [["late"]],
+        "has its own experiment": False,
+        "metrics": [{"early": 1, "late": 2}] * 2,
+        "lineage": [(second, commit), (first, commit)],
+    }
+
+
 JOB = """
 import os, mlflow
 
@@ -526,6 +595,7 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
     assert task["metrics"] == {"bad*name": 0}
     assert [len(each["metrics"]) for each in trials] == [80] * 3
     assert parent["metrics"] == {"best": 49}
+    assert parent["tags"]["mlflow.user"] == "etl-author"
     assert "horse" not in parent["params"]["password"]
     assert len(laptop.get_metric_history(parent["id"], "best")) == 50
     assert [each.path for each in laptop.list_artifacts(parent["id"])] == ["empty.txt"]

@@ -25,7 +25,7 @@ TABLES = f"""
 PRAGMA synchronous = OFF;
 CREATE TABLE experiments (experiment_id INTEGER PRIMARY KEY, name, artifact_location,
     lifecycle_stage, creation_time, last_update_time);
-CREATE TABLE runs (run_uuid PRIMARY KEY, experiment_id, artifact_uri);
+CREATE TABLE runs (run_uuid PRIMARY KEY, experiment_id, artifact_uri, status);
 CREATE TABLE latest_metrics (run_uuid, key, value, is_nan, step DEFAULT 0, timestamp DEFAULT 0,
     PRIMARY KEY (key, run_uuid));
 CREATE TABLE logged_model_metrics (model_id, run_id, metric_name, metric_value, metric_step,
@@ -33,14 +33,15 @@ CREATE TABLE logged_model_metrics (model_id, run_id, metric_name, metric_value, 
 CREATE TABLE tags (run_uuid, key, value, PRIMARY KEY (key, run_uuid));
 CREATE TABLE logged_models (model_id PRIMARY KEY, experiment_id, source_run_id, name,
     lifecycle_stage, creation_timestamp_ms, artifact_location);
+CREATE TABLE logged_model_tags (model_id, tag_key, tag_value, PRIMARY KEY (model_id, tag_key));
 CREATE TABLE registered_models (name PRIMARY KEY, creation_time, last_updated_time);
 CREATE TABLE registered_model_tags (name PRIMARY KEY);
 CREATE TABLE registered_model_aliases (name, alias, version, PRIMARY KEY (name, alias));
 CREATE TABLE model_versions (name, version, creation_time, last_updated_time, current_stage, source,
-    status, storage_location, PRIMARY KEY (name, version));
+    status, storage_location, run_id, PRIMARY KEY (name, version));
 CREATE TABLE model_version_tags (name, version, PRIMARY KEY (name, version));
 INSERT INTO experiments (experiment_id, name) VALUES (1, 'ml_a'), (2, 'seen'), (30, 'hidden');
-INSERT INTO runs VALUES ('{RUN}', 1, 'files'), ('hidden', 30, '');
+INSERT INTO runs VALUES ('{RUN}', 1, 'files', 'RUNNING'), ('hidden', 30, '', 'RUNNING');
 INSERT INTO logged_models VALUES
     ('m-1', 1, '{RUN}', 'model', 'active', 1, 'older'),
     ('m-2', 1, '{RUN}', 'model', 'active', 2, 'newest'),
@@ -231,6 +232,21 @@ def test_a_new_version_does_not_get_the_metrics_of_another_model(db, model, expe
     db.sql.executemany(f"INSERT INTO logged_model_metrics VALUES (?, '{RUN}', ?, ?, 0, ?)", linked)
     request = message("CreateModelVersion", name="a", run_id=RUN, model_id=model)
     assert registry.consequence(db, ledger(), request).metrics == expected
+
+
+def test_the_last_model_of_a_run_gets_its_metrics_when_it_ends(db):
+    sources = {"ml_early": "a", "ml_last": "b", "seen": "b", "ml_copy": "models:/ml_early/1"}
+    db.sql.executemany(
+        "INSERT INTO model_versions (name, version, creation_time, current_stage, source, run_id)"
+        f" VALUES (?, 1, ?, 'None', ?, '{RUN}')",
+        [(name, at, source) for at, (name, source) in enumerate(sources.items())],
+    )
+    db.sql.execute("INSERT INTO latest_metrics VALUES (?, 'auc', 0.9, 0, 0, 0)", (RUN,))
+    request = message("UpdateRun", run_id=RUN)
+    assert registry.late_metrics(db, caller(), request) == []
+    db.sql.execute("UPDATE runs SET status = 'FINISHED'")
+    (found,) = registry.late_metrics(db, caller(), request)
+    assert (found.model, found.version, found.metrics) == ("ml_last", 1, {"auc": 0.9})
 
 
 @pytest.mark.parametrize(

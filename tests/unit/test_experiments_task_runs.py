@@ -90,6 +90,15 @@ def test_an_attempt_ends_only_the_runs_that_it_has_left_open(db, state, ended, w
     assert rows(db, "SELECT run_uuid FROM tags WHERE key = 'grampus.warning'") == warned
 
 
+def test_a_resumed_run_ends_with_the_attempt_that_has_resumed_it_last(db):
+    client_run(db, "given away", resumed_by="other/fit/1")
+    client_run(db, "taken", run="other", resumed_by="r/fit/1")
+    client_run(db, "left open", "FINISHED", run="other", resumed_by="r/fit/1", left_open="r/fit/1")
+    client_run(db, "ended", "FINISHED", run="other", resumed_by="r/fit/1", left_open="1")
+    add_attempt(db, None, replace(FIRST, summary=b""), b"")
+    assert rows(db, "SELECT run_uuid FROM runs WHERE end_time") == [("left open",), ("taken",)]
+
+
 @pytest.mark.parametrize(
     ("tags", "expected"),
     [

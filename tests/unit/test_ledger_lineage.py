@@ -10,9 +10,11 @@ from grampus.domain.run import Value
 from grampus.domain.workflow import Shell, StepwiseUpdate, Task, Workflow
 from grampus.ids import content_hash
 from grampus.ledger.lineage import tracing
-from grampus.ledger.lineage.commands import RecordRead
+from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
 from grampus.ledger.lineage.queries import is_new_read, list_descendants, list_periods, read_lineage
+from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.models.commands import DeleteModel, RollBackModelAlias
+from grampus.ledger.models.queries import read_version
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
@@ -71,6 +73,38 @@ def test_a_version_remembers_its_runs_after_they_are_deleted(book):
     assert (descendant.model, descendant.version, descendant.trained) == ("m", 1, False)
     book.do(DeleteModel(60, "m", "ann"))
     assert not list_descendants(book.queries, "load", ALL_NAMES)
+
+
+def test_a_copy_gets_the_lineage_of_its_original_after_the_run_is_deleted(book):
+    trace(book)
+    book.do(CancelRun(50, "fit", "ann"))
+    book.end(2)
+    assert book.do(DeleteRun(51, "fit")) == "deleted"
+    for name, task in ("copy", "train"), ("other", "clean"):
+        book.do(replace(add_command(name, "one"), origin=ModelOrigin("fit", "w", task, 1)))
+        trace(book)
+    original, copy, other = (
+        read_lineage(book.queries, name, 1, ALL_NAMES).runs for name in ("m", "copy", "other")
+    )
+    assert (copy, other) == (original, [])
+
+
+def test_a_version_that_a_run_has_read_leads_to_its_training_run(book):
+    trace(book)
+    book.submit("tune")
+    for source in ("m@1", "deleted@7"):
+        book.do(RecordRead(45, "tune", source, ""))
+    tuned, base, *_ = tracing.trace(book.queries, ModelOrigin("tune", "w", "train", 1))
+    assert (tuned.models, base.run, base.relation) == (("deleted@7", "m@1"), "fit", "read")
+
+
+def test_late_metrics_replace_none_and_stay_within_the_limit(book):
+    book.do(MeasureVersion(45, "m", 1, {"loss": 1.0}, "ann"))
+    book.do(MeasureVersion(45, "m", 2, {"loss": 1.0}, "ann"))
+    many = {"loss": 2.0} | {f"m{n}": 0.0 for n in range(MAX_METRICS)}
+    book.do(MeasureVersion(46, "m", 1, many, "ann"))
+    metrics = read_version(book.queries, "m", 1).metrics
+    assert (metrics["loss"], len(metrics)) == (1.0, MAX_METRICS)
 
 
 def test_roles_hide_runs_and_all_before_them(book):

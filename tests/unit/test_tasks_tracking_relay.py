@@ -150,7 +150,8 @@ def test_an_attempt_takes_over_only_the_runs_of_its_own_task(task, route, differ
         task.call(route, run_id="old")
     task.relay.close()
     tags = [tag for _, fields in task.sent for tag in fields.get("tags", ())]
-    assert tags == ([] if differing else as_pairs({"grampus.attempt": "2"}))
+    own = {"grampus.attempt": "2", "grampus.resumed_by": "r/t/2"}
+    assert tags == ([] if differing else as_pairs(own))
 
 
 def test_a_resumed_run_keeps_its_prefix(task):

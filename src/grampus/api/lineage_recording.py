@@ -12,10 +12,13 @@ from contextlib import contextmanager
 from grampus.api.backend import Backend
 from grampus.domain.access.caller import Caller
 from grampus.errors import GrampusError
+from grampus.experiments.messages import VersionMetrics
 from grampus.ledger.access.acting import ACTING
-from grampus.ledger.lineage.commands import RecordRead
+from grampus.ledger.apply_versions import LINEAGE_VERSION
+from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
 from grampus.ledger.lineage.queries import is_new_read
 from grampus.ledger.lineage.tracing import trace_next
+from grampus.ledger.runs.queries.queries import RunQueries
 
 log = logging.getLogger("grampus.api")
 
@@ -52,3 +55,18 @@ async def note_read(backend: Backend, caller: Caller, run: str, task: str) -> No
     if await backend.reads.query(is_new_read, caller.run, run, task):
         with _as_server():
             await backend.propose(RecordRead(backend.clock.now(), caller.run, run, task))
+
+
+async def note_version_read(backend: Backend, caller: Caller, model: str, version: int) -> None:
+    """Call it when a version is read, as a task does to fine-tune it."""
+    await note_read(backend, caller, f"{model}@{version}", "")
+
+
+async def measure_versions(backend: Backend, measured: list[VersionMetrics], by: str) -> None:
+    if measured and await backend.reads.query(RunQueries.has_version, LINEAGE_VERSION):
+        with _as_server():
+            for each in measured:
+                at = backend.clock.now()
+                await backend.propose(
+                    MeasureVersion(at, each.model, each.version, each.metrics, by)
+                )

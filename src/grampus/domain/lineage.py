@@ -35,7 +35,7 @@ class SourceRun(Struct, frozen=True, omit_defaults=True):
     dirty: bool = False
     #: The tasks that have contributed, the last one first.
     tasks: tuple[SourceTask, ...] = ()
-    #: The versions that these tasks have applied, such as `delay@3`.
+    #: The versions that these tasks have applied, or that the run has read, such as `delay@3`.
     models: tuple[str, ...] = ()
     #: For the training run: the training task's packages, such as `torch==2.5.1`, and its image.
     packages: tuple[str, ...] = ()

@@ -87,6 +87,8 @@ class Answers:
         if request in access.WRITES:
             if reply.status == 200 and call.registry and request in access.REGISTRY_WRITES:
                 reply.registry = registry.consequence(db, call.registry, message)
+            if reply.status == 200 and request == "UpdateRun":
+                reply.measured = registry.late_metrics(db, call.caller, message)
             if reply.status == 200 and (reply.registry or db.has_changed()):
                 db.sql.execute("INSERT INTO grampus_answer VALUES (?, ?)", (call.key, reply.body))
             reply.change = db.change()

@@ -81,8 +81,14 @@ class RegistryChange(Struct):
     source: str = ""
     #: The last values of the run that a new version comes from.
     metrics: dict[str, float] = {}
-    #: The attempt that has started that run, if any.
+    #: The attempt that has logged the model, or else started that run, if any.
     origin: ModelOrigin | None = None
+
+
+class VersionMetrics(Struct):
+    model: str
+    version: int
+    metrics: dict[str, float]
 
 
 class Reply(Struct):
@@ -96,6 +102,8 @@ class Reply(Struct):
     position: Position = EMPTY
     #: The experiments and models that a call names, for the audit log.
     target: str = ""
+    #: What the versions of a run that has ended may still lack.
+    measured: list[VersionMetrics] = []
 
 
 def writer_role(caller: Caller) -> Role:

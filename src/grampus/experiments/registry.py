@@ -19,7 +19,13 @@ from grampus.domain.flow.elements import is_task_or_element
 from grampus.domain.model import ModelOrigin
 from grampus.domain.validation.model import check_alias, check_model_name
 from grampus.experiments.database import Database
-from grampus.experiments.messages import ARTIFACTS, REGISTRY_FOLDER, RegistryChange
+from grampus.experiments.messages import (
+    ARTIFACTS,
+    REGISTRY_FOLDER,
+    RegistryChange,
+    VersionMetrics,
+    writer_role,
+)
 from grampus.ids import is_name, is_run_id
 from grampus.ledger.experiments.queries import Registry
 
@@ -29,6 +35,15 @@ _RUN_ARTIFACT = re.compile(ARTIFACTS + r"\d+/([0-9a-f]{32})/artifacts/(.+)")
 #: The limit of the API for the metrics of a version.
 MAX_METRICS = 200
 _SOURCE_RUN = "SELECT source_run_id FROM logged_models WHERE model_id = ?"
+_LOGGED_MODEL = re.compile(r"(?:^models:|/models)/(m-[0-9a-f]{32})(?:/|$)")
+_RUN_TAGS = "SELECT key, value FROM tags WHERE run_uuid = ?"
+_MODEL_TAGS = "SELECT tag_key, tag_value FROM logged_model_tags WHERE model_id = ?"
+_HAS_ENDED = "SELECT 1 FROM runs WHERE run_uuid = ? AND status NOT IN ('RUNNING', 'SCHEDULED')"
+#: Without copies of other versions, the newest first.
+_VERSIONS_OF_RUN = (
+    f"SELECT name, version, source FROM model_versions WHERE run_id = ? AND {LIVE}"
+    " AND source NOT LIKE 'models:/%/%' ORDER BY creation_time DESC LIMIT 20"
+)
 _METRICS = (
     "SELECT key, value FROM latest_metrics WHERE run_uuid = ? AND NOT is_nan"
     " AND key NOT LIKE 'system/%' ORDER BY key"
@@ -127,18 +142,19 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
     match request:
         case "CreateModelVersion":
             version = registry.newest.get(name, 0) + 1
-            run = message.run_id or _source_run(db, getattr(message, "model_id", ""))
-            (source,) = db.column(
+            (location,) = db.column(
                 f"SELECT storage_location FROM model_versions WHERE {_VERSION}", name, version
             )
+            source = _resolve(db, location)
+            model = getattr(message, "model_id", "") or _logged_model(source)
+            run = message.run_id or _source_run(db, model)
             db.sql.execute(
                 f"UPDATE model_versions SET storage_location = ? WHERE {_VERSION}",
                 (_address(name, version), name, version),
             )
             return RegistryChange(
-                request, name, version, source=_resolve(db, source),
-                metrics=_last_metrics(db, run, getattr(message, "model_id", "")),
-                origin=_origin(db, run),
+                request, name, version, source=source, metrics=_last_metrics(db, run, model),
+                origin=_origin(db, _MODEL_TAGS, model) or _origin(db, _RUN_TAGS, run),
             )  # fmt: skip
         case "DeleteRegisteredModel" if all(each[0] != name for each in registry.versions):
             return None
@@ -149,12 +165,33 @@ def consequence(db: Database, registry: Registry, message: Any) -> RegistryChang
     return RegistryChange(request, name, int(getattr(message, "version", 0)), alias)
 
 
+def late_metrics(db: Database, caller: Caller, message: Any) -> list[VersionMetrics]:
+    """Returns the metrics of a run that a request ends, for the versions of the model that was
+    registered last. Scripts often evaluate a model after they have registered it."""
+    run = message.run_id or message.run_uuid
+    rows = db.sql.execute(_VERSIONS_OF_RUN, (run,)).fetchall()
+    if not (rows and db.column(_HAS_ENDED, run)):
+        return []
+    newest = rows[0][2]
+    metrics = _last_metrics(db, run, _logged_model(_resolve(db, newest)))
+    return [
+        VersionMetrics(name, version, metrics)
+        for name, version, source in rows
+        if metrics and source == newest and caller.may(writer_role(caller), name)
+    ]
+
+
+def _logged_model(address: str) -> str:
+    match = _LOGGED_MODEL.search(address)
+    return match[1] if match else ""
+
+
 def _source_run(db: Database, model: str) -> str:
     return "".join(filter(None, db.column(_SOURCE_RUN, model)))
 
 
-def _origin(db: Database, run: str) -> ModelOrigin | None:
-    tags = dict(db.sql.execute("SELECT key, value FROM tags WHERE run_uuid = ?", (run,)))
+def _origin(db: Database, query: str, id: str) -> ModelOrigin | None:
+    tags = dict(db.sql.execute(query, (id,)))
     job, workflow, task, attempt = (
         tags.get(f"grampus.{name}") or "" for name in ("run", "workflow", "task", "attempt")
     )

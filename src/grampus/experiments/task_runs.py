@@ -13,7 +13,13 @@ from typing import Any
 import msgspec
 
 from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader, join_attempts
-from grampus.domain.tracking.mlflow_address import ATTEMPT_TAG, LEFT_OPEN_TAG
+from grampus.domain.tracking.mlflow_address import (
+    ATTEMPT_TAG,
+    JOINED_TAG,
+    LEFT_OPEN_TAG,
+    RESUMED_TAG,
+    attempt_name,
+)
 from grampus.domain.training.outcome import Summary
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS
@@ -21,12 +27,18 @@ from grampus.ledger.experiments.queries import Curves
 
 _STATUS = {"SUCCEEDED": "FINISHED", "CANCELLED": "KILLED"}
 _POINT = "(run_uuid, key, step, timestamp, value, is_nan) VALUES (?, ?, ?, ?, ?, ?)"
+#: The open runs that an attempt has started and nobody has resumed, or that it has resumed last.
 _OPEN_RUNS = f"""
-SELECT run_uuid FROM tags r INDEXED BY grampus_tags_by_job CROSS JOIN tags t USING (run_uuid)
-CROSS JOIN tags a USING (run_uuid) CROSS JOIN runs USING (run_uuid)
-WHERE r.key = 'grampus.run' AND r.value = ? AND t.key = 'grampus.task' AND t.value = ?
-    AND a.key = ? AND a.value = ? AND (status = 'RUNNING' OR a.value IN (
-        SELECT value FROM tags WHERE run_uuid = r.run_uuid AND key = '{LEFT_OPEN_TAG}'))
+WITH held (run_uuid, holder) AS (
+    SELECT run_uuid, a.value FROM tags r INDEXED BY grampus_tags_by_job
+    CROSS JOIN tags t USING (run_uuid) CROSS JOIN tags a USING (run_uuid)
+    WHERE r.key = 'grampus.run' AND r.value = ? AND t.key = 'grampus.task' AND t.value = ?
+        AND a.key = '{ATTEMPT_TAG}' AND a.value = ?
+        AND NOT EXISTS (SELECT 1 FROM tags WHERE run_uuid = r.run_uuid AND key = '{RESUMED_TAG}')
+    UNION ALL SELECT run_uuid, value FROM tags WHERE key = '{RESUMED_TAG}' AND value = ?
+)
+SELECT run_uuid FROM held CROSS JOIN runs USING (run_uuid) WHERE status = 'RUNNING' OR holder IN (
+    SELECT value FROM tags WHERE run_uuid = held.run_uuid AND key = '{LEFT_OPEN_TAG}')
 """
 
 
@@ -47,7 +59,7 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         }
         reader.params = summary.params
         reader.tags["grampus.warning"] = "the curves were lost: these are only the last values"
-    if (relayed := _relayed_names(db, attempt, id)) is not None:
+    if (relayed := _relayed_names(db, attempt, id, reader.tags)) is not None:
         curves = {name: points for name, points in curves.items() if _is_new(name, relayed)}
         if not curves:
             return
@@ -80,7 +92,8 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
 
 
 def _end_open_runs(db: Database, attempt: Curves) -> None:
-    for id in db.column(_OPEN_RUNS, attempt.run, attempt.task, ATTEMPT_TAG, str(attempt.attempt)):
+    name = attempt_name(attempt.run, attempt.task, attempt.attempt)
+    for id in db.column(_OPEN_RUNS, attempt.run, attempt.task, str(attempt.attempt), name):
         db.sql.execute(
             "UPDATE runs SET status = ?, end_time = ? WHERE run_uuid = ?",
             (_STATUS.get(attempt.state, "FAILED"), attempt.ended, id),
@@ -107,7 +120,7 @@ def _add_run(db: Database, store: Any, attempt: Curves, id: str, name: str) -> N
     )  # fmt: skip
 
 
-def _relayed_names(db: Database, attempt: Curves, id: str) -> set[str] | None:
+def _relayed_names(db: Database, attempt: Curves, id: str, tags: dict[str, Any]) -> set[str] | None:
     """Returns the names in the stream that the task's MLflow runs already have, if it has runs."""
     names = db.column(
         "SELECT coalesce(p.value, '') || m.key FROM tags r INDEXED BY grampus_tags_by_job"
@@ -117,6 +130,11 @@ def _relayed_names(db: Database, attempt: Curves, id: str) -> set[str] | None:
         " AND r.run_uuid != ?",
         attempt.run, attempt.task, id,
     )  # fmt: skip
+    for key, prefix in tags.items():
+        if key.startswith(JOINED_TAG):
+            query = "SELECT key FROM latest_metrics WHERE run_uuid = ?"
+            keys = db.column(query, key.removeprefix(JOINED_TAG))
+            names += [None, *(f"{prefix}{each}" for each in keys)]
     return set(names) if names else None
 
 

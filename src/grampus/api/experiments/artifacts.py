@@ -11,6 +11,7 @@ import msgspec
 
 from grampus.api.backend import Backend
 from grampus.api.experiments.journal import Journal, read_blob, write_blob
+from grampus.api.lineage_recording import note_version_read
 from grampus.api.notes.note_room import require_spare
 from grampus.api.problems import unwrap_answer
 from grampus.api.rights.rights import Rights
@@ -81,6 +82,7 @@ class Artifact:
         version = await self._backend.reads.query(read_version, name, number)
         if version is None:
             raise NotFound(f"model {name} has no version {which}")
+        await note_version_read(self._backend, self._caller, name, number)
         return list(read_manifest(await read_blob(self._backend, version.manifest)).own_files)
 
     async def entries(self) -> list[dict[str, object]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 import tempfile
 from asyncio.subprocess import PIPE
@@ -20,13 +21,15 @@ from grampus.domain.access.caller import Caller
 from grampus.domain.model import Manifest, ModelFile, ModelOrigin
 from grampus.domain.validation.model import check_manifest
 from grampus.errors import InvalidInput, NotFound, Refused, UsageError
-from grampus.experiments.messages import ARTIFACTS, RegistryChange
+from grampus.experiments.messages import ARTIFACTS, REGISTRY_FOLDER, RegistryChange
 from grampus.ledger.models import commands
+from grampus.ledger.models.queries import read_version
 
 #: MLflow writes this file into a version that it downloads. Here it also makes each version
 #: differ from all others, since the registry would merge equal ones and MLflow doesn't.
 _META = "registered_model_meta"
 _DESCRIBE_TIMEOUT_S = 900.0
+_REGISTERED = re.compile(rf"{ARTIFACTS}{REGISTRY_FOLDER}/([^/]+)/([0-9]{{1,15}})")
 
 
 async def describe_model(journal: Journal, caller: Caller, source: str) -> Manifest:
@@ -71,6 +74,15 @@ async def _describe(folder: Path) -> tuple[Manifest, dict[str, bytes]]:
         why = errors.decode(errors="replace")[-2_000:].strip()
         raise UsageError(f"Grampus can't register this model: {why}")
     return msgpack.decode(output, type=tuple[Manifest, dict[str, bytes]])
+
+
+async def with_original(backend: Backend, asked: RegistryChange) -> RegistryChange:
+    """A copy of a version has the metrics and the origin of that version."""
+    match = _REGISTERED.fullmatch(asked.source)
+    original = match and await backend.reads.query(read_version, match[1], int(match[2]))
+    if not original:
+        return asked
+    return replace(asked, metrics=original.metrics, origin=original.origin)
 
 
 async def registry_command(

@@ -14,16 +14,17 @@ from grampus.api.dependencies import caller_of
 from grampus.api.experiments.artifact_pages import list_files
 from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
-from grampus.api.experiments.registration import describe_model, registry_command
+from grampus.api.experiments.registration import describe_model, registry_command, with_original
+from grampus.api.experiments.source_tags import with_source_tags
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
-from grampus.api.lineage_recording import trace_new_versions
+from grampus.api.lineage_recording import measure_versions, trace_new_versions
 from grampus.api.problems import problem, unwrap_answer
 from grampus.api.requests.bodies import read_body
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
 from grampus.api.routes.services.models import actor_name, read_actor
-from grampus.domain.model import MAX_MODEL_BYTES, Manifest
+from grampus.domain.model import MAX_MODEL_BYTES, Manifest, ModelOrigin
 from grampus.domain.tracking.mlflow_address import (
     ARTIFACT_ROUTE,
     BROKEN_MLFLOW,
@@ -163,6 +164,8 @@ async def _call(journal: Journal, request: Request, path: str) -> Reply:
         body = b"".join([piece async for piece in read_body(request, MAX_BODY_BYTES)])
     given = request.headers.get(KEY_HEADER) or backend.entropy(16).hex()
     key = content_hash(msgspec.json.encode([caller.name, given, request.method, path]) + body)[:32]
+    if path.endswith("/runs/create"):
+        body = await with_source_tags(backend, await _actor(request), body)
     call = Call(caller, request.method, quote(path), request.url.query, body, key)
     if path.endswith(_SEARCHES):
         await include_ended_tasks(journal)
@@ -187,17 +190,23 @@ async def _call(journal: Journal, request: Request, path: str) -> Reply:
     raise Overloaded("other servers are writing to experiments all the time: try again")
 
 
+async def _actor(request: Request) -> ModelOrigin | str:
+    return await read_actor(request.app.state.shared, request, caller_of(request).name)
+
+
 async def _commit(
     journal: Journal, request: Request, reply: Reply, manifest: Manifest | None
 ) -> bool:
     request.scope[TARGET] = reply.target
     if reply.registry is None:
-        return await journal.append(reply)
-    asked = reply.registry
+        if is_done := await journal.append(reply):
+            await measure_versions(journal.backend, reply.measured, caller_of(request).name)
+        return is_done
+    asked = await with_original(journal.backend, reply.registry)
     request.scope[TARGET] = (
         f"{asked.model} {asked.request} {asked.alias or asked.version or ''}".strip()
     )
-    actor = await read_actor(request.app.state.shared, request, caller_of(request).name)
+    actor = await _actor(request)
     # The job that has logged the model counts, also if somebody else registers it.
     origin = asked.origin or (None if isinstance(actor, str) else actor)
     command = await registry_command(journal.backend, asked, manifest, origin, actor_name(actor))

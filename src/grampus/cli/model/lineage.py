@@ -46,7 +46,7 @@ def _draw_run(run: SourceRun, lineage: Lineage) -> list[str]:
     tasks = [f"{t.name} ({short_size(t.size)})" if t.hash else t.name for t in run.tasks]
     facts.append(f"tasks {_listed(tasks)}")
     if run.models:
-        facts.append(f"applied {_listed(run.models)}")
+        facts.append(f"used {_listed(run.models)}")
     if run.is_cut:
         facts.append("and more, which weren't recorded")
     before = [_draw_run(each, lineage) for each in lineage.runs if each.feeds == run.run]

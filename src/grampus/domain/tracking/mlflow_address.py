@@ -12,9 +12,18 @@ ARTIFACT_ROUTE = "/api/2.0/mlflow-artifacts/artifacts"
 VIEW_ROUTE = "/console/"
 #: A write that is repeated with the same value in this header happens only once.
 KEY_HEADER = "Idempotency-Key"
-#: MLflow records this user for the runs of tasks.
+#: The user name with which MLflow's client in a task logs in.
 TASK_USER = "grampus"
-#: The tag with the number of the attempt that has started a run, or resumed it last.
+#: The tag with the number of the attempt of its own task that has started or resumed a run last.
 ATTEMPT_TAG = "grampus.attempt"
-#: The attempt whose process has exited without ending the run.
+#: The attempt whose process has exited without ending the run: its number, or its whole name
+#: if it has resumed the run.
 LEFT_OPEN_TAG = "grampus.left_open"
+#: The attempt that has resumed a run last, as `attempt_name` writes it.
+RESUMED_TAG = "grampus.resumed_by"
+#: In the stream of a task, this and the ID of another task's run name the prefix of its values.
+JOINED_TAG = "grampus.joined/"
+
+
+def attempt_name(run: str, task: str, attempt: int) -> str:
+    return f"{run}/{task}/{attempt}"

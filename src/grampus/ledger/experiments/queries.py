@@ -5,7 +5,9 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.model import ModelFile
+from grampus.ledger.access.rows import run_authors
 from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.deployments.queries import OriginView, read_origin
 from grampus.ledger.experiments.commands import AttemptKey, Change, Stage
 from grampus.ledger.experiments.handlers import below
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -75,6 +77,16 @@ def read_registry(queries: RunQueries) -> Registry:
             db.query("SELECT model, alias, version FROM model_alias"),
             [run for (run,) in db.query(_MODEL_RUNS)],
         )
+
+
+def read_source(queries: RunQueries, run: str) -> tuple[OriginView | None, str]:
+    """Returns where the code of a run comes from, and the user who has started it, if only one."""
+    db = queries.database
+    with db.transaction():
+        row = db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
+        origin = None if row is None else read_origin(queries, *row)
+        users = {user for _, user, _ in run_authors(db, run) if user}
+    return origin, users.pop() if len(users) == 1 else ""
 
 
 def read_artifacts(queries: RunQueries, path: str, limit: int) -> list[ModelFile]:

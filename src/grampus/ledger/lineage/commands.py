@@ -22,7 +22,8 @@ class RecordLineage(
 class RecordRead(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-read"
 ):
-    """Notes that a task of `run` has read from a task of the run `source`."""
+    """Notes that a task of `run` has read from a task of the run `source`. If `source` is a
+    version such as `delay@3`, `task` is empty."""
 
     at: int
     run: str
@@ -30,4 +31,16 @@ class RecordRead(
     task: str
 
 
-LineageCommand = RecordLineage | RecordRead
+class MeasureVersion(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="measure-version"
+):
+    """Adds the metrics that a version doesn't have yet, as far as it has room."""
+
+    at: int
+    model: str
+    version: int
+    metrics: dict[str, float]
+    by: str
+
+
+LineageCommand = RecordLineage | RecordRead | MeasureVersion

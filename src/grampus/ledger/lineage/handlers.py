@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from grampus.ledger.apply_versions import LINEAGE_VERSION
-from grampus.ledger.lineage.commands import RecordLineage, RecordRead
+from grampus.ledger.lineage.commands import MeasureVersion, RecordLineage, RecordRead
+from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.models.commands import AddModelVersion, RollBackModelAlias, SetModelAlias
 from grampus.ledger.models.events import ModelChanged
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -32,6 +33,21 @@ def record_read(tx: RunTransaction, command: RecordRead) -> None:
         " AND (SELECT count(*) FROM run_read WHERE run = ?1) < ?4",
         (command.run, command.source, command.task, MAX_READS),
     )
+
+
+def measure_version(tx: RunTransaction, command: MeasureVersion) -> None:
+    key, where = (command.model, command.version), "WHERE model = ? AND version = ?"
+    if (stored := tx.db.value(f"SELECT metrics FROM model_version {where}", key)) is None:
+        return
+    metrics = msgspec.json.decode(stored, type=dict[str, float])
+    new = [item for item in command.metrics.items() if item[0] not in metrics]
+    if added := dict(new[: MAX_METRICS - len(metrics)]):
+        encoded = msgspec.json.encode(metrics | added, order="sorted")
+        tx.db.execute(f"UPDATE model_version SET metrics = ? {where}", (encoded, *key))
+        tx.emit(
+            ModelChanged, at=command.at, model=command.model, change="measured",
+            version=command.version, alias="", by=command.by,
+        )  # fmt: skip
 
 
 def note_model_changes(tx: RunTransaction, events: list[object]) -> None:
@@ -61,6 +77,10 @@ def _note_promotion(tx: RunTransaction, event: ModelChanged) -> None:
 
 LINEAGE = Subject(
     LINEAGE_VERSION,
-    commands={RecordLineage: record_lineage, RecordRead: record_read},
+    commands={
+        RecordLineage: record_lineage,
+        RecordRead: record_read,
+        MeasureVersion: measure_version,
+    },
     wraps=[on_events(note_model_changes, AddModelVersion, SetModelAlias, RollBackModelAlias)],
 )

@@ -22,6 +22,7 @@ from grampus.domain.workflow import Wait
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import RecordLineage
+from grampus.ledger.models.queries import read_version
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.graph import Graph
@@ -39,6 +40,12 @@ SELECT r.id, max(r.seq) FROM run_tick t JOIN run r ON r.id = t.run
 WHERE t.workflow = ?1 AND t.tick BETWEEN ?2 AND ?3 AND r.created <= ?4
     AND (r.state = 'SUCCEEDED' OR r.id IN (SELECT run FROM data WHERE name = ?5 AND tick = t.tick))
 GROUP BY t.tick ORDER BY t.tick DESC LIMIT ?6
+"""
+_OF_SAME_ATTEMPT = """
+SELECT data FROM lineage_run WHERE (model, version) = (
+    SELECT model, version FROM lineage_run JOIN model_version USING (model, version)
+    WHERE run = ? AND n = 0 AND origin = ? LIMIT 1
+) ORDER BY n
 """
 
 
@@ -62,7 +69,14 @@ def trace_next(queries: RunQueries, now: int, model: str = "") -> RecordLineage 
         if row is None:
             return None
         origin = msgspec.json.decode(row[2], type=ModelOrigin)
-        return RecordLineage(now, row[0], row[1], _fitting(trace(queries, origin)))
+        runs = trace(queries, origin) or _remembered(queries, origin.run, row[2])
+        return RecordLineage(now, row[0], row[1], _fitting(runs))
+
+
+def _remembered(queries: RunQueries, run: str, origin: bytes) -> tuple[SourceRun, ...]:
+    """Returns the runs of another version from the same attempt, whose run has been deleted."""
+    rows = queries.database.query(_OF_SAME_ATTEMPT, (run, origin))
+    return tuple(msgspec.json.decode(data, type=SourceRun) for (data,) in rows)
 
 
 def _fitting(runs: tuple[SourceRun, ...]) -> tuple[SourceRun, ...]:
@@ -132,12 +146,17 @@ class _Run:
         sql = "SELECT task, model || '@' || version FROM run_model WHERE run = ?"
         applied = self._db.query(sql, (self._source.run,))
         models = dict.fromkeys(model for task, model in applied if task in self._tasks)
+        models |= dict.fromkeys(self._read_versions())
         return replace(
             self._source,
             tasks=tuple(map(self._describe_task, self._tasks[:MAX_TASKS])),
             models=tuple(models)[:MAX_TASKS],
             is_cut=max(len(self._tasks), len(models)) > MAX_TASKS,
         )
+
+    def _read_versions(self) -> list[str]:
+        sql = "SELECT source FROM run_read WHERE run = ? AND instr(source, '@')"
+        return [source for (source,) in self._db.query(sql, (self._source.run,))]
 
     def _describe_task(self, index: int) -> SourceTask:
         name = self._graph.tasks[index].name
@@ -168,6 +187,12 @@ class _Run:
         read: dict[str, list[str]] = {}
         for source, task in db.query("SELECT source, task FROM run_read WHERE run = ?", (run,)):
             read.setdefault(source, []).append(task)
+        for name in self._read_versions():
+            del read[name]
+            model, _, number = name.partition("@")
+            found = read_version(self._queries, model, int(number))
+            if found is not None and found.origin is not None:
+                read.setdefault(found.origin.run, []).append(found.origin.task)
         for source, tasks in read.items():
             yield _Link(source, "read", tuple(tasks))
         for index in self._tasks:

@@ -21,7 +21,7 @@ class SourceRun(Struct, frozen=True, kw_only=True):
     `feeds`: the run to which it has contributed; "" for the training run.
     `relation`: `trained`, `read`, `awaited`, `started`, `called` or `reused`.
     `dirty`: True if its code had changes that weren't committed.
-    `models`: the versions that its tasks have applied.
+    `models`: the versions that its tasks have applied or read.
     `packages`, `image`: what the training task ran with.
     `is_cut`: True if a limit has left out tasks or earlier runs.
     """

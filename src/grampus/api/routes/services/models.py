@@ -17,7 +17,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 from grampus.api.attempt_credentials import find_attempt
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
-from grampus.api.lineage_recording import trace_new_versions
+from grampus.api.lineage_recording import note_version_read, trace_new_versions
 from grampus.api.problems import WRITES, HttpProblem, convert_msgspec_error, responses
 from grampus.api.requests import paging
 from grampus.api.requests.author import TheAuthor
@@ -369,6 +369,7 @@ async def get_version(
     caller = rights.caller
     if not (rejected or caller.is_admin) and caller.kind is CallerKind.TASK:
         rejected = await backend.reads.query(explain_rejection, str(alias), caller.workflow)
+    await note_version_read(backend, caller, name, found.version)
     answer = ModelVersionDetailAnswer(
         warning=guess and f"{name}@{found.version} {guess}",
         rejected=rejected,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
+from grampus.domain.tracking.mlflow_address import JOINED_TAG
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, read_pairs
@@ -56,6 +57,16 @@ class Mirror(MlflowRoutes):
                 added = self._add_run(id, {}, prefix=tags.get(PREFIX_TAG, ""))
                 added.params = read_pairs(data.get("params", ()))
                 self._log({"run_id": id, "tags": fields.get("tags", ())})
+
+    def join(self, run: Fields) -> None:
+        """Begins to copy what this task logs to the run of another one."""
+        info = run["info"]
+        with self._lock:
+            if not self.knows(info["run_id"]):
+                prefix = self._name_and_prefix({"run_name": info.get("run_name")})[1]
+                added = self._add_run(info["run_id"], {}, prefix=prefix)
+                added.params = read_pairs(run.get("data", {}).get("params", ()))
+                self._writer.add_fields("tags", {JOINED_TAG + info["run_id"]: prefix})
 
     def note_read(self, run: str, key: str) -> None:
         """`log_model` reads a run's points and logs them again, which must not double curves."""

@@ -12,7 +12,13 @@ from typing import IO, Any
 from urllib.parse import unquote, urlencode, urlsplit
 
 from grampus.domain.tracking.metric_lines import WITHDRAWN_FIELD
-from grampus.domain.tracking.mlflow_address import ARTIFACT_ROUTE, ATTEMPT_TAG, LEFT_OPEN_TAG
+from grampus.domain.tracking.mlflow_address import (
+    ARTIFACT_ROUTE,
+    ATTEMPT_TAG,
+    LEFT_OPEN_TAG,
+    RESUMED_TAG,
+    attempt_name,
+)
 from grampus.tasks.masking.masks import Masks
 from grampus.tasks.run_warnings import append_warning
 from grampus.tasks.tracking.metric_writer import MetricWriter, may_resume
@@ -90,8 +96,11 @@ class TaskRelay(Relay):
         self._stand_ins: dict[str, str] = {}
         self._creating = threading.Lock()
         self._attempt = {ATTEMPT_TAG: os.environ["GRAMPUS_ATTEMPT"]}
-        #: The runs that have this attempt's tag.
-        self._taken: set[str] = set()
+        self._name = attempt_name(
+            os.environ["GRAMPUS_RUN"], os.environ["GRAMPUS_TASK"], int(self._attempt[ATTEMPT_TAG])
+        )
+        #: For each run that this attempt has started or resumed: what its tag calls the attempt.
+        self._taken: dict[str, str] = {}
         self._has_held = False
 
     def answer(self, method: str, target: str, fields: Fields) -> Fields:
@@ -109,6 +118,8 @@ class TaskRelay(Relay):
             return {}
         if route == "runs/update" and self._mirror.knows(run):
             self._take_over(run)
+        elif route == "runs/update" and fields.get("status") == "RUNNING":
+            self._join(run)
         self.outbox.flush()
         try:
             return self._pass_on(method, target, route, fields)
@@ -129,8 +140,8 @@ class TaskRelay(Relay):
     def note_left_open(self, run: str) -> None:
         """If the attempt doesn't succeed, the cluster corrects the status of such a run."""
         if self._mirror.knows(run) and not self._is_local:
-            tag = {LEFT_OPEN_TAG: self._attempt[ATTEMPT_TAG]}
-            self.outbox.add(run, {"tags": as_pairs(tag)})
+            self._take_over(run)
+            self.outbox.add(run, {"tags": as_pairs({LEFT_OPEN_TAG: self._taken[run]})})
 
     def _hold(self, run: str, batch: Fields) -> None:
         """A killed process can't warn, so this warns in advance, and `close` takes it back."""
@@ -143,8 +154,22 @@ class TaskRelay(Relay):
     def _take_over(self, run: str) -> None:
         """Keeps a resumed run from being ended with the attempt that has started it."""
         if run not in self._taken:
-            self._taken.add(run)
-            self.outbox.add(run, {"tags": as_pairs(self._attempt)})
+            self._taken[run] = self._name
+            self.outbox.add(run, {"tags": as_pairs(self._attempt | {RESUMED_TAG: self._name})})
+
+    def _join(self, run: str) -> None:
+        """Makes this attempt answer for the run of another task, which it resumes."""
+        tag = {"run_id": run, "key": RESUMED_TAG, "value": self._name}
+        try:
+            found = self.servers.ask("GET", f"{_API}runs/get?{urlencode({'run_id': run})}", {})
+            self.servers.ask("POST", f"{_API}runs/set-tag", tag)
+        except MlflowError as error:
+            if error.status == UNAVAILABLE:
+                raise
+            return  # The cluster refuses the client's own request too.
+        with self._creating:
+            self._taken[run] = self._name
+            self._mirror.join(found["run"])
 
     def _answer_locally(self, method: str, path: str, fields: Fields) -> Fields:
         if self._is_local:
@@ -165,7 +190,10 @@ class TaskRelay(Relay):
             self._writer.warn("MLflow's artifact_location is ignored: the cluster keeps artifacts")
         if route == "runs/create":
             return self._create_run(target, fields)
-        if route in _CHOOSING:
+        if route == "logged-models":  # Its run may be that of another task.
+            tags = _with_own(fields, self._tags | self._attempt)
+            answer = self._choose(method, target, route, fields | {"tags": tags})
+        elif route in _CHOOSING:
             answer = self._choose(method, target, route, fields)
         else:
             answer = super().answer(method, target, fields)
@@ -178,10 +206,10 @@ class TaskRelay(Relay):
         with self._creating:  # Two runs must not get the same prefix.
             prefix = self._mirror.next_prefix(fields)
             own = self._tags | self._attempt | ({PREFIX_TAG: prefix} if prefix else {})
-            tags = [tag for tag in fields.get("tags", ()) if tag["key"] not in own] + as_pairs(own)
+            tags = _with_own(fields, own)
             answer = self._choose("POST", target, "runs/create", fields | {"tags": tags})
             self._mirror.copy("POST", "runs/create", fields, answer)
-            self._taken.add(answer["run"]["info"]["run_id"])
+            self._taken[answer["run"]["info"]["run_id"]] = self._attempt[ATTEMPT_TAG]
         return answer
 
     def _choose(self, method: str, target: str, route: str, fields: Fields) -> Fields:
@@ -241,3 +269,8 @@ class TaskRelay(Relay):
         if self._has_held:
             with suppress(OSError):
                 append_warning(self._writer.path, _KILLED, WITHDRAWN_FIELD)
+
+
+def _with_own(fields: Fields, own: dict[str, str]) -> list[Fields]:
+    """Returns the tags of a request, with those of the task."""
+    return [tag for tag in fields.get("tags", ()) if tag["key"] not in own] + as_pairs(own)
