@@ -509,7 +509,11 @@ def test_a_job_that_resumes_the_run_of_another_is_its_source(ground, laptop, tmp
         laptop.create_registered_model("again")
         laptop.create_model_version("again", "models:/tuned_on/1")
         again = client.models.show("again")
+        headers = {"Authorization": f"Bearer {ground.token}"}
+        url = f"{ground.uri}/console/table?job={second}"
         seen = {
+            "is in the console": found.id
+            in httpx.get(url, headers=headers, trust_env=False, timeout=100).text,
             "tag": found.tags.get("mlflow.source.git.commit"),
             "statuses": [after_kill, laptop.get_run(found.id).info.status],
             "table": [[*row.metrics] for row in client.metrics(second)],
@@ -518,6 +522,7 @@ def test_a_job_that_resumes_the_run_of_another_is_its_source(ground, laptop, tmp
             "lineage": [(each.run, each.commit) for each in client.models.lineage("again").runs],
         }
     assert seen == {
+        "is in the console": True,
         "tag": commit,
         "statuses": ["FAILED", "FAILED"],
         "table": [["late"]],

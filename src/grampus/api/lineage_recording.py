@@ -63,7 +63,9 @@ async def note_version_read(backend: Backend, caller: Caller, model: str, versio
 
 
 async def measure_versions(backend: Backend, measured: list[VersionMetrics], by: str) -> None:
-    if measured and await backend.reads.query(RunQueries.has_version, LINEAGE_VERSION):
+    if not measured:
+        return
+    if await backend.reads.query(RunQueries.has_version, LINEAGE_VERSION):
         with _as_server():
             for each in measured:
                 at = backend.clock.now()

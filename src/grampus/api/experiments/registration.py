@@ -78,9 +78,10 @@ async def _describe(folder: Path) -> tuple[Manifest, dict[str, bytes]]:
 
 async def with_original(backend: Backend, asked: RegistryChange) -> RegistryChange:
     """A copy of a version has the metrics and the origin of that version."""
-    match = _REGISTERED.fullmatch(asked.source)
-    original = match and await backend.reads.query(read_version, match[1], int(match[2]))
-    if not original:
+    if (match := _REGISTERED.fullmatch(asked.source)) is None:
+        return asked
+    original = await backend.reads.query(read_version, match[1], int(match[2]))
+    if original is None:
         return asked
     return replace(asked, metrics=original.metrics, origin=original.origin)
 

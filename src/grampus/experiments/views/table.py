@@ -11,7 +11,7 @@ from mlflow.store.tracking.sqlalchemy_store import _get_sqlalchemy_filter_clause
 from mlflow.utils.search_utils import SearchUtils
 from msgspec import Struct
 
-from grampus.domain.tracking.mlflow_address import TASK_USER
+from grampus.domain.tracking.mlflow_address import RESUMED_TAG, TASK_USER
 from grampus.experiments.database import Database
 
 #: A table takes no more runs once it has this size.
@@ -62,7 +62,10 @@ def find_runs(store: Any, experiments: list[int], filter: str, job: str | None) 
             query = query.join(each, SqlRun.run_uuid == each.c.destination_id)
         if job is not None:
             tagged = sqlalchemy.select(SqlTag.run_uuid).filter_by(key="grampus.run", value=job)
-            query = query.filter(SqlRun.run_uuid.in_(tagged))
+            resumed = sqlalchemy.select(SqlTag.run_uuid).where(
+                SqlTag.key == RESUMED_TAG, SqlTag.value.startswith(f"{job}/", autoescape=True)
+            )
+            query = query.filter(SqlRun.run_uuid.in_(sqlalchemy.union(tagged, resumed)))
         query = query.filter(
             SqlRun.experiment_id.in_(experiments), SqlRun.lifecycle_stage == "active", *own
         )
