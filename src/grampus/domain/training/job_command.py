@@ -6,12 +6,9 @@ from __future__ import annotations
 import re
 import shlex
 
-from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workflow import Python, Score, Shell, Task, Workflow
 
-#: A longer command is cut.
-MAX_LENGTH = 500
 _EXEC = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
 _ITEM = re.compile(r'\{\{ item(?:\.(\w+)|\["(\w+)"\]) \}\}')
 _UPDATE = "grampus.sdk.models.update_task:run_update"
@@ -28,11 +25,6 @@ def submitted_task(workflow: Workflow) -> tuple[Task, str] | None:
 
 def job_command(workflow: Workflow) -> str:
     """Returns the command of a job for people to read, or "" if the workflow is no job."""
-    text: str = hide_passwords(_command(workflow))
-    return text if len(text) <= MAX_LENGTH else f"{text[: MAX_LENGTH - 1]}…"
-
-
-def _command(workflow: Workflow) -> str:
     if submitted := submitted_task(workflow):
         return _as_typed(submitted[1])
     match [task.action for task in workflow.tasks[:1]]:

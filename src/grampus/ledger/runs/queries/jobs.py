@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from grampus.domain.access.visible import Visible
+from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.training.job_command import job_command
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import JobView
@@ -14,6 +15,8 @@ from grampus.storage.sqlite import Database
 MAX_NAMES, MAX_RUNS_OF_NAME = 50, 20
 #: How many are listed of one person, and how many definitions are read for all people.
 MAX_JOBS_OF_USER, MAX_JOBS = 6, 60
+#: A longer command is cut.
+MAX_COMMAND = 500
 
 _SUBMITTER = """
 coalesce((SELECT json_extract(CAST(data AS TEXT), '$.by') FROM event
@@ -35,10 +38,12 @@ WHERE (SELECT trial FROM workflow_version v
 def read_job(
     db: Database, graphs: GraphCache, run: str, workflow: str, version: int
 ) -> JobView | None:
-    """Returns the job that a trial is, or None."""
-    command = _command(db, graphs, workflow, version)
+    """Returns the job that a trial is, or None. Its command has no passwords of URLs."""
+    command: str = hide_passwords(_command(db, graphs, workflow, version))
     if not command:
         return None
+    if len(command) > MAX_COMMAND:
+        command = f"{command[: MAX_COMMAND - 1]}…"
     sql = f"SELECT {_SUBMITTER.format(run='run.id')} FROM run WHERE id = ?"
     return JobView(command, db.value(sql, (run,)) or "")
 
