@@ -2,11 +2,19 @@ import { useEffect, useRef } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Lineage, ModelDetail, ServedPeriod, SourceRun } from "../api/types"
-import { experimentRunPath, useExperimentRuns } from "../models/experiment_runs"
+import { useExperimentRuns } from "../models/experiment_runs"
 import { ProblemText } from "../parts/problem_text"
 import { bytes, count } from "../parts/text"
 import { moment, useNow } from "../parts/time"
-import { go, href, lineagePath, runPath, servicePath, useHashSearch } from "../routes/hash"
+import {
+  experimentRunPath,
+  go,
+  href,
+  lineagePath,
+  runPath,
+  servicePath,
+  useHashSearch,
+} from "../routes/hash"
 import { describeCommit, latestByService, RELATIONS } from "./present"
 import "./lineage.css"
 

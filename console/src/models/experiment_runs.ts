@@ -11,8 +11,6 @@ interface Found {
   model_versions?: { version: string; run_id?: string }[]
 }
 
-export const experimentRunPath = (id: string) => `/experiments/runs/${encodeURIComponent(id)}`
-
 /** Returns the ID of the MLflow run that each version was registered from, by version. */
 export function useExperimentRuns({ name, newest, versions }: ModelDetail): Map<number, string> {
   const query = {
