@@ -50,6 +50,7 @@ NAMES = (
     "images",
     "metrics",
     "experiments",
+    "experiment_pages",
 )
 BRIEF = {
     "repairs": ["--runs", "5"],

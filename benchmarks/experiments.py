@@ -26,7 +26,7 @@ from pathlib import Path
 import httpx
 import psutil
 
-from grampus.api.experiments.process import is_installed
+from grampus.tasks.extras import has_packages
 from tests.acceptance.node import Ground, until
 from tests.ports import free_ports
 
@@ -72,13 +72,15 @@ def multiply(rows: Path, factor: int) -> None:
 
 
 @contextmanager
-def own_server(rows: Path, folder: Path) -> Iterator[tuple[int, httpx.Client]]:
+def own_server(
+    rows: Path, folder: Path, python: str = sys.executable
+) -> Iterator[tuple[int, httpx.Client]]:
     with closing(sqlite3.connect(rows)) as db:
         db.execute("VACUUM INTO ?", (f"{folder}/own.db",))
     with closing(sqlite3.connect(folder / "own.db")) as db, db:
         db.execute("DELETE FROM sqlite_stat1")  # A database that MLflow creates has no statistics.
     (port,) = free_ports(1)
-    command = [sys.executable, "-m", "mlflow", "server", "--workers", "1", "--port", str(port)]
+    command = [python, "-m", "mlflow", "server", "--workers", "1", "--port", str(port)]
     process = subprocess.Popen(
         [*command, "--backend-store-uri", "sqlite:///own.db"],
         env=os.environ
@@ -140,7 +142,7 @@ def main(argv: Sequence[str] | None = None) -> None:
     parser.add_argument("--runs", type=int, default=10_000)
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args(argv)
-    if not is_installed():
+    if not has_packages("mlflow"):
         print("skipped: install the mlflow extra")
         return
     with tempfile.TemporaryDirectory() as folder:
