@@ -52,7 +52,7 @@ class Table(Struct):
 
 def find_runs(store: Any, experiments: list[int], filter: str, job: str | None) -> list[str]:
     """Returns the IDs that MLflow's search would, in the same order."""
-    conditions = SearchUtils.parse_search_filter(filter)  # type: ignore[no-untyped-call]
+    conditions = SearchUtils.parse_search_filter(filter)
     with store.ManagedSessionMaker() as session:
         own, joined, datasets = _get_sqlalchemy_filter_clauses(conditions, session, "sqlite")
         query = sqlalchemy.select(SqlRun.run_uuid).distinct()
