@@ -596,6 +596,17 @@ def test_roles_apply_to_laptops_and_tasks(ground, laptop):
         run = train(
             ground, "etl_fit", JOB, env={"EARLIER": earlier, "PASSWORD": "{{ secrets.password }}"}
         )
+        inner = {"fit": {"shell": f"python {ground.write('create.py', CREATE)}", "mlflow": True}}
+        outer = {"call": {"workflow": {"name": "etl_inner"}}}
+        for verb, name, tasks in (
+            ("workflow apply", "etl_inner", inner),
+            ("run start --wait", "etl_outer", outer),
+        ):
+            file = ground.write(f"{name}.yaml", json.dumps({"workflow": name, "tasks": tasks}))
+            cli(ground, *verb.split(), file)
+    assert [each["tags"].get("mlflow.user") for each in search(ground, "etl_inner")] == [
+        "etl-author"
+    ]
     *trials, parent, task = search(ground, "etl_fit")
     assert task["metrics"] == {"bad*name": 0}
     assert [len(each["metrics"]) for each in trials] == [80] * 3

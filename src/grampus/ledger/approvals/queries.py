@@ -69,7 +69,7 @@ def list_questions(
             continue  # The run was deleted meanwhile.
         barred = refuse_answer(caller, name, approve)
         refusal = barred or refuse_approval(
-            caller, approve, _find_starters(queries, id) if approve.second else ()
+            caller, approve, find_starters(queries, id) if approve.second else ()
         )
         if not (only_mine and refusal):
             asked = (event.task, str(event.question), approve, event.at, due)
@@ -101,7 +101,7 @@ def _is_within(db: Database, run: str, top: str) -> bool:
     return bool(run)
 
 
-def _find_starters(queries: RunQueries, run: str) -> set[str]:
+def find_starters(queries: RunQueries, run: str) -> set[str]:
     """Returns the users who started or retried a run, or a run or backfill that led to it."""
     db = queries.database
     users, seen, left = set[str](), {"", None, run}, [run]

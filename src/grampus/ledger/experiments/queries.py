@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.model import ModelFile
-from grampus.ledger.access.rows import run_authors
 from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.approvals.queries import find_starters
 from grampus.ledger.deployments.queries import OriginView, read_origin
 from grampus.ledger.experiments.commands import AttemptKey, Change, Stage
 from grampus.ledger.experiments.handlers import below
@@ -85,7 +85,7 @@ def read_source(queries: RunQueries, run: str) -> tuple[OriginView | None, str]:
     with db.transaction():
         row = db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
         origin = None if row is None else read_origin(queries, *row)
-        users = {user for _, user, _ in run_authors(db, run) if user}
+        users = find_starters(queries, run) - {""}
     return origin, users.pop() if len(users) == 1 else ""
 
 

@@ -16,6 +16,7 @@ from grampus.cli.options import Connect, find_run
 from grampus.cli.output import csv_text, note, print_json, print_table
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.tracking.metric_lines import json_number
+from grampus.domain.training.outcome import MAX_JOB_NAMES, MAX_SUMMARY_NAMES
 from grampus.errors import NotFound, UsageError
 
 if TYPE_CHECKING:
@@ -92,6 +93,10 @@ def metrics(
             _print_points(client, rows, metric)
             return
     names = _metric_names(rows)
+    if any(len(row.metrics) == MAX_SUMMARY_NAMES for row in rows):
+        note(f"the table may have only {MAX_SUMMARY_NAMES} metrics of a task; -o csv has all")
+    for most in {len(row.params) for row in rows} & {MAX_SUMMARY_NAMES, MAX_JOB_NAMES}:
+        note(f"the table may have only {most} params of a task; its experiment has all")
     for name in metric or ():
         if rows and name not in names:
             raise UsageError(f"no task has the metric {name!r}{did_you_mean(name, names)}")
