@@ -55,6 +55,7 @@ def test_the_overview_shows_what_fails_and_what_waits(
             "tags": [], "owners": [],
         }  # fmt: skip
         shown = (await node.client.get(f"/api/v1/runs/{run}")).json()
+        assert shown.pop("may_have_models") is False
         assert hello["failing"] == {
             "run": shown,
             "since": shown["ended"],

@@ -11,7 +11,13 @@ from grampus.domain.workflow import Shell, StepwiseUpdate, Task, Workflow
 from grampus.ids import content_hash
 from grampus.ledger.lineage import tracing
 from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
-from grampus.ledger.lineage.queries import is_new_read, list_descendants, list_periods, read_lineage
+from grampus.ledger.lineage.queries import (
+    is_new_read,
+    list_descendants,
+    list_periods,
+    may_have_descendants,
+    read_lineage,
+)
 from grampus.ledger.models.apply import MAX_METRICS
 from grampus.ledger.models.commands import DeleteModel, RollBackModelAlias
 from grampus.ledger.models.queries import read_version
@@ -114,6 +120,21 @@ def test_roles_hide_runs_and_all_before_them(book):
     assert ([each.run for each in found.runs], found.hidden) == (["fit"], 2)
     assert not list_descendants(book.queries, "load", visible)
     assert not list_descendants(book.queries, "fit", Visible(("w",)))
+
+
+def test_a_run_says_whether_models_may_come_from_it(book):
+    book.submit("other")
+
+    def runs_with_models(visible):
+        runs = ("fit", "load", "other")
+        return [run for run in runs if may_have_descendants(book.queries, run, visible)]
+
+    assert runs_with_models(ALL_NAMES) == ["fit", "load", "other"]  # Not traced yet.
+    assert runs_with_models(Visible(("w",))) == []
+    trace(book)
+    assert runs_with_models(ALL_NAMES) == ["fit", "load"]
+    assert runs_with_models(Visible(("m", "w"))) == ["fit"]
+    assert runs_with_models(Visible(("w",))) == []
 
 
 @pytest.mark.parametrize("limit", ["MAX_RUNS", "COMMAND_LIMIT"])

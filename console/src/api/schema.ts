@@ -2205,6 +2205,41 @@ export interface components {
             trial: boolean;
             workflow: string;
         };
+        RunDetails: {
+            backfill: string;
+            cleaning: string[];
+            counts: {
+                [key: string]: number;
+            };
+            /** Format: date-time */
+            created: string;
+            dag_run: components["schemas"]["DagRunAnswer"] | null;
+            deadline: string | null;
+            ended: string | null;
+            failure: components["schemas"]["FailureAnswer"] | null;
+            id: string;
+            late: string;
+            may_have_models: boolean;
+            params: {
+                [key: string]: unknown;
+            };
+            parent: string | null;
+            parent_task: string;
+            priority: number;
+            reason: string;
+            replaced_by: string | null;
+            seq: number;
+            started: string | null;
+            state: components["schemas"]["RunState"];
+            tasks: number;
+            /** Format: date-time */
+            tick: string;
+            tick_local: string | null;
+            trial: boolean;
+            version: number;
+            warnings: components["schemas"]["RunWarningAnswer"][];
+            workflow: string;
+        };
         RunPage: {
             items: components["schemas"]["RunAnswer"][];
             next: string | null;

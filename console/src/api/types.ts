@@ -5,6 +5,7 @@ import type { components } from "./schema"
 type Schemas = components["schemas"]
 
 export type Run = Schemas["RunAnswer"]
+export type RunDetails = Schemas["RunDetails"]
 export type RunPage = Schemas["RunPage"]
 export type RunBrief = Schemas["RunBrief"]
 export type Overview = Schemas["OverviewAnswer"]

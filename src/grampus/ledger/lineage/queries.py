@@ -122,6 +122,20 @@ def list_descendants(queries: RunQueries, run: str, visible: Visible) -> list[De
     return found
 
 
+def may_have_descendants(queries: RunQueries, run: str, visible: Visible) -> bool:
+    """Returns False only if `list_descendants` is empty, and stays so until a version is added.
+
+    Tracing a version has no event, so the tag of a cached answer wouldn't notice it."""
+    return queries.has_version(LINEAGE_VERSION) and bool(
+        queries.database.value(
+            f"SELECT EXISTS (SELECT 1 FROM lineage_run WHERE run = ?"
+            f" AND {visible.sql('model')} AND {visible.sql('workflow')})"
+            f" OR EXISTS (SELECT 1 FROM lineage_due WHERE {visible.sql('model')})",
+            (run,),
+        )
+    )
+
+
 def is_new_read(queries: RunQueries, run: str, source: str, task: str) -> bool:
     """Returns True if a `RecordRead` would add something. Sub-runs are known without one."""
     if run == source or not queries.has_version(LINEAGE_VERSION):

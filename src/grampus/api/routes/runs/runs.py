@@ -23,19 +23,21 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
-from grampus.api.schemas.runs.runs import RunAnswer, RunPage, RunStateAnswer
+from grampus.api.schemas.runs.runs import RunDetails, RunPage, RunStateAnswer
 from grampus.api.schemas.runs.tasks import TaskAnswer, TaskColumns, TaskList
 from grampus.domain.access.roles import Role
+from grampus.domain.access.visible import Visible
 from grampus.domain.run import RunState
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import is_run_id
 from grampus.ledger.apply_versions import FLOW_VERSION
+from grampus.ledger.lineage.queries import may_have_descendants
 from grampus.ledger.runs.commands import CancelRun, DeleteRun
 from grampus.ledger.runs.element_deletion import trim_run
 from grampus.ledger.runs.flow_commands import EndCleanup
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.work.elements import has_elements
-from grampus.ledger.runs.views import WorkflowView
+from grampus.ledger.runs.views import RunView, WorkflowView
 from grampus.ledger.services.queries.interpreters import read_interpreter
 
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
@@ -129,11 +131,12 @@ async def list_runs(
     summary="Show a run",
     description=f"With `Prefer: wait=SECONDS` (at most {preferences.MAX_WAIT_S}), the server"
     " responds when the run has ended or after this time.",
-    response_model=RunAnswer,
+    response_model=RunDetails,
     responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
 )
 async def get_run(
     shared: TheState,
+    rights: TheRights,
     tag: TheTag,
     run: TheRun,
     prefer: Annotated[
@@ -143,11 +146,15 @@ async def get_run(
     if seconds := preferences.wait_seconds(prefer):
         await preferences.wait_for_end(shared, run, seconds)
         tag.check()
-    view = await shared.backend.reads.query(RunQueries.run, run)
+    view, has_models = await shared.backend.reads.query(_read_run, run, rights.visible)
     if view is None:
         raise NotFound(f"there is no run {run}")
     (answer,) = await run_answers(shared.backend, [view])
-    return respond(answer, headers=tag.headers)
+    return respond(RunDetails(**dict(answer), may_have_models=has_models), headers=tag.headers)
+
+
+def _read_run(queries: RunQueries, run: str, visible: Visible) -> tuple[RunView | None, bool]:
+    return queries.run(run), may_have_descendants(queries, run, visible)
 
 
 @router.get(

@@ -257,6 +257,12 @@ class RunAnswer(Answer):
     )
 
 
+class RunDetails(RunAnswer):
+    may_have_models: bool = Field(
+        description="False if `GET /lineage` has no model versions from this run to show you."
+    )
+
+
 class RunPage(Answer):
     """Runs, newest first."""
 
