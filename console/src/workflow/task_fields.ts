@@ -4,6 +4,7 @@ import { writeJson } from "../api/json"
 import type { Language } from "../code/tokens"
 import { flatten } from "./changes"
 import type { TaskDefinition } from "./definition"
+import { pythonText } from "./python_text"
 
 export interface TaskFields {
   /** The command, function, statement or notebook; empty for a task that only waits. */
@@ -52,7 +53,9 @@ export function taskFields(task: TaskDefinition): TaskFields {
   const show = (name: string, value: unknown) =>
     Array.isArray(computed) && computed.includes(name) && Array.isArray(value)
       ? `the expression at ${toText(value[1])}`
-      : toText(value)
+      : type === "python"
+        ? pythonText(value)
+        : toText(value)
   return {
     command: toText(command),
     language,
@@ -64,9 +67,13 @@ export function taskFields(task: TaskDefinition): TaskFields {
   }
 }
 
-/** As `python orders:load(shop=oslo)`, for one line. */
+/** As `orders.load(shop="oslo")`, for one line. */
 export function taskLine(task: TaskDefinition): string {
   const { command, inputs } = taskFields(task)
   if (task.action.type !== "python") return command
-  return `${command}(${inputs.map(([name, value]) => `${name}=${value}`).join(", ")})`
+  const given = inputs.map(([name, value]) => `${name}=${value}`).join(", ")
+  const call = `${command.replace(":", ".")}(${given})`
+  // A list that is written out would push the call off the line.
+  const isOverReference = typeof task.map === "string" && !task.airflow
+  return isOverReference ? `${call} for item in ${pythonText(task.map)}` : call
 }
