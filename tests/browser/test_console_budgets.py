@@ -34,8 +34,8 @@ def test_size_of_script_and_styles() -> None:
 
 @pytest.mark.parametrize("size", [DESKTOP, PHONE], ids=["desktop", "phone"])
 # Each page asks who is logged in. A failed run also reads the run, its tasks, a log, who started
-# it, its version of the workflow, the newest one, and the models that came from it.
-@pytest.mark.parametrize(("workflow", "most"), [("", 4), ("orders", 8)], ids=["now", "run"])
+# it, its version of the workflow, and the newest one.
+@pytest.mark.parametrize(("workflow", "most"), [("", 4), ("orders", 7)], ids=["now", "run"])
 def test_requests_and_layout_of_a_new_page(
     site: Site, tabs: Tabs, size: tuple[int, int], workflow: str, most: int
 ) -> None:

@@ -170,7 +170,7 @@ tasks:
         expect(page.get_by_role("link", name="View the rerun")).to_be_visible()
         page.get_by_role("button", name="Run from here").click()
         plan.get_by_role("button", name="View the rerun").click()
-        expect(page.get_by_role("region", name="Summary")).to_contain_text("The run succeeded")
+        expect(page.locator(".run-head .state")).to_have_text("succeeded")
 
 
 def test_the_log_has_prints_and_log_messages_in_order(site, tabs, tmp_path) -> None:

@@ -133,7 +133,7 @@ def test_tasks_and_story_end_with_their_run(site: Site, tabs: Tabs, tmp_path: Pa
     page.get_by_role("tab", name="History").click()
     expect(page.get_by_label("waiting").first).to_be_visible()
     arrived.touch()
-    expect(page.get_by_role("region", name="Summary")).to_contain_text("The run succeeded")
+    expect(page.locator(".run-head .state")).to_have_text("succeeded")
     expect(page.get_by_label("waiting")).to_have_count(0)
     expect(page.locator(".story")).to_contain_text("SUCCEEDED after")
 
@@ -185,6 +185,6 @@ def test_keys(site: Site, tabs: Tabs) -> None:
     page.keyboard.press("Escape")
     expect(question).to_be_hidden()
     page.keyboard.press("[")
-    expect(page.get_by_role("region", name="Summary")).to_contain_text("The run succeeded")
+    expect(page.locator(".run-head .state")).to_have_text("succeeded")
     page.keyboard.press("]")
     expect(selected.get_by_role("heading")).to_have_text("check_lisbon")

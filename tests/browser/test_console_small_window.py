@@ -1,8 +1,9 @@
-"""No text is cut off or misplaced in a window of 1280 by 800 px."""
+"""No text is cut off or misplaced in a window of 1280 by 800 px, or on a small laptop."""
 
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 from playwright.sync_api import expect
 
@@ -10,6 +11,16 @@ from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
 
 SMALL = (1280, 800)
+LAPTOP = (1366, 680)
+#: The tasks of the demo in `examples/flights`, each with those that it waits for.
+FLIGHTS = {
+    "check_tables": "", "airlines": "", "warehouse": "check_tables", "count": "warehouse",
+    "summary": "warehouse", "days": "warehouse", "carriers": "warehouse",
+    "join_weather": "check_tables", "tune": "join_weather", "train": "join_weather, tune",
+    "publish": "train",
+    "report": "check_tables, airlines, count, warehouse, summary, days, carriers, join_weather,"
+    " train",
+}  # fmt: skip
 #: Whether a text, and the element around it, have all the width that they need.
 FITS = "text => [text, text.parentElement].every(each => each.scrollWidth <= each.clientWidth)"
 
@@ -19,6 +30,50 @@ def test_log_shows_how_many_lines_it_has(site: Site, tabs: Tabs) -> None:
     lines = page.locator(".log-bar").get_by_role("status")
     expect(lines).to_have_text(re.compile(r"^\d+ lines$"))
     assert lines.evaluate(FITS)
+
+
+def test_a_laptop_shows_the_whole_graph_and_the_log(site: Site, tabs: Tabs, tmp_path: Path) -> None:
+    tasks = [f"{name}: {{shell: seq 9, after: [{after}]}}" for name, after in FLIGHTS.items()]
+    file = tmp_path / "flights.yaml"
+    file.write_text(f"{{workflow: flights, params: {{out: out}}, tasks: {{{', '.join(tasks)}}}}}")
+    with site.client() as client:
+        client.apply(file)
+        run = client.start("flights", wait=True).id
+    page = tabs.open(f"/runs/{run}/train", LAPTOP)
+    expect(page.get_by_role("region", name="Log", exact=True)).to_be_in_viewport(ratio=0.99)
+    nodes = page.locator(".graph-node")
+    expect(nodes).to_have_count(len(FLIGHTS))
+    for node in nodes.all():
+        expect(node).to_be_in_viewport(ratio=0.99)
+        assert (
+            node.evaluate("node => node.getBoundingClientRect().height / node.offsetHeight") > 0.75
+        )
+        assert node.locator(".graph-name").evaluate("name => name.scrollWidth <= name.clientWidth")
+    expect(page.get_by_role("region", name="Summary")).to_have_count(0)
+    expect(page.get_by_role("button", name="Start again")).to_be_in_viewport()
+
+
+def test_the_panels_of_a_run_keep_the_size_that_you_give_them(site: Site, tabs: Tabs) -> None:
+    page = tabs.open(f"/runs/{site.runs['orders']}", LAPTOP)
+    divider = page.get_by_role("separator", name="Resize the panels")
+    task = page.get_by_role("region", name="Task check_lisbon")
+
+    def left_edge() -> int:
+        return int(task.evaluate("task => task.getBoundingClientRect().left"))
+
+    at_first = left_edge()
+    divider.hover()
+    page.mouse.down()
+    page.mouse.move(500, 400)
+    page.mouse.up()
+    expect(divider).to_have_attribute("aria-valuenow", "35")
+    page.reload()
+    assert 500 < left_edge() < 530
+    divider.press("ArrowRight")
+    expect(divider).to_have_attribute("aria-valuenow", "40")
+    divider.dblclick()
+    expect(divider).not_to_have_attribute("aria-valuenow", "40")
+    assert left_edge() == at_first
 
 
 def test_time_of_the_oldest_run_is_below_it(site: Site, tabs: Tabs) -> None:

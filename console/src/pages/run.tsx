@@ -1,22 +1,25 @@
 import { useEffect } from "react"
 import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, queries, useRead, useRefreshAfter } from "../api/queries"
-import type { Run } from "../api/types"
+import type { RunDetails } from "../api/types"
 import { useKeys } from "../frame/keyboard"
 import { RunModels } from "../lineage/run_models"
 import { ProblemText } from "../parts/problem_text"
 import { useNow } from "../parts/time"
 import { useTitle } from "../parts/title"
 import { RunQuestions } from "../questions/question_form"
-import { go, runPath, useHashSearch } from "../routes/hash"
-import { Calls } from "../run/calls"
+import { go, href, runPath, useHashSearch } from "../routes/hash"
+import { Calls, useCalls } from "../run/calls"
+import { Divider } from "../run/divider"
 import { Graph } from "../run/graph"
 import { Head } from "../run/head"
 import { Inspector } from "../run/inspector"
+import { JobPanel } from "../run/job_panel"
 import { neighbour } from "../run/neighbours"
 import { whyStopped } from "../run/stopped_replica"
-import { Summary } from "../run/summary"
+import { Actions, needsSummary, Summary } from "../run/summary"
 import { TaskPanel } from "../run/task_panel"
+import { isDriver } from "../run/task_rows"
 import { prefetchLog } from "../run/use_log"
 import { useTasks } from "../run/use_tasks"
 import { isFinal, shownState, word } from "../states/states"
@@ -26,11 +29,13 @@ import "./run.css"
 export function RunPage({ run: id, task: asked }: { run: string; task: string | undefined }) {
   const now = useNow()
   const attempt = Number(new URLSearchParams(useHashSearch()).get("attempt")) || null
-  const { data: run, error } = useRead<Run>(address(["runs", id]), {
+  const { data: run, error } = useRead<RunDetails>(address(["runs", id]), {
     every: (data) => (data && isFinal(data.state) ? CALM_MS : LIVE_MS),
   })
   const { rows, selected, task, element, error: tasksError } = useTasks(run, asked)
   useRefreshAfter(run?.state, `${address(["runs", run?.id ?? id])}/`)
+  const driver = rows?.find(isDriver)
+  const calls = useCalls(driver && run)
   const isOver = run !== undefined && isFinal(run.state)
   const isDeleted = error?.status === 404
 
@@ -78,9 +83,13 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
       </main>
     )
   }
+  const isSingle = !driver && run.tasks === 1
+  const selection = { run, onSelect: select, now }
   return (
     <main className="page run-page">
-      <Head run={run} now={now} onLeave={leave} />
+      <Head run={run} now={now} hasCounts={Boolean(rows) && !driver && !isSingle} onLeave={leave}>
+        {!needsSummary(run) && <Actions run={run} isDeleted={isDeleted} />}
+      </Head>
       {isDeleted ? (
         <div className="alert" role="alert">
           This run has been deleted. This is its last known state.
@@ -91,17 +100,22 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
       {!isOver && !isDeleted && rows?.some(({ kind }) => kind === "approve") && (
         <RunQuestions run={run.id} first={asked} />
       )}
-      <Summary run={run} isDeleted={isDeleted} tasks={rows ?? []} onSelect={select} now={now} />
-      <RunModels run={run.id} />
+      {needsSummary(run) && <Summary {...selection} isDeleted={isDeleted} tasks={rows ?? []} />}
+      {run.may_have_models && <RunModels run={run.id} />}
       <ProblemText error={isDeleted ? null : tasksError} />
       {rows && (
-        <div className={rows.length === 1 ? "run-parts run-single" : "run-parts"}>
-          {rows[0]?.rules?.includes("dynamic") ? (
-            <Calls key={run.id} run={run} selected={element} onSelect={select} now={now} />
+        <div className="run-parts">
+          {driver ? (
+            <Calls {...selection} driver={driver} calls={calls} selected={element ?? selected} />
+          ) : isSingle ? (
+            task && <JobPanel run={run} task={task} onSelect={select} />
           ) : (
-            <Graph run={run} tasks={rows} selected={selected} onSelect={select} now={now} />
+            <>
+              <Graph {...selection} tasks={rows} selected={selected} />
+              <TaskPanel {...selection} tasks={rows} selected={selected} />
+            </>
           )}
-          <TaskPanel run={run} tasks={rows} selected={selected} onSelect={select} now={now} />
+          <Divider />
           {task && (
             <Inspector
               key={task.name}
@@ -113,6 +127,8 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
               }
               task={task}
               element={element}
+              call={calls.items.find(({ name }) => name === element)}
+              hasCurvesBeside={isSingle}
               attempt={attempt}
               onAttempt={(number) =>
                 go(`${runPath(id, element ?? task.name)}?attempt=${number}`, { replace: true })
@@ -122,7 +138,12 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
             />
           )}
           {!task && asked && !rows.some((row) => row.name === selected) && (
-            <p className="empty">This run has no task {asked}.</p>
+            <p className="empty">
+              This run has no task {asked}.{" "}
+              <a className="text" href={href(runPath(id))}>
+                Show the run
+              </a>
+            </p>
           )}
         </div>
       )}

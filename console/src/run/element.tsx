@@ -1,3 +1,4 @@
+import type { ReactNode } from "react"
 import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import type { Run, Task } from "../api/types"
@@ -8,6 +9,7 @@ import { isFinal, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
+import { handledText } from "./calls"
 import { Log } from "./log"
 import { RenderedInputs } from "./rendered_inputs"
 import { Result } from "./result"
@@ -18,6 +20,12 @@ interface ElementProps {
   run: Run
   /** As `load.17`. */
   name: string
+  /** True for a call of a dynamic run, which has the whole panel. */
+  isCall?: boolean
+  /** More buttons beside its name. */
+  actions?: ReactNode
+  /** What follows its facts. */
+  children?: ReactNode
   /** Number of the attempt in the address, or null for the last one. */
   attempt: number | null
   onAttempt: (attempt: number) => void
@@ -25,13 +33,15 @@ interface ElementProps {
 }
 
 /** One element of a task: its log, or the run that it has started. */
-export function ElementDetail({ run, name, attempt: chosen, onAttempt, now }: ElementProps) {
+export function ElementDetail(props: ElementProps) {
+  const { run, name, isCall, actions, children, attempt: chosen, onAttempt, now } = props
+  const Heading = isCall ? "h2" : "h3"
   const { data: task, error } = useRead<Task>(address(["runs", run.id, "tasks", name]), {
     every: (data) => (data && isFinal(data.state) ? CALM_MS : LIVE_MS),
   })
   const attempt = task?.attempts.find((one) => one.attempt === chosen) ?? task?.attempts.at(-1)
   return (
-    <section className="element" aria-label={`Element ${name}`}>
+    <section className="element" aria-label={`${isCall ? "Call" : "Element"} ${name}`}>
       {error?.status === 404 ? (
         <p className="empty">{name} hasn't started, or the list has fewer items.</p>
       ) : (
@@ -39,19 +49,25 @@ export function ElementDetail({ run, name, attempt: chosen, onAttempt, now }: El
       )}
       {task && (
         <>
-          <h3>
-            <Mark state={task.state} size={14} silent />
-            {name}
-          </h3>
+          <div className="inspector-head">
+            <Heading>
+              <Mark state={task.state} size={isCall ? 16 : 14} silent />
+              {name}
+            </Heading>
+            <div className="inspector-actions">
+              {attempt && <RenderedInputs run={run.id} attempt={attempt} />}
+              {actions}
+            </div>
+          </div>
           <p className="inspector-facts">
-            <span>{word(task.state)}</span>
+            <span>{(isCall && handledText(run, task.state)) || word(task.state)}</span>
             {task.started && <span>{took(task.started, task.ended, now)}</span>}
             {attempt && <span>on {attempt.worker}</span>}
             {attempt?.usage && <span>{usageText(attempt)}</span>}
             {attempt?.cache && <CacheNote attempt={attempt} />}
           </p>
-          {attempt && <RenderedInputs run={run.id} attempt={attempt} />}
-          {task.output && <Result run={run.id} task={name} />}
+          {children}
+          {task.output && !attempt && <Result run={run.id} task={name} />}
           {task.sub_run && <SubRun id={task.sub_run} />}
           {task.attempts.length > 1 && (
             <Attempts attempts={task.attempts} shown={attempt} onAttempt={onAttempt} />

@@ -11,7 +11,7 @@ import { href, outputPath, subRunsPath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { isFinal, word } from "../states/states"
 import { comparePath } from "../tracking/settings"
-import { describeItem } from "./item_columns"
+import { describeItem, shortText } from "./item_columns"
 import "./elements.css"
 
 const ROW_PX = 28
@@ -117,18 +117,16 @@ export function Elements(props: ElementsProps) {
                 <button
                   key={one.name}
                   type="button"
-                  className="elements-row"
+                  className="elements-row elements-item"
                   aria-pressed={one.name === selected}
                   style={{ transform: `translateY(${start}px)` }}
                   onClick={() => onSelect(one.name)}
                 >
                   <Mark state={one.state} size={14} />
-                  <span>{one.name}</span>
+                  <About element={one} />
+                  <span className="quiet">{one.name}</span>
                   <span className="number right">
                     {one.started && took(one.started, one.ended, now)}
-                  </span>
-                  <span className="cut-text" title={one.reason}>
-                    {one.reason || describeItem(one) || word(one.state)}
                   </span>
                 </button>
               )
@@ -137,5 +135,20 @@ export function Elements(props: ElementsProps) {
         </div>
       </div>
     </section>
+  )
+}
+
+/** The input of an element, followed by its result or by why it has none. */
+function About({ element }: { element: Element }) {
+  const { input, reason, state } = element
+  const parts = reason ? [shortText(input), reason] : [describeItem(element) || word(state)]
+  return (
+    <span className="elements-about">
+      {parts.filter(Boolean).map((text, index) => (
+        <span key={index} className={index > 0 ? "cut-text quiet" : "cut-text"} title={text}>
+          {text}
+        </span>
+      ))}
+    </span>
   )
 }

@@ -2,12 +2,12 @@ import { type KeyboardEvent, memo, useEffect, useMemo, useRef, useState } from "
 import type { Run } from "../api/types"
 import { count, cutMiddle, number } from "../parts/text"
 import { duration } from "../parts/time"
-import { useWidth } from "../parts/width"
 import { Mark } from "../states/mark"
 import { byTone, TONES, tone, word } from "../states/states"
 import { groupsOf, pathsOf } from "./graph_groups"
 import {
   type Direction,
+  type GraphLayout,
   type GraphNode,
   kindText,
   layoutGraph,
@@ -16,16 +16,19 @@ import {
 } from "./graph_layout"
 import { chooseTask, type TaskRow } from "./task_rows"
 import { rulesText } from "./task_rules"
+import { useRoom } from "./use_room"
 import "./graph.css"
 
-/** Space around the graph in its box, on both sides. */
-const PADDING_PX = 42
 /** A wide graph is drawn smaller, but not so small that nobody can read it. */
 const MIN_SCALE = 0.6
 const MAX_SCALE = 2
 const ZOOM_STEP = 1.3
-/** A wider graph needs the whole width of a run's page. */
+/** A run's graph gives up its durations rather than shrink further. The timeline has them too. */
+const COMPACT_SCALE = 0.9
+/** A wider graph gets more of a run's page, and one that is long and flat gets its whole width. */
 const WIDE_PX = 840
+const LONG_PX = 1_600
+const FLAT_PX = 160
 /** Width of one character on the edge of a node. */
 const CAPTION_PX = 6.2
 
@@ -43,26 +46,28 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
   const [open, setOpen] = useState<ReadonlySet<string>>(new Set())
   // The states change, but the graph of a version does not.
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above
-  const layout = useMemo(
+  const roomy = useMemo(
     () => layoutGraph(tasks, open),
     [run?.workflow, run?.version, tasks.length, open],
   )
+  const box = useRef<HTMLDivElement>(null)
+  const room = useRoom(box, roomy)
+  const isCompact = Boolean(run && roomy && room.width < roomy.width * COMPACT_SCALE)
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `roomy` stands for the tasks
+  const layout = useMemo(
+    () => (isCompact ? layoutGraph(tasks, open, true) : roomy),
+    [roomy, isCompact],
+  )
   const groups = useMemo(() => groupsOf(tasks), [tasks])
   const unfolded = groups.filter((group) => open.has(group))
-  const [outside, width] = useWidth()
   const [focused, setFocused] = useState<number | null>(null)
-  const box = useRef<HTMLDivElement>(null)
   const picked = layout?.nodes.findIndex((node) =>
     node.tasks.some((index) => tasks[index]?.name === selected),
   )
   const [zoom, setZoom] = useState<number | null>(null)
-  const fitted = layout ? Math.min(1, (width - PADDING_PX) / layout.width) : 1
-  const scale = zoom ?? Math.max(MIN_SCALE, fitted)
-  function fit() {
-    if (!layout || !box.current) return
-    const room = Number.parseFloat(getComputedStyle(box.current).maxHeight) - PADDING_PX
-    setZoom(Math.min(fitted, room / layout.height))
-  }
+  const byWidth = layout ? Math.min(1, room.width / layout.width) : 1
+  const whole = layout ? Math.min(byWidth, room.height / layout.height) : 1
+  const scale = zoom ?? (whole >= MIN_SCALE ? whole : Math.max(MIN_SCALE, byWidth))
   useEffect(() => {
     const node = picked === undefined ? undefined : layout?.nodes[picked]
     const element = box.current
@@ -115,7 +120,7 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
   }
   const stop = focused ?? (picked === undefined || picked < 0 ? 0 : picked)
   return (
-    <div ref={outside} className={layout.width > WIDE_PX ? "graph graph-wide" : "graph"}>
+    <div className={`graph ${shapeOf(roomy ?? layout)}`}>
       <div className="graph-zoom">
         {groups.length > 0 && (
           <button
@@ -136,7 +141,7 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
         >
           +
         </button>
-        <button type="button" onClick={fit}>
+        <button type="button" onClick={() => setZoom(whole)}>
           Fit
         </button>
       </div>
@@ -168,7 +173,7 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
                 content={contents[index]}
                 isPicked={index === picked}
                 isStop={index === stop}
-                now={now}
+                now={isCompact ? null : now}
                 onSelect={(task) => {
                   if (node.folded) unfold([...unfolded, node.folded])
                   onSelect(task)
@@ -182,6 +187,11 @@ export function Graph({ run, tasks, selected, onSelect, now = 0 }: GraphProps) {
       </div>
     </div>
   )
+}
+
+function shapeOf({ width, height }: GraphLayout): string {
+  if (width > LONG_PX && height <= FLAT_PX) return "graph-long"
+  return width > WIDE_PX ? "graph-wide" : ""
 }
 
 interface Content {
@@ -202,7 +212,8 @@ interface NodeProps {
   isPicked: boolean
   /** True for the node that the Tab key reaches. */
   isStop: boolean
-  now: number
+  /** Null if the node has no room for a duration. */
+  now: number | null
   onSelect: (task: string) => void
   onFocus: () => void
   onKeyDown: (event: KeyboardEvent) => void
@@ -259,7 +270,7 @@ function Node(props: NodeProps) {
           ? several
           : !task.state
             ? kindText(task)
-            : task.started !== null && duration((task.ended ?? now) - task.started)}
+            : task.started !== null && now !== null && duration((task.ended ?? now) - task.started)}
       </span>
       {tasks.length > 1 && task.state && <Shares tasks={tasks} />}
     </button>

@@ -9,17 +9,19 @@ import { foldGroups } from "./graph_groups"
 
 /** All sizes are in px. */
 export const NODE_HEIGHT = 34
-const GAP_X = 46
 const GAP_Y = 12
 /** Height of the place of a passing edge. */
 const PASSAGE_HEIGHT = 4
-const MIN_WIDTH = 130
 const MAX_WIDTH = 250
-/** Width of a node's mark and duration, as "2 m 41 s", and of one character of its name. */
-const BESIDE_NAME = 114
+/** Width of one character of a node's name. */
 const CHARACTER = 7
-/** Several tasks have a count in place of a duration, as "6 of 1,999". It is so much longer. */
-const COUNT_LENGTH = 3
+/**
+ * `besideName` is the width of a node's mark and duration, as "2 m 41 s". Several tasks have a count
+ * in place of a duration, as "6 of 1,999", which is `countLength` characters longer.
+ */
+const ROOMY = { gap: 46, minWidth: 130, besideName: 114, countLength: 3 }
+/** The nodes of a compact graph have no duration. */
+const COMPACT = { gap: 30, minWidth: 110, besideName: 46, countLength: 11 }
 /** A node without a state has room for a kind of this length. */
 const KIND_LENGTH = 12
 /** So much of a name fits into the widest node. */
@@ -130,6 +132,7 @@ export const kindText = ({ kind, operator }: GraphTask): string =>
 export function layoutGraph(
   declared: GraphTask[],
   open: ReadonlySet<string> = new Set(),
+  isCompact = false,
 ): GraphLayout | null {
   const tasks = foldGroups(declared, open)
   const groups = foldTasks(tasks)
@@ -187,19 +190,21 @@ export function layoutGraph(
 
   const names = groups.map((group) => nameOfGroup(group.map((task) => tasks[task]?.name ?? "")))
   const members = groups.map((group) => group.flatMap((task) => tasks[task]?.members ?? []))
+  const { gap, minWidth, besideName, countLength } = isCompact ? COMPACT : ROOMY
+  const isFolded = (node: number) => Boolean(tasks[groups[node]?.[0] ?? 0]?.folded)
   // How many characters more than a duration each node has beside its name.
-  const extras = members.map(([first = 0, ...others]) => {
+  const extras = members.map(([first = 0, ...others], node) => {
     const task = declared[first]
-    if (others.length > 0) return COUNT_LENGTH
+    if (others.length > 0 || isFolded(node)) return countLength
     return task && !task.state ? Math.max(0, kindText(task).length - KIND_LENGTH) : 0
   })
   const longest = Math.max(...names.map((name, node) => name.length + (extras[node] ?? 0)))
-  const nodeWidth = Math.min(MAX_WIDTH, Math.max(MIN_WIDTH, BESIDE_NAME + CHARACTER * longest))
+  const nodeWidth = Math.min(MAX_WIDTH, Math.max(minWidth, besideName + CHARACTER * longest))
   const labels = shortNames(names, MAX_LABEL)
   const all = layers.flat()
   const top = Math.min(...all.map((place) => place.y - place.height / 2))
   const bottom = Math.max(...all.map((place) => place.y + place.height / 2))
-  const left = (place: Place) => place.rank * (nodeWidth + GAP_X)
+  const left = (place: Place) => place.rank * (nodeWidth + gap)
   const middle = (place: Place) => Math.round(place.y - top)
   return {
     nodes: places.map((place, node) => ({
@@ -214,13 +219,13 @@ export function layoutGraph(
     })),
     edges: [...segments.values()].map(({ from, start, end }) => {
       const [x1, y1, x2, y2] = [left(start) + nodeWidth, middle(start), left(end), middle(end)]
-      const bend = GAP_X / 1.7
+      const bend = gap / 1.7
       // A passage is crossed in a straight line.
       const begin = start.height === NODE_HEIGHT ? `M${x1} ${y1}` : `M${left(start)} ${y1}H${x1}`
       return { from, path: `${begin}C${x1 + bend} ${y1} ${x2 - bend} ${y2} ${x2} ${y2}` }
     }),
     nodeWidth,
-    width: (layers.length - 1) * (nodeWidth + GAP_X) + nodeWidth,
+    width: (layers.length - 1) * (nodeWidth + gap) + nodeWidth,
     height: Math.round(bottom - top),
   }
 }

@@ -1,4 +1,4 @@
-import { useState } from "react"
+import { type ReactNode, useState } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { Run, StoryPage, Workflow } from "../api/types"
@@ -21,20 +21,27 @@ interface HeadProps {
   now: number
   /** Goes to the run of the same workflow before or after this one. */
   onLeave: OnLeave
+  /** False if the number of its tasks says nothing, as for a job or a dynamic run. */
+  hasCounts: boolean
+  /** Buttons that change the run. */
+  children: ReactNode
 }
 
 /** Name, state, times and params of a run. */
-export function Head({ run, now, onLeave }: HeadProps) {
+export function Head({ run, now, onLeave, hasCounts, children }: HeadProps) {
   return (
     <header className="run-head">
-      <nav aria-label={`Runs of ${run.workflow}`}>
-        <Leave to="older" text="← Older" shortcut="[" onLeave={onLeave} />
-        <Leave to="newer" text="Newer →" shortcut="]" onLeave={onLeave} />
-      </nav>
-      <h1>
-        <a href={href(workflowPath(run.workflow))}>{run.workflow}</a>{" "}
-        <span className="id">{run.id}</span>
-      </h1>
+      <div className="run-title">
+        <h1>
+          <a href={href(workflowPath(run.workflow))}>{run.workflow}</a>{" "}
+          <span className="id">{run.id}</span>
+        </h1>
+        {children}
+        <nav aria-label={`Runs of ${run.workflow}`}>
+          <Leave to="older" text="← Older" shortcut="[" onLeave={onLeave} />
+          <Leave to="newer" text="Newer →" shortcut="]" onLeave={onLeave} />
+        </nav>
+      </div>
       <p className="run-facts">
         <State state={shownState(run)} {...(whyStopped(run) !== null && { text: "stopped" })} />
         {run.started && <span>{took(run.started, run.ended, now)}</span>}
@@ -53,7 +60,7 @@ export function Head({ run, now, onLeave }: HeadProps) {
         {run.deadline && !run.late && (
           <span title={moment(run.deadline, now)}>late {until(run.deadline, now)}</span>
         )}
-        <TaskCounts run={run} />
+        {hasCounts && <TaskCounts run={run} />}
       </p>
       {run.late && (
         <p className="run-late">
@@ -94,7 +101,7 @@ function DagRun({ run }: { run: Run }) {
 }
 
 /** The version of the workflow, and the commit that it came from. */
-function Version({ run: { workflow, version, trial } }: { run: Run }) {
+function Version({ run: { workflow, version, trial, tasks } }: { run: Run }) {
   const path = trial ? null : address(["workflows", workflow], { version })
   const commit = useRead<Workflow>(path, { isFixed: true }).data?.origin?.commit
   return (
@@ -104,7 +111,7 @@ function Version({ run: { workflow, version, trial } }: { run: Run }) {
       href={href(`${workflowPath(workflow)}?show=versions&version=${version}`)}
     >
       version {version}
-      {trial && ", a trial: not published"}
+      {trial && (tasks === 1 ? ", not published" : ", a trial: not published")}
     </a>
   )
 }

@@ -11,6 +11,7 @@ import { TaskTabs } from "../tracking/task_tabs"
 import { Again } from "./again"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
+import type { Call } from "./calls"
 import { ElementDetail } from "./element"
 import { Elements } from "./elements"
 import { Log } from "./log"
@@ -21,7 +22,7 @@ import { Result } from "./result"
 import { maySet, SetTask } from "./set_task"
 import { SubRun } from "./sub_run"
 import { TaskCommand } from "./task_command"
-import { isLooking } from "./task_rows"
+import { isDriver, isLooking } from "./task_rows"
 import { rulesText } from "./task_rules"
 import { ElementWaits, Waits } from "./waits"
 import "./inspector.css"
@@ -36,6 +37,10 @@ interface InspectorProps {
   task: Task
   /** Name of the element in the address, if the task runs for each one of a list. */
   element: string | undefined
+  /** The same element in the timeline of a dynamic run, if it is on the page shown there. */
+  call: Call | undefined
+  /** True if the page shows the task's curves on its other side. */
+  hasCurvesBeside: boolean
   /** Number of the attempt in the address, or null for the last one. */
   attempt: number | null
   onAttempt: (attempt: number) => void
@@ -45,6 +50,50 @@ interface InspectorProps {
 
 /** The selected task: its facts, its attempts, and the log of one of them or why there is none. */
 export function Inspector(props: InspectorProps) {
+  const { task, element } = props
+  if (element && task.rules.includes("called")) return <CallInspector {...props} name={element} />
+  return <TaskInspector {...props} />
+}
+
+/** A call stands by itself: the state and the times of its task are those of all calls together. */
+function CallInspector(props: InspectorProps & { name: string }) {
+  const { run, task, name, call, mayRunAgain, attempt, onAttempt, onSelect, now } = props
+  const total = task.elements?.total ?? 0
+  const actions = (
+    <>
+      {total > 1 && (
+        <button type="button" className="button plain" onClick={() => onSelect(task.name)}>
+          All {count(total, "call")}
+        </button>
+      )}
+      {mayRunAgain && <RerunButton run={run} tasks={[name]} text="Run from here" />}
+    </>
+  )
+  return (
+    <div className="inspector">
+      <ElementDetail
+        key={name}
+        run={run}
+        name={name}
+        isCall
+        actions={actions}
+        attempt={attempt}
+        onAttempt={onAttempt}
+        now={now}
+      >
+        {call && (
+          <p className="inspector-call" title={call.arguments}>
+            <code className="cut-text">{`${task.name}(${call.arguments})`}</code>
+            <span className="quiet">{call.line}</span>
+          </p>
+        )}
+        {call && tone(call.state) === "wait" && <ElementWaits run={run.id} task={task.name} />}
+      </ElementDetail>
+    </div>
+  )
+}
+
+function TaskInspector(props: InspectorProps) {
   const { run, mayRunAgain, task, attempt: chosen, onAttempt, onSelect, now } = props
   const attempt = task.attempts.find((one) => one.attempt === chosen) ?? task.attempts.at(-1)
   const [firstFailed, setFirstFailed] = useState<string>()
@@ -64,7 +113,11 @@ export function Inspector(props: InspectorProps) {
           {task.name}
         </h2>
         {isOfDynamicRun(task) ? (
-          <CallActions run={run} task={task} call={props.element} mayRunAgain={mayRunAgain} />
+          <div className="inspector-actions">
+            {mayRunAgain && isDriver(task) && (
+              <RerunButton run={run} tasks={[task.name]} text="Run from here" />
+            )}
+          </div>
         ) : (
           <div className="inspector-actions">
             {attempt && <RenderedInputs run={run.id} attempt={attempt} />}
@@ -127,8 +180,8 @@ export function Inspector(props: InspectorProps) {
           </span>
         )}
       </p>
-      <TaskCommand run={run} task={task} />
-      {task.output && <Result run={run.id} task={task.name} />}
+      {!isDriver(task) && <TaskCommand run={run} task={task} />}
+      {task.output && !attempt && <Result run={run.id} task={task.name} />}
       {isWaiting && !isFinal(run.state) && <Waits run={run.id} task={task.name} />}
       {task.elements && task.state === "RUNNING" && <ElementWaits run={run.id} task={task.name} />}
       {task.sub_run && <SubRun id={task.sub_run} />}
@@ -169,7 +222,12 @@ export function Inspector(props: InspectorProps) {
         <Attempts attempts={task.attempts} shown={attempt} onAttempt={onAttempt} />
       )}
       {attempt && !otherMember && (
-        <TaskTabs run={run.id} task={task} attempt={attempt}>
+        <TaskTabs
+          run={run.id}
+          task={task}
+          attempt={attempt}
+          hasCurvesBeside={props.hasCurvesBeside}
+        >
           <Written key={attempt.attempt} run={run.id} task={task} attempt={attempt} />
         </TaskTabs>
       )}
@@ -223,23 +281,3 @@ function Written({ run, task, attempt }: { run: string; task: Task; attempt: Att
 
 const isOfDynamicRun = (task: Task) =>
   task.rules?.some((rule) => rule === "dynamic" || rule === "called")
-
-interface CallActionsProps {
-  run: Run
-  task: Task
-  /** The selected call of the task. */
-  call: string | undefined
-  mayRunAgain: boolean
-}
-
-/** In a dynamic run, you retry from a call instead of a task. */
-function CallActions({ run, task, call, mayRunAgain }: CallActionsProps) {
-  const from = task.rules.includes("dynamic") ? task.name : call
-  return (
-    <div className="inspector-actions">
-      {mayRunAgain && from && (
-        <RerunButton key={from} run={run} tasks={[from]} text="Run from here" />
-      )}
-    </div>
-  )
-}

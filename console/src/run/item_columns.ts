@@ -38,16 +38,17 @@ export function roundedText(value: unknown): string {
   return String(Number(Math.abs(value) < 1e4 ? value.toPrecision(6) : value.toFixed(2)))
 }
 
-function shortText(value: unknown): string {
+/** As `lr=0.1 seed=2` for an object. */
+export function shortText(value: unknown): string {
   if (!isObject(value)) return roundedText(value)
   return Object.entries(value)
     .map(([name, field]) => `${name}=${field === null ? "null" : roundedText(field)}`)
     .join(" ")
 }
 
-/** As `lr=0.1 seed=2 → 0.93`. */
+/** As `lr=0.1 seed=2 → 0.93`. A result has its arrow even if the input isn't known. */
 export const describeItem = ({ input, result }: Item): string =>
-  [shortText(input), shortText(result)].filter(Boolean).join(" → ")
+  [shortText(input), shortText(result) && `→ ${shortText(result)}`].filter(Boolean).join(" ")
 
 /** Also for texts such as "3e-4", which `submit --each` passes on as they were typed. */
 const isNumber = (value: unknown) =>

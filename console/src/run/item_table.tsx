@@ -8,7 +8,7 @@ import { number } from "../parts/text"
 import { duration, ms } from "../parts/time"
 import { href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
-import { isFinal } from "../states/states"
+import { isFinal, tone } from "../states/states"
 import { type Column, cellText, columnsOf, roundedText, sortBy } from "./item_columns"
 import "./item_table.css"
 
@@ -16,6 +16,8 @@ const PAGE_ITEMS = 500
 
 const lengthOf = ({ started, ended }: Element) =>
   started && ended ? ms(ended) - ms(started) : null
+
+const errorOf = ({ state, reason }: Element) => (tone(state) === "bad" ? reason : null)
 
 const OWN: Column<Element>[] = [
   { title: "Item", value: (item) => item.number },
@@ -30,7 +32,11 @@ export function ItemTable({ run, task }: { run: string; task: Task }) {
   const { items = [], error, more } = usePages<Element>(path, !isFinal(task.state) && CALM_MS)
   useRefreshAfter(task.state, address(place))
   const [order, setOrder] = useState({ title: "Item", isDescending: false })
-  const values = [...columnsOf(items, "input"), ...columnsOf(items, "result")]
+  const values: Column<Element>[] = [
+    ...columnsOf(items, "input"),
+    ...columnsOf(items, "result"),
+    ...(items.some(errorOf) ? [{ title: "Error", value: errorOf }] : []),
+  ]
   const columns = [...OWN, ...values]
   const sorted = columns.find(({ title }) => title === order.title)
   return (

@@ -18,7 +18,7 @@ import { Mark } from "../states/mark"
 import { isFinal, shownState, word } from "../states/states"
 import type { Definition } from "../workflow/definition"
 import { whyStopped } from "./stopped_replica"
-import type { TaskRow } from "./task_rows"
+import { isDriver, type TaskRow } from "./task_rows"
 import { dataDate, sameTick } from "./tick"
 import { EXPLAIN_MS, reasonText } from "./waits"
 import "./summary.css"
@@ -32,7 +32,13 @@ interface SummaryProps {
   now: number
 }
 
-/** What the state of the run comes from, and the buttons that change it. Its height stays the same. */
+const countFailed = ({ counts }: Run) => (counts.FAILED ?? 0) + (counts.TIMED_OUT ?? 0)
+
+/** False for a plain success, about which the head of the page says everything. */
+export const needsSummary = (run: Run): boolean =>
+  run.state !== "SUCCEEDED" || run.reason !== "" || countFailed(run) > 0
+
+/** What the state of the run comes from, and the buttons that change it. */
 export function Summary({ run, isDeleted, tasks, onSelect, now }: SummaryProps) {
   const shown = shownState(run)
   const { failure } = run
@@ -75,22 +81,20 @@ function Progress({ run, tasks, now }: Pick<SummaryProps, "run" | "tasks" | "now
     )
   }
   if (isFinal(run.state)) {
-    const failed = (run.counts.FAILED ?? 0) + (run.counts.TIMED_OUT ?? 0)
+    const failed = countFailed(run)
+    const optional =
+      run.state === "SUCCEEDED" && failed > 0 && `${count(failed, "optional task")} failed`
     return (
       <>
         <h2>
           The run {run.state === "SUCCEEDED" ? "succeeded" : `is ${word(run.state)}`}
           {run.started && ` after ${took(run.started, run.ended, now)}`}
         </h2>
-        <p>
-          {run.reason ||
-            (run.tasks === 1 ? "Its task finished" : `All ${count(run.tasks, "task")} finished`)}
-          {run.state === "SUCCEEDED" && failed > 0 && `; ${count(failed, "optional task")} failed`}
-        </p>
+        <p>{[run.reason, optional].filter(Boolean).join("; ")}</p>
       </>
     )
   }
-  const running = tasks.filter((task) => task.state === "RUNNING")
+  const running = tasks.filter((task) => task.state === "RUNNING" && hasWork(task))
   const names = running.slice(0, 3).map((task) => task.name)
   const more = running.length - names.length
   return (
@@ -100,11 +104,22 @@ function Progress({ run, tasks, now }: Pick<SummaryProps, "run" | "tasks" | "now
         {more > 0 && ` and ${count(more, "more", "more")}`}{" "}
         {names.length === 0 ? "is in progress" : running.length > 1 ? "are running" : "is running"}
       </h2>
-      <p>
-        {number(run.counts.SUCCEEDED ?? 0)} of {count(run.tasks, "task")} succeeded
-      </p>
+      <p>{progressText(run, tasks)}</p>
     </>
   )
+}
+
+/** The tasks of a dynamic run count as running for as long as its function may call them. */
+const hasWork = (task: TaskRow) =>
+  !isDriver(task) && !(task.rules?.includes("called") && task.elements?.open === 0)
+
+function progressText(run: Run, tasks: TaskRow[]): string {
+  if (tasks.some(isDriver)) {
+    const done = tasks.reduce((sum, { elements }) => sum + (elements?.done ?? 0), 0)
+    return `${count(done, "call")} succeeded`
+  }
+  if (run.tasks === 1) return ""
+  return `${number(run.counts.SUCCEEDED ?? 0)} of ${count(run.tasks, "task")} succeeded`
 }
 
 /** Codes of the reasons for which a task waits for other tasks of its run. */
@@ -135,7 +150,8 @@ function useIsEndpoint({ workflow, version, trial }: Run): boolean {
   return definition?.tasks.some((task) => task.endpoint !== undefined) ?? false
 }
 
-function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
+/** The buttons that change a run, or start another one like it. */
+export function Actions({ run, isDeleted }: { run: Run; isDeleted: boolean }) {
   const [question, setQuestion] = useState<Question | null>(null)
   const id = useRef(newRunId())
   const mayChange = useMayAs("operator", run.workflow)

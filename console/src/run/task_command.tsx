@@ -5,7 +5,7 @@ import { useRead } from "../api/queries"
 import type { Run, Task, Workflow } from "../api/types"
 import { Dialog } from "../parts/dialog"
 import { href, workflowPath } from "../routes/hash"
-import type { Definition } from "../workflow/definition"
+import type { Definition, TaskDefinition } from "../workflow/definition"
 import { Fields, TaskDetails } from "../workflow/task_details"
 import { taskLine } from "../workflow/task_fields"
 import { Result } from "./result"
@@ -15,18 +15,22 @@ const MAX_LINE = 300
 /** Each result is a request. */
 const MAX_RESULTS = 12
 
-/** What a task runs, in one line. A click shows it in full, with the inputs of this run. */
-export function TaskCommand({ run, task }: { run: Run; task: Task }) {
-  const [isOpen, setOpen] = useState(false)
+/** The task as its workflow defines it. */
+export function useDefinition(run: Run, task: Task): TaskDefinition | undefined {
   const { workflow, version } = run
   const { data } = useRead<Workflow>(address(["workflows", workflow], { version }), {
     // The number of a trial's version can be used again.
     isFixed: !run.trial,
     every: false,
   })
-  const defined = (data?.definition as Definition | undefined)?.tasks.find(
-    ({ name }) => name === task.name,
-  )
+  return (data?.definition as Definition | undefined)?.tasks.find(({ name }) => name === task.name)
+}
+
+/** What a task runs, in one line. A click shows it in full, with the inputs of this run. */
+export function TaskCommand({ run, task }: { run: Run; task: Task }) {
+  const [isOpen, setOpen] = useState(false)
+  const { workflow, version } = run
+  const defined = useDefinition(run, task)
   return (
     <div className="inspector-result">
       {defined && (

@@ -41,11 +41,12 @@ test("the page selects the task that failed first, not the first in the list", (
   expect(chooseTask([], failure)).toBeUndefined()
 })
 
-test.each(["SUCCEEDED", "RUNNING"])("the page doesn't select stored arguments: %s", (state) => {
-  const tasks = rows("SUCCEEDED", "SUCCEEDED", state).map((row) =>
-    row.index === 2 ? { ...row, name: "argument", rules: ["called"] } : row,
-  )
-  expect(chooseTask(tasks, null)?.index).toBe(1)
+test.each(["SUCCEEDED", "RUNNING"])("a dynamic run opens at its function: %s", (state) => {
+  const tasks = rows("SUCCEEDED", "SUCCEEDED", state).map((row) => ({
+    ...row,
+    rules: [row.index === 0 ? "dynamic" : "called"],
+  }))
+  expect(chooseTask(tasks, null)?.index).toBe(0)
 })
 
 test("failed tasks are first only in a long table", () => {

@@ -114,23 +114,24 @@ const URGENCY: ((state: string) => boolean)[] = [
   (state) => tone(state) === "wait",
 ]
 
-/** True for the task that Grampus adds to a dynamic workflow, to pass arguments to other ones. */
-const storesArguments = ({ name, rules }: TaskRow) =>
-  rules?.includes("called") && /^argument(_\d+)?$/.test(name)
+/** True for the task that runs the function of a dynamic workflow. */
+export const isDriver = ({ rules }: Pick<TaskRow, "rules">): boolean =>
+  Boolean(rules?.includes("dynamic"))
 
 /**
  * Returns the task that matters most: the first that failed, else one that runs, else one that
- * waits, else the last that has run.
+ * waits, else the last that has run. In a dynamic run, it is the workflow's function.
  */
 export function chooseTask(tasks: TaskRow[], failure: Run["failure"]): TaskRow | undefined {
   const failed = failure && tasks.find((task) => task.name === failure.task)
   if (failed) return failed
-  const own = tasks.filter((task) => !storesArguments(task))
+  const driver = tasks.find(isDriver)
+  if (driver) return driver
   for (const isUrgent of URGENCY) {
-    const found = own.find((task) => isUrgent(task.state))
+    const found = tasks.find((task) => isUrgent(task.state))
     if (found) return found
   }
-  return own.findLast((task) => task.started !== null) ?? tasks[0]
+  return tasks.findLast((task) => task.started !== null) ?? tasks[0]
 }
 
 /** A run with more tasks shows the failed ones first, and its table can be searched. */

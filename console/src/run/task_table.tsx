@@ -44,11 +44,7 @@ export function TaskTable({ run, tasks, selected, onSelect, now }: TaskTableProp
       <div className="task-row task-table-head" aria-hidden="true">
         <span>Task</span>
         <span className="right">Duration</span>
-        <span className="task-axis">
-          <span>0</span>
-          <span>{duration((to - from) / 2)}</span>
-          <span>{duration(to - from)}</span>
-        </span>
+        <Axis start={0} end={to - from} />
       </div>
       <div className="task-rows" ref={box}>
         <div style={{ height: rows.getTotalSize(), position: "relative" }}>
@@ -75,6 +71,17 @@ export function TaskTable({ run, tasks, selected, onSelect, now }: TaskTableProp
   )
 }
 
+/** The labels above the bars. The times are ms since the start of the run. */
+export function Axis({ start, end }: { start: number; end: number }) {
+  return (
+    <span className="task-axis">
+      <span>{start > 0 ? duration(start) : 0}</span>
+      <span>{duration((start + end) / 2)}</span>
+      <span>{duration(end)}</span>
+    </span>
+  )
+}
+
 interface CellsProps {
   task: TaskRow
   label: string | undefined
@@ -84,7 +91,6 @@ interface CellsProps {
 }
 
 function TaskCells({ task, label, from, to, now }: CellsProps) {
-  const bars = task.bars.filter((bar) => bar.ended === null || bar.ended >= from)
   return (
     <>
       <span className="task-name">
@@ -96,21 +102,35 @@ function TaskCells({ task, label, from, to, now }: CellsProps) {
       <span className="number right">
         {task.started !== null && duration((task.ended ?? now) - task.started)}
       </span>
-      <span className="task-bars">
-        {bars.map((bar, index) => {
-          const { left, width } = barPlace(bar, from, to)
-          const style = { left: `min(${left}%, 100% - 3px)`, width: `max(3px, ${width}%)` }
-          // What failed before a try that succeeded needs nobody.
-          const isPast = index < bars.length - 1 && tone(task.state) !== "bad"
-          const look = `fill-${tone(bar.state)}${isPast ? " task-past" : ""}`
-          return <i key={index} className={look} style={style} />
-        })}
-        {bars.length === 0 && (
-          <span className="quiet">
-            {task.started === null ? word(task.state) : "from an earlier run"}
-          </span>
-        )}
-      </span>
+      <Bars of={task} from={from} to={to} />
     </>
+  )
+}
+
+interface BarsProps {
+  of: Pick<TaskRow, "state" | "started" | "bars">
+  from: number
+  to: number
+}
+
+/** The bars of a task or a call, in a chart of the time from `from` to `to`. */
+export function Bars({ of: task, from, to }: BarsProps) {
+  const bars = task.bars.filter((bar) => bar.ended === null || bar.ended >= from)
+  return (
+    <span className="task-bars">
+      {bars.map((bar, index) => {
+        const { left, width } = barPlace(bar, from, to)
+        const style = { left: `min(${left}%, 100% - 3px)`, width: `max(3px, ${width}%)` }
+        // What failed before a try that succeeded needs nobody.
+        const isPast = index < bars.length - 1 && tone(task.state) !== "bad"
+        const look = `fill-${tone(bar.state)}${isPast ? " task-past" : ""}`
+        return <i key={index} className={look} style={style} />
+      })}
+      {bars.length === 0 && (
+        <span className="quiet">
+          {task.started === null ? word(task.state) : "from an earlier run"}
+        </span>
+      )}
+    </span>
   )
 }

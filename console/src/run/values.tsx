@@ -61,7 +61,7 @@ export function Values({ title, values, buttons }: ValuesProps) {
   )
 }
 
-function FullText({ value }: { value: unknown }) {
+export function FullText({ value }: { value: unknown }) {
   const text = typeof value === "string" ? value : writeJson(value, 2)
   const rest = text.length - MAX_SHOWN
   return (
