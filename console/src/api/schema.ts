@@ -2218,6 +2218,7 @@ export interface components {
             ended: string | null;
             failure: components["schemas"]["FailureAnswer"] | null;
             id: string;
+            job: components["schemas"]["JobAnswer"] | null;
             late: string;
             may_have_models: boolean;
             params: {
