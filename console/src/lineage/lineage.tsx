@@ -168,7 +168,7 @@ function RunCard({ run }: { run: SourceRun }) {
           </li>
         ))}
       </ul>
-      {run.models.length > 0 && <span>Applied {run.models.join(", ")}</span>}
+      {run.models.length > 0 && <span>Used {run.models.join(", ")}</span>}
       {run.packages.length > 0 && (
         <details>
           <summary>{count(run.packages.length, "package")}</summary>

@@ -27,7 +27,7 @@ class SourceRunAnswer(Answer):
     branch: str
     dirty: bool = Field(description="True if its code had changes that weren't committed.")
     tasks: list[SourceTaskAnswer] = Field(description="Those that contributed, the last one first.")
-    models: list[str] = Field(description="The versions that these tasks have applied.")
+    models: list[str] = Field(description="The versions that these tasks have used.")
     packages: list[str] = Field(description="The pinned packages of the training task.")
     image: str
     is_cut: bool = Field(description="True if a limit has left out tasks or earlier runs.")
