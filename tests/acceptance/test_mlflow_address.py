@@ -286,6 +286,28 @@ tasks:
 """
 
 
+SWEEP = """
+workflow: sweep
+params: {lr: 0, db: 'postgres://ann:secret@db/x'}
+tasks:
+  fit:
+    map: [{lr: 1, note: '"],\\'}, {lr: 2, layers: [8, [4]]}, plain]
+    shell: echo '{"loss":1}' >> $GRAMPUS_METRICS
+"""
+
+
+def test_the_runs_of_a_sweep_have_the_params_of_their_elements(ground):
+    with ground.client() as client:
+        client.start(ground.write("sweep.yaml", SWEEP), wait=True)
+        found = sorted(client.experiments.runs("sweep"), key=lambda run: run.name)
+    assert {run.params.pop("db") for run in found} == {"postgres://ann:***@db/x"}
+    assert [run.params for run in found] == [
+        {"lr": "1", "note": '"],\\'},
+        {"lr": "2", "layers": "[8,[4]]"},
+        {"lr": "0", "item": "plain"},
+    ]
+
+
 def test_tasks_can_be_searched_by_any_name_after_their_runs_are_deleted(ground):
     with ground.client() as client:
         file = ground.write("plain.yaml", PLAIN)

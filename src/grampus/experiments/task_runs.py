@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.tracking.metric_lines import SYSTEM, Point, StreamReader, join_attempts
 from grampus.domain.tracking.mlflow_address import (
     ATTEMPT_TAG,
@@ -69,7 +70,7 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         "mlflow.runName": name, "grampus.run": attempt.run, "grampus.task": attempt.task,
         "grampus.workflow": attempt.workflow,
     }  # fmt: skip
-    params = msgspec.json.decode(attempt.params) | reader.params
+    params = _given_params(attempt) | reader.params
     for table, values in (("tags", reader.tags | tags), ("params", params)):
         db.sql.executemany(
             f"INSERT INTO {table} (run_uuid, key, value) VALUES (?, ?, ?)"
@@ -89,6 +90,16 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         db.sql.executemany(f"INSERT OR IGNORE INTO metrics {_POINT}", rows)
         db.sql.execute(f"INSERT INTO latest_metrics {_POINT}", rows[-1])
     db.sql.commit()
+
+
+def _given_params(attempt: Curves) -> dict[str, Any]:
+    """Returns the params of the run and the fields of the element, as `run metrics` names them."""
+    try:
+        given = hide_passwords(msgspec.json.decode(attempt.params))
+    except (ValueError, RecursionError):  # One odd element must not hold up all later tasks.
+        return {}
+    params, item = given if isinstance(given, list) else (given, {})
+    return {**params, **(item if isinstance(item, dict) else {"item": item})}
 
 
 def _end_open_runs(db: Database, attempt: Curves) -> None:

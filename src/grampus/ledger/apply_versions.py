@@ -88,6 +88,7 @@ WARDEN_VERSION = 10  # The first losses of a task to a dead warden don't count t
 ERRORS_VERSION = 10  # A service whose callers get errors has failed.
 PARKING_VERSION = 10  # Waiting drivers give up their places, and cleanup gets its full time.
 SPLIT_VERSION = 10  # The large files of a job or a task with `mlflow` are blobs of their own.
+ELEMENT_PARAMS_VERSION = 10  # The experiment run of an element has its fields as params.
 LINEAGE_VERSION = 10  # The runs, promotions and services of each version of a model.
 RERUN_VERSION = 10  # Reruns match calls by function and arguments, in every kind of workflow.
 DAG_RULES_VERSION = 10  # DAGs catch up after a pause, and their run ids and dates are unique.

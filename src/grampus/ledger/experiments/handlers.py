@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 import msgspec
 
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import EXPERIMENT_VERSION
+from grampus.ledger.apply_versions import ELEMENT_PARAMS_VERSION, EXPERIMENT_VERSION
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Refusal
 from grampus.ledger.experiments.commands import (
@@ -25,6 +25,7 @@ from grampus.ledger.experiments.commands import (
     PutArtifact,
     Stage,
 )
+from grampus.ledger.experiments.element_params import add_element
 from grampus.ledger.models.commands import AddModelVersion
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import AttemptFinished
@@ -136,12 +137,14 @@ def _add_attempt(tx: RunTransaction, key: AttemptKey, summary: bytes, stage: Sta
         key,
     )
     if found is not None:
-        run, index, attempt, workflow, version, *rest = found
+        run, index, attempt, workflow, version, *rest, params = found
+        if tx.version >= ELEMENT_PARAMS_VERSION:
+            params = add_element(tx.db, run, index, params)
         task = tx.graph(workflow, version).label(index)
         tx.db.execute(
             "INSERT OR IGNORE INTO experiment_curve"
             " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', ?)",
-            (*key, run, task, attempt, workflow, *rest, summary, stage.value),
+            (*key, run, task, attempt, workflow, *rest, params, summary, stage.value),
         )
 
 

@@ -31,6 +31,7 @@ class Curves(Struct, frozen=True):
     state: str
     started: int
     ended: int
+    #: JSON: the params of the run, or a list of them and the value of the element.
     params: bytes
     #: Empty for an interrupted attempt with `mlflow` that has reported no values.
     summary: bytes
