@@ -194,6 +194,7 @@ def test_filter_nest_and_the_ways_there(site, tabs):
         page.get_by_label("Filter").fill(text)
         page.keyboard.press("Enter")
         expect(names(page)).to_have_text(found)
+        expect(page.get_by_label("Filter")).to_be_focused()
     page.get_by_label("Filter").fill("metrics.auc >> 1")
     page.keyboard.press("Enter")
     expect(page.get_by_role("alert")).to_contain_text("Invalid")
@@ -270,6 +271,40 @@ def test_long_curves_keep_their_spikes_and_gaps(http):
     first = view(http, "curves", run=run, limit=1)
     assert (list(first["curves"]), first["has_more"]) == (["stepped", "z_score"], True)
     assert list(view(http, "curves", run=run, limit=1, find="OUT")["curves"]) == ["without_steps"]
+
+
+def test_a_run_with_hundreds_of_metrics_and_files(http, tabs):
+    experiment = call(http, "experiments/create", name="wide")["experiment_id"]
+    info = call(http, "runs/create", experiment_id=experiment, user_id="unknown")["run"]["info"]
+    run, folder = info["run_id"], info["artifact_uri"].removeprefix("mlflow-artifacts:/")
+    keys = [*(f"grad/layer_{n}" for n in range(300)), "val/accuracy"]
+    points = [
+        {"key": key, "value": 0.99999 * step, "step": step, "timestamp": 1}
+        for key in keys
+        for step in range(2)
+    ]
+    call(http, "runs/log-batch", run_id=run, metrics=points)
+    call(http, "runs/update", run_id=run, status="FINISHED")
+    for n in range(62):
+        http.put(f"api/2.0/mlflow-artifacts/artifacts/{folder}/{n}.txt", content=f"file {n}")
+    files = view(http, "files", path=folder)["items"]
+    assert [each["name"] for each in files] == [f"{n}.txt" for n in range(62)]
+
+    page = tabs.open("/experiments")
+    row = page.get_by_role("link", name="wide")
+    expect(row).to_contain_text("highest val/accuracy")
+    assert "unknown" not in row.inner_text()
+    row.click()
+    expect(page.locator("figcaption").first).to_contain_text("val/accuracy")
+
+    page.goto(f"/#/experiments/runs/{run}?file=61.txt")
+    expect(page.get_by_role("button", name="61.txt", exact=True)).to_be_in_viewport()
+    expect(page.locator(".files pre")).to_have_text("file 61")
+    expect(page.locator("figcaption").first).to_contain_text("val/accuracy")
+    expect(page.get_by_role("region", name="Metrics").locator("dd").first).to_have_text("0.99999")
+    page.get_by_label("Find a metric").fill("layer_299")
+    expect(page.locator("figcaption")).to_contain_text(["grad/layer_299"])
+    expect(page.get_by_label("Find a metric")).to_be_focused()
 
 
 def test_views_and_files_need_a_role_on_the_experiment(site, http):

@@ -34,6 +34,7 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
   const hasOnlyScores =
     sources.length === drawn.length &&
     sources.every(({ curves }) => [...curves.values()].every((points) => points.length < 2))
+  const isCut = drawn.length === MAX_DRAWN && rows.length > MAX_DRAWN
   // Moving the pointer over the table changes only the charts.
   const table = useMemo(
     () => <ComparisonTable view={view} noun={noun} onPoint={setPointed} />,
@@ -86,6 +87,7 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
             <Charts
               sources={sources}
               stressed={looks.has(pointed ?? "") ? pointed : undefined}
+              leading={view.leading}
               hasMore={hasMoreCurves ?? false}
               onlyCurves
             >
@@ -94,7 +96,7 @@ export function Comparison({ view, noun, sources, hasMoreCurves, children }: Com
               )}
             </Charts>
             {score === undefined && <p className="empty">No metrics yet.</p>}
-            {selected.length === 0 && drawn.length === MAX_DRAWN && rows.length > MAX_DRAWN && (
+            {selected.length === 0 && isCut && !hasOnlyScores && (
               <p className="empty">
                 Curves are drawn for the first {count(MAX_DRAWN, noun.toLowerCase())}. Sort the
                 table or select rows to see others.

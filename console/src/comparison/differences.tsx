@@ -1,6 +1,6 @@
 import { href } from "../routes/hash"
 import { lookClass } from "../tracking/metric_chart"
-import { valueText } from "../tracking/scale"
+import { distinctTexts } from "../tracking/scale"
 import { countNames, metricNames } from "./rows"
 import type { View } from "./use_view"
 import "./differences.css"
@@ -53,9 +53,9 @@ export function Differences({ view: { selected, looks } }: { view: View }) {
           {metrics.map((name) => (
             <tr key={name}>
               <th scope="row">{name}</th>
-              {selected.map(({ id, metrics }) => (
-                <td key={id} title={metrics.get(name)?.toString()}>
-                  {metrics.has(name) && valueText(metrics.get(name) ?? 0)}
+              {distinctTexts(selected.map(({ metrics }) => metrics.get(name))).map((text, at) => (
+                <td key={selected[at]?.id} title={selected[at]?.metrics.get(name)?.toString()}>
+                  {text}
                 </td>
               ))}
             </tr>

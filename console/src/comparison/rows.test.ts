@@ -1,5 +1,5 @@
 import { expect, test } from "vitest"
-import { isFilter } from "../experiments/present"
+import { isFilter, type LoggedRow, matches, sourceText } from "../experiments/present"
 import { isLowerBetter } from "../tracking/scores"
 import { arrange, bestRow, column, differingParams, metricNames, type Row } from "./rows"
 import { byEffect, paramAxis } from "./score_points"
@@ -103,4 +103,32 @@ test("learning rates get a logarithmic axis, and texts a place each", () => {
 test("a text is a filter only if it has MLflow's syntax", () => {
   const filters = ["metrics.auc>0.9", "status = 'FAILED'", "run_name LIKE 'a%'"]
   expect([...filters, "lr=0.1", "silent-bear", ""].filter(isFilter)).toEqual(filters)
+})
+
+test("the order in which metrics were logged doesn't choose the score", () => {
+  expect(metricNames([row("a", {}, { recall: 1, accuracy: 1 })])).toEqual(["accuracy", "recall"])
+})
+
+test("a param that differs only in runs without the score isn't plotted", () => {
+  const rows = [
+    row("search", { verbose: "0" }),
+    row("x", { verbose: "False", C: "1" }, { auc: 0.7 }),
+    row("y", { verbose: "False", C: "10" }, { auc: 0.8 }),
+  ]
+  expect(byEffect(rows, ["verbose", "C"], "auc")).toEqual(["C"])
+})
+
+test("a param finds its runs, written as the page shows it", () => {
+  const run = { id: "1", name: "bear", params: { C: "10" } } as unknown as LoggedRow
+  const texts = ["", "ea", "c=10", "c=1", "10"]
+  expect(texts.filter((text) => matches(run, text))).toEqual(["", "ea", "c=10"])
+})
+
+test.each([
+  ['{"uri": "s3://data/a.csv"}', "s3://data/a.csv"],
+  ['{"tags": {"mlflow.user": "ann", "mlflow.source.name": "train.py"}}', "train.py"],
+  ['{"path": "imdb", "split": "test"}', '{"path": "imdb", "split": "test"}'],
+  ["null", "null"],
+])("the source %s of a dataset is shown as %s", (source, text) => {
+  expect(sourceText(source)).toBe(text)
 })

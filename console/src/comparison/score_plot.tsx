@@ -2,7 +2,7 @@ import { type PointerEvent, useMemo, useState } from "react"
 import { cutMiddle } from "../parts/text"
 import { useWidth } from "../parts/width"
 import { go } from "../routes/hash"
-import { Axes, BOTTOM, HEIGHT, LEFT, lookClass, RIGHT, TOP } from "../tracking/metric_chart"
+import { Axes, BOTTOM, HEIGHT, leftOf, lookClass, RIGHT, TOP } from "../tracking/metric_chart"
 import { extent, linearAxis, logAxis, tickTexts, valueText } from "../tracking/scale"
 import { useSettings } from "../tracking/settings"
 import { paramText, type Row } from "./rows"
@@ -26,16 +26,15 @@ function layOut(rows: Row[], param: string, score: string, isLog: boolean, width
   const results = having.map(({ result }) => result)
   const [low, high] = extent([results])
   const up = (isLog && low > 0 ? logAxis : linearAxis)(low, high, 6)
-  const x = (place: number) => LEFT + MARGIN + place * (width - LEFT - RIGHT - 2 * MARGIN)
+  const yLabels = tickTexts(up.ticks, valueText)
+  const left = leftOf(yLabels)
+  const x = (place: number) => left + MARGIN + place * (width - left - RIGHT - 2 * MARGIN)
   const y = (value: number) => TOP + (1 - up.place(value)) * (HEIGHT - TOP - BOTTOM - MARGIN)
-  const room = Math.max(4, Math.floor((width - LEFT) / across.ticks.length / 7) - 1)
+  const room = Math.max(4, Math.floor((width - left) / across.ticks.length / 7) - 1)
   return {
     points: having.map((each) => ({ ...each, x: x(across.place(each.value)), y: y(each.result) })),
     xTicks: across.ticks.map(({ label, at }) => ({ label: cutMiddle(label, room), at: x(at) })),
-    yTicks: tickTexts(up.ticks, valueText).map((label, at) => ({
-      label,
-      at: y(up.ticks[at] ?? 0),
-    })),
+    yTicks: yLabels.map((label, at) => ({ label, at: y(up.ticks[at] ?? 0) })),
   }
 }
 

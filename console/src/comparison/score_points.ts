@@ -75,11 +75,17 @@ function squares(numbers: number[]): number {
   return numbers.reduce((sum, each) => sum + (each - mean) ** 2, 0)
 }
 
-/** Sorts params by how much the score depends on them. */
+/** Sorts params by how much the score depends on them, without those that have only one value. */
 export function byEffect(rows: Row[], params: string[], score: string): string[] {
+  const scored = rows.filter(({ metrics }) => metrics.has(score))
+  function varies(name: string): boolean {
+    const first = scored.find(({ params }) => params.has(name))?.params.get(name)
+    return scored.some(({ params }) => (params.get(name) ?? first) !== first)
+  }
   const every = Math.ceil(rows.length / SAMPLE)
   const sample = rows.filter((_, at) => at % every === 0)
   return params
+    .filter(varies)
     .map((name) => ({ name, share: effect(sample, name, score) }))
     .sort((a, b) => b.share - a.share)
     .map(({ name }) => name)

@@ -1,7 +1,7 @@
 import { useMemo } from "react"
 import type { Source } from "../tracking/charts"
 import type { Curves } from "../tracking/curves"
-import { isLowerBetter } from "../tracking/scores"
+import { isLowerBetter, leadingNames } from "../tracking/scores"
 import { useSettings } from "../tracking/settings"
 import {
   arrange,
@@ -33,6 +33,7 @@ export function useView(rows: Row[]) {
   const params = useMemo(() => differingParams(rows), [rows])
   const metrics = useMemo(() => metricNames(rows), [rows])
   const score = metrics.find((name) => name === settings.get("score")) ?? metrics[0]
+  const leading = useMemo(() => leadingNames(metrics, score), [metrics, score])
   const goal = settings.get("best")
   const isHigherBetter = goal ? goal === "highest" : !isLowerBetter(score ?? "")
   const best = useMemo(
@@ -63,7 +64,7 @@ export function useView(rows: Row[]) {
   }, [rows, placed, selection])
 
   return {
-    ...{ rows, params, metrics, score, isHigherBetter, best },
+    ...{ rows, params, metrics, score, leading, isHigherBetter, best },
     ...{ sort, placed, areClosed, flipped: list(flipped), selected, drawn, looks },
   }
 }

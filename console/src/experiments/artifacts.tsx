@@ -50,6 +50,7 @@ function Folder({ location }: { location: string }) {
   const path = folderOf(location)
   const [text, setText] = useState("")
   const [limit, setLimit] = useState(PAGE)
+  const open = useSettings()[0].get("file")
   const find = useSettled(text)
   const { data, error } = useExperimentView<{ items: TaskFile[]; total: number }>(
     "files",
@@ -62,7 +63,7 @@ function Folder({ location }: { location: string }) {
       </p>
     )
   }
-  const files = data?.items.slice(0, limit) ?? []
+  const files = data?.items.filter(({ name }, at) => at < limit || name === open) ?? []
   const total = data?.total ?? 0
   return (
     <>

@@ -1,11 +1,12 @@
 import { useState } from "react"
 import { count } from "../parts/text"
 
+/** A longer value opens on request. */
+const LONG = 200
+
 export interface Fact {
   name: string
   text: string
-  /** The exact value, if `text` is rounded. */
-  title?: string
   isStressed?: boolean
 }
 
@@ -25,10 +26,19 @@ export function Facts({ title, facts, first }: FactsProps) {
     <section aria-label={title}>
       <h2>{title}</h2>
       <dl className="logged-facts">
-        {shown.map(({ name, text, title, isStressed }) => (
+        {shown.map(({ name, text, isStressed }) => (
           <div key={name} className={isStressed ? "logged-stressed" : undefined}>
             <dt>{name}</dt>
-            <dd title={title}>{text}</dd>
+            <dd>
+              {text.length <= LONG ? (
+                text
+              ) : (
+                <details>
+                  <summary>{text.slice(0, 60)}…</summary>
+                  {text}
+                </details>
+              )}
+            </dd>
           </div>
         ))}
       </dl>

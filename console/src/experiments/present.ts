@@ -77,6 +77,24 @@ export const isFilter = (text: string): boolean =>
     text,
   )
 
+/** True if a lowercase text is a run's ID, a part of its name, or a param such as `lr=0.1`. */
+export const matches = ({ id, name, params }: LoggedRow, text: string): boolean =>
+  id === text ||
+  (name ?? "").toLowerCase().includes(text) ||
+  (text.includes("=") &&
+    Object.entries(params).some((param) => param.join("=").toLowerCase() === text))
+
+/** Where a dataset comes from. MLflow stores that as JSON, with other fields for each kind. */
+export function sourceText(source: string): string {
+  try {
+    const { uri, url, tags, ...rest } = JSON.parse(source)
+    const place = Object.keys(rest).length === 0 && (uri ?? url ?? tags?.["mlflow.source.name"])
+    return typeof place === "string" ? place : source
+  } catch {
+    return source
+  }
+}
+
 /** Returns the path of a folder of artifacts, or null if the cluster doesn't store them. */
 export const folderOf = (location: string): string | null =>
   location.startsWith(STORED_HERE) ? location.slice(STORED_HERE.length) : null

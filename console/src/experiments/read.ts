@@ -1,6 +1,7 @@
 /** Reads the views of `experiments/views/` on the server. */
 
 import { useQueries, useQuery } from "@tanstack/react-query"
+import { useRef } from "react"
 import { connection } from "../api/connection"
 import { address, type Problem, send } from "../api/http"
 import { useSettled } from "../parts/settled"
@@ -63,16 +64,20 @@ async function readCurves(path: string, signal: AbortSignal) {
   return { curves, hasMore: answer.has_more }
 }
 
-/** The curves that the address asks for, of each run as it arrives. */
-export function useLoggedCurves(runs: LoggedRow[]) {
+type Answer = Awaited<ReturnType<typeof readCurves>>
+
+/** The curves that the address asks for, of each run as it arrives. `leading` are read first. */
+export function useLoggedCurves(runs: LoggedRow[], leading: string[]) {
   const { find, limit } = useWantedCharts()
   const settled = useSettled(find)
   const results = useQueries({
-    queries: runs.map(({ id, status, ended, metrics }) => {
+    queries: runs.map(({ id, status, metrics }) => {
       const hasAll = Object.keys(metrics).length <= limit
-      const path = viewAddress("curves", { run: id, limit, find: hasAll ? undefined : settled })
+      const choice = hasAll ? {} : { find: settled, leading: JSON.stringify(leading) }
+      const path = viewAddress("curves", { run: id, limit, ...choice })
       return {
-        queryKey: ["logged curves", path, ended],
+        // A script can still log to a run that has ended.
+        queryKey: ["logged curves", path, status === "RUNNING" || metrics],
         queryFn: ({ signal }: { signal: AbortSignal }) => readCurves(path, signal),
         structuralSharing: false,
         staleTime: RESTING_MS,
@@ -80,9 +85,13 @@ export function useLoggedCurves(runs: LoggedRow[]) {
       }
     }),
   })
+  // A run keeps its charts, and the field that finds them, until its next answer arrives.
+  const shown = useRef(new Map<string, Answer | undefined>())
+  const answers = runs.map(({ id }, at) => results[at]?.data ?? shown.current.get(id))
+  shown.current = new Map(runs.map(({ id }, at) => [id, answers[at]]))
   return {
-    curves: results.map(({ data }) => data?.curves),
-    hasMore: results.some(({ data }) => data?.hasMore),
+    curves: answers.map((answer) => answer?.curves),
+    hasMore: answers.some((answer) => answer?.hasMore),
     isReading: results.some(({ isPending }) => isPending),
     error: results.find(({ error }) => error)?.error,
   }

@@ -88,6 +88,7 @@ function RegisterButton({ run, model }: { run: LoggedRun; model: Link }) {
               name="name"
               list="known-models"
               defaultValue={suggested}
+              onFocus={({ currentTarget }) => currentTarget.select()}
               required
               autoComplete="off"
             />

@@ -1,7 +1,7 @@
-import { useEffect, useMemo } from "react"
+import { useEffect, useMemo, useState } from "react"
 import { Comparison } from "../comparison/comparison"
 import { sourcesOf, useView } from "../comparison/use_view"
-import { isFilter, type LoggedTable, toRow } from "../experiments/present"
+import { isFilter, type LoggedTable, matches, toRow } from "../experiments/present"
 import { LOGGING_MS, RESTING_MS, useExperimentView, useLoggedCurves } from "../experiments/read"
 import { onSubmit } from "../login/form_fields"
 import { ProblemText } from "../parts/problem_text"
@@ -23,6 +23,8 @@ function pause(table: LoggedTable | undefined): number {
 export function ExperimentPage({ experiment, job }: { experiment?: string; job?: string }) {
   const [settings, change] = useSettings()
   const text = settings.get("filter") ?? ""
+  const [typed, setTyped] = useState(text)
+  useEffect(() => setTyped(text), [text])
   const [filter, part] = isFilter(text) ? [text, ""] : [undefined, text.trim().toLowerCase()]
   const { data, error } = useExperimentView<LoggedTable>(
     "table",
@@ -30,12 +32,14 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
     pause,
   )
   const logged = useMemo(() => {
-    const all = data?.rows ?? []
-    const found = all.filter(({ id, name }) => id === part || name?.toLowerCase().includes(part))
-    return new Map((part ? found : all).map((run) => [run.id, run]))
+    const found = data?.rows.filter((run) => matches(run, part))
+    return new Map(found?.map((run) => [run.id, run]))
   }, [data, part])
   const view = useView(useMemo(() => [...logged.values()].map(toRow), [logged]))
-  const read = useLoggedCurves(view.drawn.flatMap(({ id }) => logged.get(id) ?? []))
+  const read = useLoggedCurves(
+    view.drawn.flatMap(({ id }) => logged.get(id) ?? []),
+    view.leading,
+  )
 
   const only = job && !text && data?.total === 1 ? data.rows[0]?.id : undefined
   useEffect(() => {
@@ -61,11 +65,11 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
           onSubmit={onSubmit((field) => change({ filter: field("filter") }))}
         >
           <input
-            key={text}
             className="field"
             name="filter"
             aria-label="Filter"
-            defaultValue={text}
+            value={typed}
+            onChange={({ target }) => setTyped(target.value)}
             placeholder="A name, or metrics.auc > 0.9 and params.model = 'tree'"
           />
           <button type="submit" className="button">
@@ -74,6 +78,12 @@ export function ExperimentPage({ experiment, job }: { experiment?: string; job?:
         </form>
       </div>
       <ProblemText error={error} />
+      {filter && error?.status === 400 && (
+        <p className="empty">
+          Put unusual names in backticks, and the values of params in quotes:{" "}
+          <code>metrics.`val/f1-score` &gt; 0.9 and params.lr = '0.1'</code>
+        </p>
+      )}
       {!data && !error && <p className="empty">Loading…</p>}
       {data && data.total > data.rows.length && (
         <p className="alert">

@@ -1,7 +1,7 @@
 import { metricNames } from "../comparison/rows"
 import { Artifacts } from "../experiments/artifacts"
 import { type Fact, Facts } from "../experiments/facts"
-import { type LoggedRun, toRow } from "../experiments/present"
+import { type LoggedRun, sourceText, toRow } from "../experiments/present"
 import { LOGGING_MS, RESTING_MS, useExperimentView, useLoggedCurves } from "../experiments/read"
 import { RunModels } from "../experiments/run_models"
 import { ProblemText } from "../parts/problem_text"
@@ -11,7 +11,7 @@ import { useTitle } from "../parts/title"
 import { experimentPath, experimentRunPath, href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
 import { Charts } from "../tracking/charts"
-import { valueText } from "../tracking/scale"
+import { leadingNames } from "../tracking/scores"
 import "./experiment_run.css"
 
 /** One run of an experiment: its curves, pictures, files, params and models. */
@@ -19,7 +19,8 @@ export function ExperimentRunPage({ id }: { id: string }) {
   const { data: run, error } = useExperimentView<LoggedRun>("run", { run: id }, (read) =>
     read?.row.status === "RUNNING" ? LOGGING_MS : RESTING_MS,
   )
-  const read = useLoggedCurves(run ? [run.row] : [])
+  const leading = leadingNames(metricNames(run ? [toRow(run.row)] : []))
+  const read = useLoggedCurves(run ? [run.row] : [], leading)
   const [curves] = read.curves
   useTitle(run?.row.name ?? "Run")
   return (
@@ -39,11 +40,12 @@ export function ExperimentRunPage({ id }: { id: string }) {
               {curves && (
                 <Charts
                   sources={[{ id, label: "", look: 0, curves }]}
+                  leading={leading}
                   hasMore={read.hasMore}
                   onlyCurves
                 />
               )}
-              {!read.isReading && <Artifacts run={run} />}
+              {(curves || read.error) && <Artifacts run={run} />}
             </div>
           </div>
         </>
@@ -108,10 +110,7 @@ const byName = (values: Record<string, string>): Fact[] =>
 /** The params in which it differs from other runs come first. */
 function Details({ run }: { run: LoggedRun }) {
   const row = toRow(run.row)
-  const metrics = metricNames([row]).map((name) => {
-    const value = row.metrics.get(name) ?? Number.NaN
-    return { name, text: valueText(value), title: `${value}` }
-  })
+  const metrics = metricNames([row]).map((name) => ({ name, text: `${row.metrics.get(name)}` }))
   const params = byName(run.row.params)
     .map((fact) => ({ ...fact, isStressed: run.differing_params.includes(fact.name) }))
     .sort((a, b) => Number(b.isStressed) - Number(a.isStressed))
@@ -120,7 +119,7 @@ function Details({ run }: { run: LoggedRun }) {
     !/^(mlflow|grampus)\./.test(name) || name === "mlflow.source.name"
   const datasets = run.datasets.map(({ name, digest, source }) => ({
     name: `${name} ${digest}`,
-    text: source,
+    text: sourceText(source),
   }))
   return (
     <>

@@ -1,4 +1,4 @@
-import { type ReactNode, useMemo, useRef } from "react"
+import { type ReactNode, useMemo, useRef, useState } from "react"
 import { beginOf, type Curves, SYSTEM } from "./curves"
 import { type Line, MetricChart } from "./metric_chart"
 import { valueText } from "./scale"
@@ -48,6 +48,8 @@ export function useWantedCharts(): { find: string; limit: number } {
 interface ChartsProps {
   sources: Source[]
   stressed?: string | undefined
+  /** The metrics whose charts come first. */
+  leading?: string[]
   /** True if the sources have only their first curves. */
   hasMore?: boolean
   /** True if the page shows metrics with a single value elsewhere. */
@@ -60,7 +62,8 @@ const isCurve = ([name, lines]: [string, Line[]]) =>
   name.startsWith(SYSTEM) || lines.some(({ points }) => points.length > 1)
 
 /** A chart for each metric, with a line for each source. The address holds the settings. */
-export function Charts({ sources, stressed, hasMore, onlyCurves, children }: ChartsProps) {
+export function Charts(props: ChartsProps) {
+  const { sources, stressed, leading = [], hasMore, onlyCurves, children } = props
   const [settings, change] = useSettings()
   const isByTime = settings.get("x") === "time"
   const isLog = settings.has("log")
@@ -69,12 +72,16 @@ export function Charts({ sources, stressed, hasMore, onlyCurves, children }: Cha
   const stable = useStable(sources)
   const all = useMemo(() => linesByName(stable), [stable])
   const { find, limit } = useWantedCharts()
+  // Right after the field is cleared, the sources may still have only what it had found.
+  const [isFinding, setFinding] = useState(false)
   const found = all.filter(([name]) => name.toLowerCase().includes(find.toLowerCase()))
   const curves = found.filter(isCurve)
   const values = onlyCurves ? [] : found.filter((each) => !isCurve(each))
+  const rank = (name: string) => (leading.includes(name) ? leading.indexOf(name) : leading.length)
   const charts = curves
+    .toSorted(([a], [b]) => rank(a) - rank(b))
     .slice(0, limit)
-    .sort(([a], [b]) => interest(b) - interest(a))
+    .sort(([a], [b]) => rank(a) - rank(b) || interest(b) - interest(a))
     .map(([name, lines]) => (
       <MetricChart key={name} name={name} lines={lines} drawing={drawing} stressed={stressed} />
     ))
@@ -90,7 +97,7 @@ export function Charts({ sources, stressed, hasMore, onlyCurves, children }: Cha
           ))}
         </dl>
       )}
-      <div className="metrics-bar" hidden={curves.length === 0 && !find}>
+      <div className="metrics-bar" hidden={curves.length === 0 && !find && !isFinding}>
         <Choice
           label="Horizontal axis"
           choices={{ "": "By step", time: "By time" }}
@@ -117,13 +124,14 @@ export function Charts({ sources, stressed, hasMore, onlyCurves, children }: Cha
             }
           />
         </label>
-        {(all.length > 8 || find) && (
+        {(all.length > 8 || find || isFinding) && (
           <input
             className="field"
             type="text"
             placeholder="Find a metric"
             aria-label="Find a metric"
             value={find}
+            onFocus={() => setFinding(true)}
             onChange={({ target }) => change({ find: target.value })}
           />
         )}

@@ -4,6 +4,7 @@ import { useRead } from "../api/queries"
 import type { TaskFile, TaskFiles } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes } from "../parts/text"
+import { captionOf, isThumbnail } from "./pictures"
 import { useSettings } from "./settings"
 import "./files.css"
 
@@ -17,6 +18,8 @@ const urlOf = (file: TaskFile) => `.${file.url}`
 const isPicture = (file: TaskFile) => file.media_type.startsWith("image/")
 const isPage = (file: TaskFile) => file.media_type === "text/html"
 const isText = (file: TaskFile) => file.media_type === "text/plain"
+/** A shared link can open a file that is far down the page. */
+const reveal = (row: HTMLElement | null) => row?.scrollIntoView({ block: "nearest" })
 
 /** The files that an attempt has kept; by default the last one that has kept any. */
 export function Files({ run, task, attempt }: { run: string; task: string; attempt?: number }) {
@@ -42,17 +45,21 @@ export function FileList({ files, place }: { files: TaskFile[]; place: string })
   return (
     <>
       <div className="files-pictures">
-        {files.filter(isPicture).map((file) => (
-          <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
-            <img src={urlOf(file)} alt="" loading="lazy" />
-            <span className="quiet cut-text">{file.name}</span>
-          </a>
-        ))}
+        {files
+          .filter((file) => isPicture(file) && !isThumbnail(file.name))
+          .map((file) => (
+            <a key={file.name} href={urlOf(file)} target="_blank" rel="noreferrer">
+              <img src={urlOf(file)} alt="" loading="lazy" />
+              <span className="quiet cut-text" title={file.name}>
+                {captionOf(file.name)}
+              </span>
+            </a>
+          ))}
       </div>
       <ul className="files-list">
         {files.map((file) => (
           <li key={file.name}>
-            <div className="files-row">
+            <div className="files-row" ref={file === open ? reveal : null}>
               {isPage(file) ? (
                 <a className="text cut-text" href={urlOf(file)} target="_blank" rel="noreferrer">
                   {file.name} <span className="quiet">opens in a tab</span>

@@ -26,10 +26,13 @@ export interface Drawing {
 
 /** In px: the height, and the room around the plot. */
 export const HEIGHT = 232
-export const LEFT = 58
+const LEFT = 58
 export const RIGHT = 14
 export const TOP = 16
 export const BOTTOM = 22
+
+/** The room for the labels of the vertical axis. */
+export const leftOf = (labels: string[]) => Math.max(LEFT, scale.widthOf(labels) + 8)
 
 const size = (value: number) => bytes(value).replace(".0 ", " ")
 const percent = (value: number) => `${Math.round(value)} %`
@@ -73,7 +76,8 @@ function layOut(name: string, lines: Line[], drawing: Drawing, width: number) {
           format === percent ? 100 : isSample ? high || 1 : high,
           6,
         )
-  const x = (value: number) => LEFT + xAxis.place(value) * (width - LEFT - RIGHT)
+  const left = leftOf(scale.tickTexts(yAxis.ticks, format))
+  const x = (value: number) => left + xAxis.place(value) * (width - left - RIGHT)
   const y = (value: number) => TOP + (1 - yAxis.place(value)) * (HEIGHT - TOP - BOTTOM)
   const xText = (value: number) =>
     isByTime ? (value ? duration(value) : "0") : scale.valueText(value)
@@ -104,7 +108,7 @@ function layOut(name: string, lines: Line[], drawing: Drawing, width: number) {
       .map((label, at) => ({ label, at: place(axis.ticks[at] ?? 0) }))
   return {
     ...{ title, format, isByTime, xText, drawn },
-    xTicks: labels(xAxis, x, xText),
+    xTicks: scale.spaced(labels(xAxis, x, xText)),
     yTicks: labels(yAxis, y, format),
   }
 }
@@ -132,18 +136,24 @@ export interface Tick {
 }
 
 export function Axes({ xTicks, yTicks, width }: { xTicks: Tick[]; yTicks: Tick[]; width: number }) {
+  const left = leftOf(yTicks.map(({ label }) => label))
   return (
     <>
       {yTicks.map(({ label, at }) => (
         <g key={label}>
-          <path className="metric-grid" d={`M${LEFT} ${at}H${width - RIGHT}`} />
-          <text x={LEFT - 8} y={at + 4} textAnchor="end">
+          <path className="metric-grid" d={`M${left} ${at}H${width - RIGHT}`} />
+          <text x={left - 8} y={at + 4} textAnchor="end">
             {label}
           </text>
         </g>
       ))}
       {xTicks.map(({ label, at }) => (
-        <text key={at} x={at} y={HEIGHT - 4} textAnchor={at > width - 30 ? "end" : "middle"}>
+        <text
+          key={at}
+          x={at}
+          y={HEIGHT - 4}
+          textAnchor={at + scale.widthOf([label]) / 2 > width ? "end" : "middle"}
+        >
           {label}
         </text>
       ))}

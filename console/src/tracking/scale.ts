@@ -18,6 +18,32 @@ export function valueText(value: number): string {
     : `${Number(value.toPrecision(4))}`
 }
 
+/** Texts for values that stand side by side. If rounding would hide a difference, none is rounded. */
+export function distinctTexts(values: (number | undefined)[]): string[] {
+  const texts = values.map((value) => (value === undefined ? "" : valueText(value)))
+  return new Set(texts).size === new Set(values).size
+    ? texts
+    : values.map((value) => `${value ?? ""}`)
+}
+
+/** The width of a character in the label of a tick, in px. */
+const CHARACTER = 7
+
+/** The width of the longest label, in px. */
+export const widthOf = (labels: string[]): number =>
+  CHARACTER * Math.max(0, ...labels.map(({ length }) => length))
+
+/** Leaves out ticks whose labels would run into the one before. `at` is in px. */
+export function spaced<T extends { label: string; at: number }>(ticks: T[]): T[] {
+  const room = widthOf(ticks.map(({ label }) => label)) * 1.5
+  let last = Number.NEGATIVE_INFINITY
+  return ticks.filter(({ at }) => {
+    if (at - last < room) return false
+    last = at
+    return true
+  })
+}
+
 /** The label of a tick, which needs more digits if its neighbours are close. */
 export function tickTexts(ticks: number[], format: (value: number) => string): string[] {
   const texts = ticks.map(format)

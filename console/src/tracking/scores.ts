@@ -35,5 +35,13 @@ export function byInterest(counts: Map<string, number>): string[] {
     name,
     weight: interest(name) * (count >= most / 2 ? 1 : 0.1),
   }))
-  return weighed.sort((a, b) => b.weight - a.weight).map(({ name }) => name)
+  // The list of experiments and an experiment's page get the names in different orders.
+  weighed.sort((a, b) => b.weight - a.weight || (a.name < b.name ? -1 : 1))
+  return weighed.map(({ name }) => name)
 }
+
+/** The metrics whose charts come first, even among hundreds. `names` are sorted by interest. */
+export const leadingNames = (names: string[], score = names[0]): string[] =>
+  score === undefined
+    ? []
+    : [score, ...names.filter((name) => name !== score && interest(name) > 0).slice(0, 7)]

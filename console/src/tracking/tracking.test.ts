@@ -1,6 +1,7 @@
 import { expect, test } from "vitest"
 import { joinAttempts, StreamReader, smooth } from "./curves"
-import { linearAxis, linePath, logAxis, valueText } from "./scale"
+import { captionOf, isThumbnail } from "./pictures"
+import { distinctTexts, linearAxis, linePath, logAxis, spaced, valueText } from "./scale"
 
 function read(attempt: number, ...pieces: string[]) {
   const reader = new StreamReader(attempt)
@@ -43,4 +44,24 @@ test("a path keeps spikes within a pixel, and has gaps", () => {
   expect(linePath([1, 1.2, 1.4, 2, 3], [5, 90, 6, Number.NaN, 7])).toBe(
     "M1.0 5.0h0V5.0V90.0V6.0M3.0 7.0h0",
   )
+})
+
+test("values that differ don't look the same side by side", () => {
+  expect(distinctTexts([0.98123, 0.98124, undefined])).toEqual(["0.98123", "0.98124", ""])
+  expect(distinctTexts([0.98123, 0.98123, 0.5])).toEqual(["0.9812", "0.9812", "0.5"])
+})
+
+test("long labels get room", () => {
+  const ticks = (label: string) => [0, 80, 160].map((at) => ({ label, at }))
+  expect(spaced(ticks("1,000")).map(({ at }) => at)).toEqual([0, 80, 160])
+  expect(spaced(ticks("1798578368500")).map(({ at }) => at)).toEqual([0, 160])
+})
+
+test("a picture from log_image appears once, with its key and step", () => {
+  const logged = "images/val~samples+step+10+timestamp+1798578380114+14bfbb4c-ccb9"
+  const names = [`${logged}.png`, `${logged}+compressed.webp`, "images/a+compressed.webp"]
+  expect(names.filter((name) => !isThumbnail(name)).map(captionOf)).toEqual([
+    "val/samples, step 10",
+    "images/a+compressed.webp",
+  ])
 })

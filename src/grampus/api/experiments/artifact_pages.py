@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from urllib.parse import quote
 
 from fastapi import FastAPI, Request, Response
@@ -22,7 +23,7 @@ MAX_SHOWN = 5_000
 async def list_files(shared: AppState, folder: Artifact, find: str) -> dict[str, object]:
     """Returns the files below a folder that have `find` in their path, each with its address."""
     files = await folder.files()  # This checks the caller's roles.
-    names = sorted(name for name in files if name and find.lower() in name.lower())
+    names = sorted((name for name in files if name and find.lower() in name.lower()), key=_order)
     base = sign_page(shared, _KIND, folder.path.encode().hex())
     items = [
         {
@@ -34,6 +35,11 @@ async def list_files(shared: AppState, folder: Artifact, find: str) -> dict[str,
         for name in names[:MAX_SHOWN]
     ]
     return {"items": items, "total": len(names)}
+
+
+def _order(name: str) -> tuple[str, str]:
+    """Sorts `epoch_2.png` before `epoch_10.png`."""
+    return re.sub("[0-9]+", lambda digits: digits[0].zfill(20), name), name
 
 
 def add_pages(app: FastAPI) -> None:

@@ -42,13 +42,16 @@ def answer_view(db: Database, store: Any, call: Call) -> Reply:
         found = table.find_runs(store, ids, query.get("filter", ""), query.get("job"))
         return table.read_table(db, "" if "job" in query else visible[ids[0]], found)
 
+    def the_curves() -> curves.Curves:
+        limit = min(int(query["limit"]), MAX_CURVES)
+        leading = msgspec.json.decode(query.get("leading", "[]"), type=list[str])
+        return curves.read_curves(db, the_run(), query.get("find", ""), limit, leading)
+
     views: dict[str, Callable[[], object]] = {
         "names": lambda: [{"id": str(id), "name": name} for id, name in visible.items()],
         "experiments": lambda: listing.summarize(db, visible),
         "table": the_table,
-        "curves": lambda: curves.read_curves(
-            db, the_run(), query.get("find", ""), min(int(query["limit"]), MAX_CURVES)
-        ),
+        "curves": the_curves,
         "run": lambda: run.read_run(db, the_run(), visible, call),
     }
     view = views.get(call.path.removeprefix(VIEW_ROUTE))

@@ -27,11 +27,14 @@ class Curves(Struct):
     has_more: bool = False
 
 
-def read_curves(db: Database, run: str, find: str, limit: int) -> Curves:
-    """Returns the first curves that have `find` in their name, and all such single values."""
+def read_curves(db: Database, run: str, find: str, limit: int, leading: list[str]) -> Curves:
+    """Returns the first curves that have `find` in their name, and all such single values.
+    Those in `leading` come first."""
     names = db.column("SELECT key FROM latest_metrics WHERE run_uuid = ?", run)
     found, room = Curves(), limit
-    for name in sorted(names, key=lambda name: (name.startswith(SYSTEM), name)):
+    ranks = {name: at for at, name in enumerate(leading)}
+    names.sort(key=lambda name: (ranks.get(name, len(leading)), name.startswith(SYSTEM), name))
+    for name in names:
         if find.lower() not in name.lower():
             continue
         if _has_more_than(db, run, name, 1):

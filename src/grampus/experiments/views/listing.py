@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Callable
 
 from msgspec import Struct
 
-from grampus.domain.tracking.mlflow_address import TASK_USER
 from grampus.experiments.database import Database
+from grampus.experiments.views.table import USER
 
-MAX_METRICS = 50
-_RUNS = """
-SELECT experiment_id, user_id, count(*), sum(status = 'RUNNING'), sum(status = 'FAILED'),
+MAX_METRICS = 300
+#: Of the names that differ only in numbers, such as one for each layer, a summary has so many.
+MAX_ALIKE = 3
+_RUNS = f"""
+SELECT experiment_id, {USER}, count(*), sum(status = 'RUNNING'), sum(status = 'FAILED'),
     max(start_time) AS started
 FROM runs WHERE lifecycle_stage = 'active' GROUP BY experiment_id, user_id ORDER BY started
 """
@@ -63,9 +67,12 @@ def summarize(db: Database, experiments: dict[int, str]) -> list[Summary]:
             summary.running += running
             summary.failed += failed
             summary.started = started
-            if user and user != TASK_USER:
+            if user:
                 summary.users.insert(0, user)
-    for id, *metric in db.sql.execute(_METRICS):
-        if id in found and len(found[id].metrics) < MAX_METRICS:
-            found[id].metrics.append(MetricRange(*metric))
+    alike = Counter[tuple[int, str]]()
+    for id, name, *values in db.sql.execute(_METRICS):
+        kind = id, re.sub(r"\d+", "", name)
+        if id in found and len(found[id].metrics) < MAX_METRICS and alike[kind] < MAX_ALIKE:
+            alike[kind] += 1
+            found[id].metrics.append(MetricRange(name, *values))
     return sorted(found.values(), key=lambda each: -(each.started or 0))

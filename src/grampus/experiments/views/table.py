@@ -20,12 +20,11 @@ PAGE = 500
 PARENT_TAG = "mlflow.parentRunId"
 #: A number, or "NaN", which JSON lacks.
 Value = float | str
+#: The user of a run, or NULL. `MlflowClient.create_run` sends "unknown".
+USER = f"nullif(nullif(user_id, '{TASK_USER}'), 'unknown')"
 #: Each query takes the IDs of runs as a JSON list.
 _FROM = "FROM json_each(?) ids CROSS JOIN {} t ON run_uuid = ids.value"
-_RUNS = (
-    f"SELECT run_uuid, name, status, nullif(user_id, '{TASK_USER}'), start_time, end_time"
-    f" {_FROM.format('runs')}"
-)
+_RUNS = f"SELECT run_uuid, name, status, {USER}, start_time, end_time {_FROM.format('runs')}"
 _PARAMS = f"SELECT run_uuid, t.key, t.value {_FROM.format('params')}"
 _METRICS = f"SELECT run_uuid, t.key, iif(is_nan, 'NaN', t.value) {_FROM.format('latest_metrics')}"
 _TAGS = f"SELECT run_uuid, t.key, t.value {_FROM.format('tags')}"
