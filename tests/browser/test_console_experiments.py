@@ -171,6 +171,7 @@ def test_promote_a_model(site, tabs):
     page.get_by_role("button", name="Register tree").click()
     page.get_by_role("dialog").get_by_role("button", name="Register").click()
     page.get_by_role("button", name="Promote churn@1").click()
+    expect(page.get_by_label("Alias")).to_be_focused()
     page.get_by_role("dialog").get_by_role("button", name="Promote").click()
     models = page.get_by_role("region", name="Models")
     expect(models.get_by_role("listitem")).to_have_text(["churn@1 prodPromote"])

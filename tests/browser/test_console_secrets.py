@@ -133,6 +133,8 @@ def test_a_variable_is_added_found_marked_as_secret_and_deleted(site: Site, tabs
     def add(value: str) -> None:
         page.get_by_role("button", name="Add a variable").click()
         dialog.get_by_role("textbox", name="Name", exact=True).fill("etl/region")
+        # Some browsers send text to a server to check its spelling.
+        expect(dialog.get_by_label("Value")).to_have_js_property("spellcheck", False)
         dialog.get_by_label("Value").fill(value)
         dialog.get_by_role("button", name="Save").click()
 

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.serving
 PETS = """
 from grampus import models
 
-def predict(photo, name, age):
+def predict(photo, name, age, is_tame):
     if age[0] < 0:
         raise models.WrongInput("an age can't be negative")
     return {"size": [len(each) for each in photo], "text": [f"<b>{name[0]}</b> is {age[0]}"]}
@@ -78,6 +78,7 @@ def test_a_file_a_text_and_a_number_reach_the_model(ground: Ground, tabs: Tabs) 
         "photo": photo,
         "name": {"data": ["Tom"], "datatype": "BYTES"},
         "age": {"data": [3], "datatype": "INT64"},
+        "is_tame": {"data": [True], "datatype": "BOOL"},
     }
     example = {"inputs": [{"name": name, "shape": [1], **each} for name, each in inputs.items()]}
     ground.write("example.json", json.dumps(example))
@@ -92,6 +93,7 @@ def test_a_file_a_text_and_a_number_reach_the_model(ground: Ground, tabs: Tabs) 
     upload = {"name": "cat.jpg", "mimeType": "image/jpeg", "buffer": b"\xff\xd8" * 1_000_000}
     form.get_by_label("photo").set_input_files(upload)
     form.get_by_label("age").fill("7")
+    expect(form.get_by_label("is_tame")).to_have_value("true")
     expect(send(form)).to_contain_text("Status 200")
     expect(form.get_by_role("status")).to_contain_text("from pets@1")
     expect(form.get_by_role("definition")).to_have_text(["2000000", "<b>Tom</b> is 7"])
@@ -103,7 +105,8 @@ def test_a_file_a_text_and_a_number_reach_the_model(ground: Ground, tabs: Tabs) 
     expect(form.get_by_role("alert")).to_contain_text("age has to be a number")
 
     form.get_by_role("button", name="JSON").click()
-    form.get_by_role("textbox").fill('{"inputs": {"photo": "AAAA", "name": "Bo", "age": 1}}')
+    text = '{"inputs": {"photo": "AAAA", "name": "Bo", "age": 1, "is_tame": true}}'
+    form.get_by_role("textbox").fill(text)
     expect(send(form)).to_contain_text('"size": 3')
 
 

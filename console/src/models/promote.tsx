@@ -1,5 +1,5 @@
 import { useMutation } from "@tanstack/react-query"
-import { useId, useState } from "react"
+import { useEffect, useId, useRef, useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, send } from "../api/http"
 import { useMay } from "../api/me"
@@ -58,6 +58,9 @@ function PromoteForm({ model: { name, aliases, services }, version, onClose }: F
   const movable = aliases.filter((each) => each.version !== version)
   const [typed, setTyped] = useState(aliases.length === 0 ? "prod" : (movable[0]?.alias ?? ""))
   const list = useId()
+  const field = useRef<HTMLInputElement>(null)
+  // The form can arrive after its dialog has opened.
+  useEffect(() => field.current?.focus(), [])
   const alias = typed.trim()
   const before = aliases.find((each) => each.alias === alias)?.version
   const followers = services.filter((each) => each.alias === alias).map((each) => each.name)
@@ -83,12 +86,11 @@ function PromoteForm({ model: { name, aliases, services }, version, onClose }: F
       <label>
         Alias
         <input
+          ref={field}
           className="field"
           list={list}
           value={typed}
           required
-          // biome-ignore lint/a11y/noAutofocus: the form can arrive after its dialog has opened
-          autoFocus
           autoComplete="off"
           autoCapitalize="off"
           onFocus={(event) => event.target.select()}

@@ -17,8 +17,8 @@ export function InputField({ input }: { input: Input }) {
       {kind === "number" && <input {...field} />}
       {kind === "boolean" && (
         <select {...field}>
-          <option>false</option>
-          <option>true</option>
+          <option value="false">false</option>
+          <option value="true">true</option>
         </select>
       )}
     </label>
