@@ -15,9 +15,11 @@ from tests.integration.api_team import (
     Stream,
     Team,
     add_user,
+    begin_task,
     service,
     upgrade,
 )
+from tests.integration.test_api_interpreters import answer_at, staff
 
 
 def test_no_list_tells_of_another_team(tmp_path: Path) -> None:
@@ -92,6 +94,34 @@ OF_BOTH_TEAMS = {
     "/services", "/models", "/secrets", "/connections", "/alerts/rules", "/alerts/mutes",
     "/attempts", "/pools",
 }  # fmt: skip
+
+
+def test_lineage_tells_of_no_other_team(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root, runs = await upgrade(node), {}
+        for team in ("etl", "hr"):
+            await root.apply(shell(f"{team}_main"))
+            runs[team] = await root.start(f"{team}_main")
+            task = await begin_task(node, runs[team])
+            await task.add_model("etl_m", team.encode())
+        await task.add_model("hr_m", b"hr")
+        for name, model in ("hr_api", "etl_m"), ("etl_api", "hr_m"):
+            await root.apply(service(name, {"type": "serve", "model": model, "version": 1}))
+        await staff(node)
+        for (run,) in await node.reads.query(lambda q: q.database.query("SELECT run FROM replica")):
+            await answer_at(node, await node.begin(run))
+        vera = await add_user(node, "vera", "viewer", "etl_*")
+        for path in (
+            "/models/etl_m/versions/1/lineage",
+            "/models/etl_m/versions/2/lineage",
+            "/services/etl_api/models",
+            f"/lineage?run={runs['etl']}",
+            f"/lineage?run={runs['hr']}",
+        ):
+            everything, seen = [str(await by.get(path)) for by in (root, vera)]
+            assert ("hr_" in everything, "hr_" in seen) == (True, False), path
+
+    play(tmp_path, scenario)
 
 
 def test_pages_are_full_and_prefixes_and_keys_are_ones_own(tmp_path: Path) -> None:

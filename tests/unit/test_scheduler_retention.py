@@ -9,8 +9,10 @@ from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from msgspec.structs import replace
 
 from grampus.domain.access.people import DAY_MS, ApiToken, TokenKind
+from grampus.domain.model import ModelOrigin
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger import versions
 from grampus.ledger.access import audit
@@ -33,6 +35,7 @@ from grampus.scheduler import retention
 from grampus.scheduler.retention import MIN_BLOB_AGE_S, Retention
 from grampus.scheduler.trusted_clock import TrustedClock
 from grampus.storage.blob_store import LocalBlobStore
+from tests.unit.test_ledger_models import add_command
 
 NOW = 100 * MIN_BLOB_AGE_S * 1000
 KEEP = 3 * MIN_BLOB_AGE_S * 1000
@@ -267,3 +270,12 @@ def test_nothing_is_deleted_while_the_clock_is_in_doubt(monkeypatch, is_trusted)
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(rounds.run())
     assert rounds.run_once.await_count == is_trusted
+
+
+def test_a_run_is_deleted_only_after_the_lineage_of_its_models_is_recorded(site: Site) -> None:
+    run = "aaaaaaaaaaaa"
+    site.do(RaiseVersion(0, versions.newest()))  # type: ignore[arg-type]
+    site.run(run, "w", site.apply("w", site.old_blob(b"one")), ended=2)
+    site.do(replace(add_command("m", "one"), origin=ModelOrigin(run, "w", "a", 1)))
+    assert site.look() == 1
+    assert site.ledger.database.query("SELECT model, run FROM lineage_run") == [("m", run)]
