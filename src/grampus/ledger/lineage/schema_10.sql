@@ -41,3 +41,21 @@ CREATE TABLE served (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX served_by_version ON served (model, version);
 CREATE INDEX served_now ON served (service) WHERE ended IS NULL;
+-- A service that is already running has had its versions at least since its last event.
+INSERT INTO served
+SELECT name, canary + 1, json_extract(serve, '$.model'),
+    coalesce(json_extract(serve, '$.version'), 0), coalesce(json_extract(serve, '$.alias'), ''),
+    canary, revision,
+    coalesce((SELECT max(at) FROM service_event WHERE service = name), applied_at), NULL
+FROM (
+    SELECT s.*, coalesce(
+        json_extract(CAST(w.content AS TEXT), '$.tasks[0].model'),
+        json_extract(CAST(w.content AS TEXT), '$.tasks[0].action')
+    ) AS serve
+    FROM (
+        SELECT name, applied_at, 0 AS canary, live AS revision FROM service
+        WHERE live AND NOT stopped
+        UNION ALL SELECT name, applied_at, 1, version FROM service
+        WHERE live AND NOT stopped AND updating AND rejected IS NULL AND version != live
+    ) s JOIN workflow_version w ON w.name = s.name AND w.version = s.revision
+) WHERE json_extract(serve, '$.type') = 'serve';

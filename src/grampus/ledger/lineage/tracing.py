@@ -98,9 +98,16 @@ def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
     todo = deque([(_Link(origin.run, "trained", (origin.task,)), "")])
     while todo:
         link, feeds = todo.popleft()
-        if link.run in found or (run := _read_run(queries, link, feeds)) is None:
+        if known := found.get(link.run):
+            if known.is_cut or not known.feeds:
+                continue
+            # Another way to the same run can add tasks, and the runs before those.
+            tasks = link.tasks and (*(task.name for task in known.tasks), *link.tasks)
+            link, feeds = _Link(link.run, known.relation, tasks), known.feeds
+        run = _read_run(queries, link, feeds)
+        if run is None or (known and len(known.tasks) == run.count_tasks()):
             continue
-        if len(found) == MAX_RUNS:
+        if not known and len(found) == MAX_RUNS:
             found[feeds] = replace(found[feeds], is_cut=True)
             continue
         found[link.run] = run.describe() if feeds else run.describe_training(origin)
@@ -141,6 +148,9 @@ class _Run:
     ) -> None:
         self._queries, self._db, self._graph = queries, queries.database, graph
         self._source, self._request, self._tasks = source, request, tasks
+
+    def count_tasks(self) -> int:
+        return len(self._tasks)
 
     def describe(self) -> SourceRun:
         sql = "SELECT task, model || '@' || version FROM run_model WHERE run = ?"
