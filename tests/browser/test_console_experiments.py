@@ -307,6 +307,12 @@ def test_a_run_with_hundreds_of_metrics_and_files(http, tabs):
     expect(page.locator("figcaption")).to_contain_text(["grad/layer_299"])
     expect(page.get_by_label("Find a metric")).to_be_focused()
 
+    tags = [{"key": "grampus.run", "value": "a" * 12}, {"key": "grampus.task", "value": "job"}]
+    call(http, "runs/log-batch", run_id=run, tags=tags)
+    page.reload()
+    page.get_by_role("tab", name="Task's files").click()
+    expect(page.get_by_role("region", name="Files", exact=True)).to_contain_text("was deleted")
+
 
 def test_views_and_files_need_a_role_on_the_experiment(site, http):
     run = site.ids["tree-10"]

@@ -27,7 +27,14 @@ export function Files({ run, task, attempt }: { run: string; task: string; attem
   const { data, error } = useRead<TaskFiles>(path, { every: RENEW_MS })
   return (
     <section className="task-tab files" aria-label="Files">
-      <ProblemText error={error} />
+      {error?.status === 404 ? (
+        // An experiment outlives its jobs, and has roles of its own.
+        <p className="empty">
+          The files of run {run} aren't available: it was deleted, or your role doesn't include it.
+        </p>
+      ) : (
+        <ProblemText error={error} />
+      )}
       <FileList files={data?.items ?? []} place={path} />
       {data?.left_out.map((line) => (
         <p key={line} className="files-left-out">
