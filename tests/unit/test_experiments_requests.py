@@ -250,6 +250,21 @@ def test_the_last_model_of_a_run_gets_its_metrics_when_it_ends(db):
 
 
 @pytest.mark.parametrize(
+    ("path", "names"), [("model", ["ml_a", "ml_b", "ml_c"]), ("files", ["ml_a", "ml_a"])]
+)
+def test_earlier_models_with_the_same_address_get_no_late_metrics(db, path, names):
+    db.sql.executemany(
+        "INSERT INTO model_versions (name, version, creation_time, current_stage, source, run_id)"
+        f" VALUES (?1, ?2, ?2, 'None', 'runs:/{RUN}/{path}', '{RUN}')",
+        [(name, at) for at, name in enumerate(names, 1)],
+    )
+    db.sql.execute("INSERT INTO latest_metrics VALUES (?, 'auc', 0.9, 0, 0, 0)", (RUN,))
+    db.sql.execute("UPDATE runs SET status = 'FINISHED'")
+    found = registry.late_metrics(db, caller(), message("UpdateRun", run_id=RUN))
+    assert [each.model for each in found] == names[:0:-1]
+
+
+@pytest.mark.parametrize(
     ("kind", "name", "alias", "expected"),
     [
         ("DeleteRegisteredModel", "a", "", True),

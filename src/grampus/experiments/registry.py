@@ -39,11 +39,12 @@ _LOGGED_MODEL = re.compile(r"(?:^models:|/models)/(m-[0-9a-f]{32})(?:/|$)")
 _RUN_TAGS = "SELECT key, value FROM tags WHERE run_uuid = ?"
 _MODEL_TAGS = "SELECT tag_key, tag_value FROM logged_model_tags WHERE model_id = ?"
 _HAS_ENDED = "SELECT 1 FROM runs WHERE run_uuid = ? AND status NOT IN ('RUNNING', 'SCHEDULED')"
-#: Without copies of other versions, the newest first.
+#: The last version of each name, without copies of other versions, the newest first.
 _VERSIONS_OF_RUN = (
-    f"SELECT name, version, source FROM model_versions WHERE run_id = ? AND {LIVE}"
-    " AND source NOT LIKE 'models:/%/%' ORDER BY creation_time DESC LIMIT 20"
+    "SELECT name, version, source, max(creation_time) AS at FROM model_versions WHERE run_id = ?"
+    f" AND {LIVE} AND source NOT LIKE 'models:/%/%' GROUP BY name ORDER BY at DESC LIMIT 20"
 )
+_LOGGED_AT = "SELECT creation_timestamp_ms FROM logged_models WHERE artifact_location = ?"
 _METRICS = (
     "SELECT key, value FROM latest_metrics WHERE run_uuid = ? AND NOT is_nan"
     " AND key NOT LIKE 'system/%' ORDER BY key"
@@ -173,11 +174,14 @@ def late_metrics(db: Database, caller: Caller, message: Any) -> list[VersionMetr
     if not (rows and db.column(_HAS_ENDED, run)):
         return []
     newest = rows[0][2]
-    metrics = _last_metrics(db, run, _logged_model(_resolve(db, newest)))
+    address = _resolve(db, newest)
+    metrics = _last_metrics(db, run, _logged_model(address))
+    # Until this model was logged, `runs:/ID/NAME` stood for an earlier one.
+    since = max(db.column(_LOGGED_AT, address), default=0) if address != newest else 0
     return [
         VersionMetrics(name, version, metrics)
-        for name, version, source in rows
-        if metrics and source == newest and caller.may(writer_role(caller), name)
+        for name, version, source, at in rows
+        if metrics and source == newest and at >= since and caller.may(writer_role(caller), name)
     ]
 
 
