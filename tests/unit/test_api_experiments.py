@@ -9,10 +9,12 @@ import pytest
 
 from grampus.api.experiments import artifacts, curves, journal, registration
 from grampus.api.experiments.artifacts import Artifact
+from grampus.api.experiments.source_tags import with_source_tags
+from grampus.api.lineage_recording import measure_versions
 from grampus.api.routes import mlflow
 from grampus.domain.access.caller import Caller, CallerKind, node_caller
 from grampus.domain.access.roles import Grant, Role
-from grampus.domain.model import ModelFile
+from grampus.domain.model import ModelFile, ModelOrigin
 from grampus.errors import (
     Forbidden,
     NotFound,
@@ -22,12 +24,13 @@ from grampus.errors import (
     ServerUnreachable,
     UsageError,
 )
-from grampus.experiments.messages import TORN, Apply, Clear, RegistryChange, Reply
+from grampus.experiments.messages import TORN, Apply, Clear, RegistryChange, Reply, VersionMetrics
 from grampus.ids import content_hash
 from grampus.ledger.experiments import queries
 from grampus.ledger.experiments.commands import Change, ChangeExperiments, PutArtifact
 from grampus.ledger.models import commands
 from grampus.protocol import LogChunk, ReadLog
+from grampus.tasks.tracking.mlflow_runs import as_pairs, read_pairs
 from tests.looped import looped
 
 NOW = 10**12
@@ -313,3 +316,26 @@ async def test_only_the_same_request_of_the_same_caller_is_a_repetition(book, ca
         await call(**options)
     first, again, different = (each.args[0].key for each in book.process.ask.await_args_list)
     assert first == again != different
+
+
+@looped
+async def test_the_git_tags_that_the_code_has_set_stay(backend):
+    backend.reads.query.return_value = Mock(commit="abc", branch="main", dirty=True), "ada"
+
+    async def tags_after(given):
+        body = json.dumps({"tags": as_pairs(given)}).encode()
+        sent = await with_source_tags(backend, ModelOrigin("r", "w", "fit", 1), body)
+        return read_pairs(json.loads(sent)["tags"])
+
+    own = {"mlflow.source.git.commit": "def", "mlflow.user": "bob"}
+    assert await tags_after(own) == own
+    own = {"mlflow.source.git.branch": "mine", "mlflow.source.git.dirty": "false"}
+    assert await tags_after(own) == own | {"mlflow.source.git.commit": "abc", "mlflow.user": "ada"}
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@looped
+async def test_late_metrics_are_only_proposed_if_all_servers_know_them(backend, is_upgraded):
+    backend.reads.query.return_value = is_upgraded
+    await measure_versions(backend, [VersionMetrics("m", 1, {"auc": 0.9})], "ada")
+    assert [each.model for each in proposed(backend)] == ["m"] * is_upgraded

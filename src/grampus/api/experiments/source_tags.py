@@ -31,9 +31,9 @@ async def with_source_tags(backend: Backend, sender: ModelOrigin | str, body: by
     origin, user = await backend.reads.query(read_source, sender.run)
     if origin is not None and origin.commit and _COMMIT not in tags:
         tags[_COMMIT] = origin.commit
-        tags["mlflow.source.git.dirty"] = "true" if origin.dirty else "false"
+        tags.setdefault("mlflow.source.git.dirty", "true" if origin.dirty else "false")
         if origin.branch:
-            tags["mlflow.source.git.branch"] = origin.branch
+            tags.setdefault("mlflow.source.git.branch", origin.branch)
     if user and tags.get(_USER, TASK_USER) == TASK_USER:
         tags[_USER] = changed["user_id"] = user
     changed["tags"] = [_Tag(*each) for each in tags.items()]
