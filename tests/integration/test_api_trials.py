@@ -6,6 +6,7 @@ import asyncio
 import datetime
 import inspect
 import io
+import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.sdk.answers import Retried, Started, Submitted
 from grampus.sdk.client import Client
 from grampus.sdk.loading.load import load
+from tests.integration.scripted_server import RUN, Request, client_of, serving
 
 TRIAL = "/api/v1/runs:trial"
 
@@ -117,6 +119,63 @@ def test_the_client_tries_a_file_or_a_function(tmp_path: Path) -> None:
                 client.start("w", trial=True)
 
     play_live(tmp_path, scenario, version=1)
+
+
+CALLING = """
+from grampus import task, workflow
+
+@task
+def fit():
+    return 1
+
+@workflow
+def inner():
+    return fit()
+
+@workflow
+def outer():
+    return inner()
+"""
+
+
+def commit_all(folder: Path) -> str:
+    git = ["git", "-C", str(folder), "-c", "user.name=a", "-c", "user.email=a@example.com"]
+    for words in ("init -q", "add -A", "commit -qm one"):
+        subprocess.run([*git, *words.split()], check=True)
+    return subprocess.check_output([*git, "rev-parse", "HEAD"], text=True).strip()
+
+
+def test_a_trial_and_the_workflows_that_it_calls_have_their_commit(tmp_path: Path) -> None:
+    file = tmp_path / "code" / "calling.py"
+    file.parent.mkdir()
+    file.write_text(CALLING)
+    commit = commit_all(file.parent)
+    (outer,) = (each for each in load(file) if each.workflow.name == "outer")
+
+    def ask(client: Client, node: Node) -> None:
+        client.submit_trial(outer)
+        origins = [client.version_origin(name, 1) for name in ("outer", "inner")]
+        assert [each and each.commit for each in origins] == [commit, commit]
+
+    in_a_thread(tmp_path, ask)
+
+
+def test_a_server_that_takes_no_commit_still_runs_the_trial(tmp_path: Path, monkeypatch) -> None:
+    file = tmp_path / "w.yaml"
+    file.write_text("workflow: w\ntasks: {a: {shell: 'true'}}\n")
+    commit_all(tmp_path)
+
+    def answer(request: Request) -> None:
+        if b"checkouts" in request.server.asked[-1].body:
+            problems = [{"message": "there is no field `checkouts`", "field": "checkouts"}]
+            request.json(422, {"detail": "invalid", "problems": problems})
+        else:
+            request.json(202, {"id": RUN, "created": True})
+
+    with serving() as script, client_of(script, tmp_path, monkeypatch) as client:
+        script.answer = answer
+        assert client.submit_trial(*load(file)).id == RUN
+    assert [b"checkouts" in each.body for each in script.asked] == [True, False]
 
 
 def test_a_start_from_python_that_is_refused_has_published_nothing(tmp_path: Path) -> None:

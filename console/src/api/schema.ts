@@ -3064,6 +3064,9 @@ export interface components {
             callees?: {
                 [key: string]: unknown;
             }[];
+            checkouts?: {
+                [key: string]: components["schemas"]["CheckoutRequest"];
+            };
             definition: {
                 [key: string]: unknown;
             };

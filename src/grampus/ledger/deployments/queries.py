@@ -5,7 +5,12 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.domain.access.visible import Visible
-from grampus.ledger.apply_versions import ANCESTRY_VERSION, DEPLOYMENT_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import (
+    ANCESTRY_VERSION,
+    BOUND_CALL_VERSION,
+    DEPLOYMENT_VERSION,
+    TRIAL_VERSION,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 
 
@@ -54,6 +59,21 @@ def read_origins(queries: RunQueries, name: str, first: int, last: int) -> dict[
 
 def read_origin(queries: RunQueries, name: str, version: int) -> OriginView | None:
     return read_origins(queries, name, version, version).get(version)
+
+
+def list_tried_without_origin(queries: RunQueries, run: str) -> list[tuple[str, int]]:
+    """Returns the name and version of the definitions that a trial has brought along."""
+    if not queries.has_version(DEPLOYMENT_VERSION):
+        return []
+    used = "SELECT workflow, version FROM run WHERE id = ?1"
+    if queries.has_version(BOUND_CALL_VERSION):
+        used += " UNION SELECT callee, callee_version FROM run_callee WHERE run = ?1"
+    return queries.database.query(
+        f"SELECT name, version FROM workflow_version v WHERE (name, version) IN ({used}) AND trial"
+        " AND NOT EXISTS (SELECT 1 FROM version_origin o"
+        " WHERE o.workflow = v.name AND o.version = v.version)",
+        (run,),
+    )
 
 
 def read_source(queries: RunQueries, name: str, visible: Visible) -> SourceView:

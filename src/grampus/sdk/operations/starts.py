@@ -15,14 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from grampus import ids
-from grampus.errors import (
-    GrampusError,
-    InvalidInput,
-    NotFound,
-    OutcomeUnknown,
-    UsageError,
-    VersionMismatch,
-)
+from grampus.errors import InvalidInput, NotFound, OutcomeUnknown, UsageError, VersionMismatch
 from grampus.http_client.transport import time_to_check
 from grampus.sdk.answers import Run, Started, Submitted
 from grampus.sdk.http.naming import AnyRun, idempotency_key
@@ -233,12 +226,13 @@ class StartOperations(WorkflowOperations, RunOperations):
         VersionMismatch while a server of the cluster has a version without trials."""
         from grampus.sdk.publishing.server import for_cluster
 
-        callees = []
+        called = []
         # After an upgrade, a running task may still have the `Loaded` of an earlier release.
         if loaded.starts or getattr(loaded, "declared_in", None):
             from grampus.sdk.publishing.sub_workflows import find_callees
 
-            callees = [self._uploaded_definition(each) for each in find_callees(loaded)]
+            called = find_callees(loaded)
+        callees = [self._uploaded_definition(each) for each in called]
         if not callees:  # Otherwise, an older cluster would silently run the published ones.
             (loaded,) = for_cluster(self._transport, [loaded])
         definition = self._uploaded_definition(loaded)
@@ -255,14 +249,13 @@ class StartOperations(WorkflowOperations, RunOperations):
             body |= {"like": self.run(like).id, "from": task, "keep_results": keep_results}
         # Imported late: a running task must be able to import the client after an upgrade.
         from grampus.sdk.publishing.server import needing_features
-        from grampus.sdk.publishing.trial_origin import checkout_of, record_checkout
+        from grampus.sdk.publishing.trial_origin import find_checkouts
 
-        checkout = checkout_of(loaded)  # First, because the run doesn't wait for it.
+        body["checkouts"] = find_checkouts([loaded, *called]) or None
+        work = time_to_check(b"".join([definition, *callees]))
         try:
             with needing_features(self._api, loaded.workflow):
-                started = self._submit(
-                    "/runs:trial", body, key, time_to_check(b"".join([definition, *callees]))
-                )
+                return self._send_trial(body, key, work)
         except NotFound as error:
             if like is not None:
                 raise
@@ -270,11 +263,15 @@ class StartOperations(WorkflowOperations, RunOperations):
                 "this server does not support trials: install the newest Grampus on every server,"
                 " and try again"
             ) from error
-        if started.created and checkout.commit:
-            # The run has started, also if this token or this cluster can't record origins.
-            with contextlib.suppress(GrampusError):
-                record_checkout(self._transport, self.run(started.id), checkout)
-        return started
+
+    def _send_trial(self, body: dict[str, Any], key: str | None, work: int) -> Started:
+        """An older server doesn't take `checkouts`, so it runs the trial without its commit."""
+        try:
+            return self._submit("/runs:trial", body, key, work)
+        except InvalidInput as error:
+            if all(each.field != "checkouts" for each in error.problems):
+                raise
+        return self._submit("/runs:trial", body | {"checkouts": None}, key, work)
 
     def _uploaded_definition(self, loaded: Loaded) -> bytes:
         """Uploads the files of a workflow, and returns its definition as JSON."""

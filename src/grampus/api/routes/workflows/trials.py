@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 from typing import Annotated, Any
 
 import msgspec
@@ -28,17 +29,22 @@ from grampus.api.routes.runs.starts import (
     selection_text,
     window_and_params,
 )
+from grampus.api.schemas.checkout import CheckoutRequest
 from grampus.api.schemas.runs.runs import RunAccepted, TrialRequest
 from grampus.domain.access.roles import Role
 from grampus.domain.cache.entries import FRESH
+from grampus.domain.definition.origin import Checkout
 from grampus.domain.required_version import required_apply_version
 from grampus.domain.workflow import Workflow
-from grampus.errors import NotFound
+from grampus.errors import GrampusError, NotFound
 from grampus.ids import content_hash, run_id
 from grampus.ledger.apply_versions import BOUND_CALL_VERSION, EDIT_LOOP_VERSION
+from grampus.ledger.deployments.commands import RecordOrigin
+from grampus.ledger.deployments.queries import list_tried_without_origin
 from grampus.ledger.publishing.commands import TrialGroup, trial_commands
 from grampus.ledger.runs.commands import StoreCallee, SubmitTrial, SubmitTrialPart
 
+log = logging.getLogger("grampus.api")
 router = new_router("/api/v1", wait_until_current, tags=["runs"])
 
 
@@ -106,9 +112,27 @@ async def start_trial(
         answer = await _submit_with_callees(backend, uploads, command, body.callees)
     else:
         answer = await propose_newer(backend, command, lambda known: needs)
+    if body.checkouts:
+        await _record_origins(backend, id, body.checkouts)
     return respond(
         RunAccepted(id=id, created=answer == "created"), 202, {"Location": f"/api/v1/runs/{id}"}
     )
+
+
+async def _record_origins(
+    backend: Backend, run: str, checkouts: dict[str, CheckoutRequest]
+) -> None:
+    """The run has started, so a failure here doesn't fail the request."""
+    try:
+        await backend.barrier()
+        for name, version in await backend.reads.query(list_tried_without_origin, run):
+            if name in checkouts:
+                checkout = Checkout(**checkouts[name].model_dump())
+                await backend.propose(
+                    RecordOrigin(backend.clock.now(), name, version, "", checkout)
+                )
+    except GrampusError as error:
+        log.warning("the commit of run %s could not be recorded: %s", run, error)
 
 
 async def _submit_with_callees(

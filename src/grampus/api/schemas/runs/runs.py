@@ -7,6 +7,7 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.api.schemas.checkout import CheckoutRequest
 from grampus.api.schemas.problems import ProblemDocument
 from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.run import RunState
@@ -117,6 +118,11 @@ class TrialRequest(LikeOptions):
         max_length=1_000,
         description="Definitions of the workflows that it calls as functions, to try with it. You"
         " need the author role on each.",
+    )
+    checkouts: dict[str, CheckoutRequest] = Field(
+        default_factory=dict,
+        max_length=1_001,
+        description="The git checkout that each of these definitions comes from, by workflow name.",
     )
     params: dict[str, Any] = Field(
         default_factory=dict,

@@ -8,27 +8,16 @@ from pydantic import Field
 
 from grampus.api.schemas.alerts import AlertRuleRequest
 from grampus.api.schemas.base import Answer, Request
+from grampus.api.schemas.checkout import CheckoutRequest
 from grampus.api.schemas.pools import PoolRequest
 from grampus.api.schemas.workflows.sources import FileDiff
 from grampus.api.schemas.workflows.workflows import MAX_DEFINITIONS, DefinitionItem
-from grampus.domain.definition.origin import MAX_ANCESTORS, SOURCE_NAME, TEXT_LIMIT
+from grampus.domain.definition.origin import MAX_ANCESTORS, SOURCE_NAME
 from grampus.ledger.alerts.rules import MAX_RULES
 from grampus.ledger.pools.handlers import MAX_POOLS
 
-Text = Annotated[str, Field(max_length=TEXT_LIMIT)]
 File = Annotated[str, Field(max_length=1024, description="The file that declares it.")]
 VersionNumber = Annotated[int, Field(ge=1, le=2**31)]
-
-
-class CheckoutRequest(Request):
-    """The state of the git checkout from which the definitions were read."""
-
-    commit: str = Field("", pattern="^([0-9a-f]{7,64})?$")
-    branch: Text = ""
-    author: Text = ""
-    message: Text = ""
-    committed_at: int | None = Field(None, ge=0, le=10**14, description="In Unix milliseconds.")
-    dirty: bool = False
 
 
 class DeploymentItem(DefinitionItem):
