@@ -27,6 +27,7 @@ with mlflow.start_run(run_name="search"):
             if depth == 10:
                 mlflow.log_text(SVG, "plots/roc 1.svg")
                 mlflow.log_text("<b>plain</b>", "notes.txt")
+                mlflow.log_text("fold,auc\\n1,0.875\\n", "folds.csv")
                 mlflow.log_text(PAGE, "report.html")
                 mlflow.pyfunc.log_model(name="tree", python_model="tree.py", pip_requirements=[])
 mlflow.start_run(run_name="crashed")
@@ -157,6 +158,8 @@ def test_open_an_artifact(tabs):
     expect(picture).to_have_js_property("naturalWidth", 30)
     page.get_by_role("button", name="notes.txt", exact=True).click()
     expect(page.locator(".files pre")).to_have_text("<b>plain</b>")
+    page.get_by_role("button", name="folds.csv", exact=True).click()
+    expect(page.locator(".files").get_by_role("cell")).to_have_text(["1", "0.875"])
     with page.context.expect_page() as opened:
         page.get_by_role("link", name="report.html opens").click()
     # The script runs, but not in the origin that has the login.

@@ -1,9 +1,12 @@
 import { useQuery } from "@tanstack/react-query"
+import { useMemo } from "react"
 import { address } from "../api/http"
 import { useRead } from "../api/queries"
 import type { TaskFile, TaskFiles } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { bytes } from "../parts/text"
+import { TableView } from "../run/table_view"
+import { readFileTable } from "./file_table"
 import { captionOf, isThumbnail } from "./pictures"
 import { useSettings } from "./settings"
 import "./files.css"
@@ -124,11 +127,16 @@ function Text({ file, place }: { file: TaskFile; place: string }) {
     queryFn: ({ signal }) => readBeginning(urlOf(file), signal),
     staleTime: Number.POSITIVE_INFINITY,
   })
+  const isWhole = file.size <= TEXT_BYTES
+  const table = useMemo(
+    () => readFileTable(file.name, data ?? "", isWhole),
+    [file.name, data, isWhole],
+  )
   return (
     <>
       <ProblemText error={error} />
-      {data !== undefined && <pre>{data}</pre>}
-      {file.size > TEXT_BYTES && <p className="empty">These are the first {bytes(TEXT_BYTES)}.</p>}
+      {table ? <TableView table={table} /> : data !== undefined && <pre>{data}</pre>}
+      {!isWhole && <p className="empty">These are the first {bytes(TEXT_BYTES)}.</p>}
     </>
   )
 }
