@@ -1,11 +1,15 @@
 """What a task records of MLflow's requests if its cluster has no MLflow."""
 
+import json
 from unittest.mock import Mock
 
 import pytest
 
+from grampus.domain.tracking.metric_lines import StreamReader
+from grampus.domain.tracking.summary import find_omissions, summarize
 from grampus.tasks.tracking import mlflow_routes
 from grampus.tasks.tracking.mlflow_runs import MlflowError, RunOrigin, as_pairs, read_pairs
+from grampus.tasks.tracking.relay.mirror import Mirror
 
 
 class Client:
@@ -71,6 +75,23 @@ def test_later_runs_leave_names_to_the_first_one(client, monkeypatch):
     client.log(trial, *((name, 1, 1, 1) for name in "abca"))
     client.log(first, ("result", 1, 1, 1))
     assert [[*line[0]] for line in client.lines] == [["t/a", "t/b"], ["t/a"], ["result"]]
+
+
+@pytest.mark.parametrize("has_experiments", [True, False])
+def test_a_large_search_warns_only_if_no_experiment_has_its_trials(client, has_experiments):
+    if has_experiments:
+        client._routes = Mirror(client.writer, str(client.files), {})
+    first = client.start()
+    for run in [*(client.start(f"trial-{n}") for n in range(100)), first]:
+        client.log(run, *((name, 1, 1, 1) for name in "abc"))
+        client.call("runs/log-batch", run_id=run, params=as_pairs(dict.fromkeys("pqrstuvw", "1")))
+    fields = [dict([call.args]) for call in client.writer.add_fields.call_args_list]
+    stream = [json.dumps(each) for each in [*fields, *(line[0] for line in client.lines)]]
+    reader = StreamReader()
+    summary = summarize(stream, reader, is_job=True)
+    assert {"w", "trial-0/w"} <= set(summary.params)
+    assert client.writer.warn.called != has_experiments
+    assert any(find_omissions(reader, summary)) != has_experiments
 
 
 def test_a_param_may_be_repeated_but_not_changed(client):

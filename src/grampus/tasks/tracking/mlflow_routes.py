@@ -271,13 +271,16 @@ class MlflowRoutes:
     def _has_room_for(self, name: str) -> bool:
         """Leaves some of the stream's names to the first run, which often logs its result last."""
         if name not in self._prefixed and len(self._prefixed) >= _MAX_PREFIXED:
-            self._writer.warn(
-                f"the task's charts show only {_MAX_PREFIXED} metrics of its nested MLflow runs."
-                " With MLflow on the servers, `grampus experiment runs` shows them all"
-            )
+            self._note_crowded()
             return False
         self._prefixed.add(name)
         return True
+
+    def _note_crowded(self) -> None:
+        self._writer.warn(
+            f"the task's charts show only {_MAX_PREFIXED} metrics of its nested MLflow runs."
+            " With MLflow on the servers, `grampus experiment runs` shows them all"
+        )
 
     def _link_metric(self, run: Run, metric: Fields, point: MetricPoint) -> None:
         if (model := self._models.by_id.get(metric["model_id"])) is None:

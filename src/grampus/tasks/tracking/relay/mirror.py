@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
 from grampus.domain.tracking.mlflow_address import JOINED_TAG
@@ -12,6 +13,8 @@ from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, read_pairs
 
 #: The tag from which a later attempt learns the prefix of a run's names in the stream.
 PREFIX_TAG = "grampus.prefix"
+#: So many params of nested runs are copied, which leaves room for those of the first run.
+_MAX_NESTED_PARAMS = 200
 _COPIED = ("runs/update", "runs/delete-tag", "runs/log-inputs", "experiments/set-experiment-tag")
 
 
@@ -22,6 +25,7 @@ class Mirror(MlflowRoutes):
         """`own_tags` are those of all runs that this task creates."""
         super().__init__(writer, artifacts)
         self._own_tags = own_tags
+        self._nested_params: set[str] = set()
 
     @property
     def is_empty(self) -> bool:
@@ -48,6 +52,16 @@ class Mirror(MlflowRoutes):
             if "run_id" not in fields or self.knows(fields["run_id"]):
                 with suppress(MlflowError):  # It may be the model of another task.
                     self.answer(method, f"/api/2.0/mlflow/{route}", fields)
+
+    def _note_crowded(self) -> None:
+        """Nothing is lost: each nested run is a row of its experiment."""
+
+    def _record(self, kind: str, prefix: str, given: dict[str, str]) -> None:
+        if kind == "params" and prefix:
+            room = _MAX_NESTED_PARAMS - len(self._nested_params)
+            given = dict(islice(given.items(), room))
+            self._nested_params.update(prefix + key for key in given)
+        super()._record(kind, prefix, given)
 
     def _adopt(self, run: Fields, fields: Fields) -> None:
         id, data = run["info"]["run_id"], run.get("data", {})
