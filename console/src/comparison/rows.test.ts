@@ -102,7 +102,9 @@ test("learning rates get a logarithmic axis, and texts a place each", () => {
 
 test("a text is a filter only if it has MLflow's syntax", () => {
   const filters = ["metrics.auc>0.9", "status = 'FAILED'", "run_name LIKE 'a%'"]
-  expect([...filters, "lr=0.1", "silent-bear", ""].filter(isFilter)).toEqual(filters)
+  expect(
+    [...filters, "lr=0.1", "silent-bear", "run.3", "bug in loader", ""].filter(isFilter),
+  ).toEqual(filters)
 })
 
 test("the order in which metrics were logged doesn't choose the score", () => {

@@ -73,9 +73,8 @@ export const toRow = (run: LoggedRow): Row => ({
 
 /** True for a condition in MLflow's syntax. Any other text is part of a name. */
 export const isFilter = (text: string): boolean =>
-  /^\s*(metrics?|params?|parameters?|tags?|attributes?|attr|run|datasets?)\.|\s(=|!=|[<>]=?|i?like|in)\s/i.test(
-    text,
-  )
+  /^\s*(metrics?|params?|parameters?|tags?|attributes?|attr|datasets?)\./i.test(text) ||
+  /\s(=|!=|[<>]=?)\s|\s(i?like|in)\s*['"(]/i.test(text)
 
 /** True if a lowercase text is a run's ID, a part of its name, or a param such as `lr=0.1`. */
 export const matches = ({ id, name, params }: LoggedRow, text: string): boolean =>

@@ -50,6 +50,9 @@ export function ServedModels({ service }: { service: string }) {
           </li>
         ))}
       </ul>
+      {(data?.items.length ?? 0) > SHOWN && (
+        <p className="quiet">To see earlier versions, choose a time.</p>
+      )}
     </section>
   )
 }

@@ -23,7 +23,8 @@ def service_models(
 ) -> None:
     """List the model versions that a service has served.
 
-    To follow one back to its code and data, run: grampus model show NAME@VERSION"""
+    It shows the last 200 periods; use --at for an earlier one.
+    To follow a version back to its code and data, run: grampus model show NAME@VERSION"""
     from grampus.clock import SystemClock
 
     now = datetime.fromtimestamp(SystemClock().now() / 1000).astimezone()
