@@ -30,6 +30,8 @@ def site(tmp_path) -> Iterator[Site]:
 def test_an_admin_from_the_provider_invites_a_viewer(site: Site, tabs: Tabs) -> None:
     admin = tabs.new(login=False)
     with providing() as idp, site.client() as client:
+        client.variables.put("region", "eu")
+        client.quotas.set("orders", slots=2)
         client.connections.put_provider(idp.issuer, CLIENT, SECRET)
         admin.goto("/#/users")
         admin.get_by_role("button", name="Log in with single sign-on").click()
@@ -51,6 +53,14 @@ def test_an_admin_from_the_provider_invites_a_viewer(site: Site, tabs: Tabs) -> 
     page.get_by_role("button", name="Log in", exact=True).click()
     expect(page.get_by_role("button", name="Start a run")).to_be_disabled()
     expect(page.get_by_role("button", name="Pause")).to_have_count(0)
+    page.goto("/#/secrets")
+    variables = page.get_by_role("region", name="Airflow variables")
+    expect(variables).to_contain_text("region")
+    expect(variables.get_by_role("button", disabled=False)).to_have_count(0)
+    page.goto("/#/workers")
+    quotas = page.get_by_role("region", name="Quotas")
+    expect(quotas).to_contain_text("0 of 2 slots used")
+    expect(quotas.get_by_role("button")).to_have_count(0)
     page.goto("/#/audit")
     expect(page.get_by_role("alert")).to_contain_text(re.compile("Not allowed: .*admin"))
     page.goto(f"/#/cli?challenge={'0' * 64}")

@@ -164,6 +164,28 @@ def test_a_variable_is_added_found_marked_as_secret_and_deleted(site: Site, tabs
     expect(row).to_have_count(0)
 
 
+def test_an_edit_keeps_scope_and_line_breaks_and_overwrites_nobody(site: Site, tabs: Tabs) -> None:
+    with site.client() as client:
+        client.variables.put("shops", "[\r\n1\r\n]", workflows="etl_*")
+        page = tabs.open("/secrets")
+        dialog, edit = page.get_by_role("dialog"), page.get_by_role("button", name="Edit shops")
+        edit.click()
+        dialog.get_by_label("Value").fill("[\n2,\n]")
+        dialog.get_by_role("button", name="Save").click()
+        expect(dialog.get_by_role("alert")).to_contain_text("no longer valid JSON")
+        dialog.get_by_label("Value").fill("[\n2\n]")
+        dialog.get_by_role("button", name="Save", exact=True).click()
+        expect(dialog).to_be_hidden()
+        assert client.variables.get("shops", workflows="etl_*") == "[\r\n2\r\n]"
+
+        edit.click()
+        dialog.get_by_label("Value").fill("[3]")
+        client.variables.put("shops", "[4]", workflows="etl_*")
+        dialog.get_by_role("button", name="Save").click()
+        expect(dialog.get_by_role("alert")).to_contain_text("has changed since you opened it")
+        assert client.variables.get("shops", workflows="etl_*") == "[4]"
+
+
 def test_a_quota_is_added_changed_and_deleted(tabs: Tabs) -> None:
     page = tabs.open("/runs")
     search_for(page, "quot", "Quotas")

@@ -3,13 +3,16 @@ import { useState } from "react"
 import { useMayChange } from "../api/connection"
 import { address, type Problem, read, send } from "../api/http"
 import { useMe } from "../api/me"
-import { queries, refresh } from "../api/queries"
+import { refresh } from "../api/queries"
 import { widestPattern } from "../api/rights"
-import type { Variable, VariableList } from "../api/types"
+import type { Variable } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { HiddenField } from "./hidden_field"
+import { brokenJson, withLineBreaksOf } from "./variable_text"
 import "./put_dialog.css"
+
+const [MIN_ROWS, MAX_ROWS] = [4, 14]
 
 /** Reads a variable. The server refuses if it contains a secret, and never returns a connection. */
 export function useVariableValue(item: Variable | undefined) {
@@ -44,7 +47,7 @@ export function VariableForm({ before, onClose }: VariableFormProps) {
   return (
     <Dialog title={before ? `Edit ${before.name}` : "Add a variable"} onClose={onClose}>
       <ProblemText error={error} />
-      {isKnown && <Form before={before} value={value} wasSecret={isSecret} onClose={onClose} />}
+      {isKnown && <Form before={opened} value={value} wasSecret={isSecret} onClose={onClose} />}
     </Dialog>
   )
 }
@@ -60,6 +63,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
   const mayChange = useMayChange()
   const me = useMe()
   const [isMarked, setMarked] = useState(false)
+  const [broken, setBroken] = useState("")
   const kind = before?.kind ?? "variable"
   const put = useMutation({
     // The form is an argument, and not its values, which a mutation would keep.
@@ -67,11 +71,21 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
       const data = new FormData(form)
       const name = before?.name ?? String(data.get("name"))
       const workflows = before?.workflows ?? String(data.get("workflows"))
-      if (!before && exists(name, workflows)) {
-        throw new Error(`${name} exists already. To change it, use Edit.`)
+      const body = {
+        value: withLineBreaksOf(value, String(data.get("value"))),
+        secret: isMarked,
+        if_revision: before?.revision ?? 0,
       }
-      const body = { value: data.get("value"), secret: isMarked }
-      await send(address(["variables", name], { workflows, kind }), { method: "PUT", body })
+      try {
+        await send(address(["variables", name], { workflows, kind }), { method: "PUT", body })
+      } catch (error) {
+        if ((error as Problem).kind !== "precondition-failed") throw error
+        throw new Error(
+          before
+            ? `${name} has changed since you opened it. Copy your text, cancel, and edit it again.`
+            : `${name} exists already. To change it, use Edit.`,
+        )
+      }
     },
     onSuccess: onClose,
     onSettled: () => refresh(),
@@ -83,7 +97,9 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
       autoComplete="off"
       onSubmit={(event) => {
         event.preventDefault()
-        put.mutate(event.currentTarget)
+        const problem = brokenJson(value, String(new FormData(event.currentTarget).get("value")))
+        if (problem && !broken) setBroken(problem)
+        else put.mutate(event.currentTarget)
       }}
     >
       {!before && (
@@ -110,6 +126,7 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
           name="value"
           label="New value"
           required
+          command={`grampus variable put NAME --for '${before?.workflows}'${kind === "connection" ? " --connection" : ""} < FILE`}
           hint={
             kind === "connection"
               ? "Airflow's URI or JSON. The current value can't be shown."
@@ -122,7 +139,8 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
           <textarea
             className="field variable-field"
             name="value"
-            rows={4}
+            rows={Math.min(MAX_ROWS, Math.max(MIN_ROWS, value.split("\n").length))}
+            onChange={() => setBroken("")}
             defaultValue={value}
             spellCheck={false}
           />
@@ -140,16 +158,17 @@ function Form({ before, value = "", wasSecret, onClose }: FormProps) {
           </label>
         </div>
       )}
+      {broken && (
+        <p className="put-form-error" role="alert">
+          The value is no longer valid JSON: {broken}
+        </p>
+      )}
       <ProblemText error={put.error} />
-      <DialogButtons action="Save" disabled={put.isPending || !mayChange} onClose={onClose} />
+      <DialogButtons
+        action={broken ? "Save anyway" : "Save"}
+        disabled={put.isPending || !mayChange}
+        onClose={onClose}
+      />
     </form>
-  )
-}
-
-/** The API replaces a variable without asking, so adding one checks the list on the page. */
-function exists(name: string, workflows: string): boolean {
-  const items = queries.getQueryData<VariableList>([address(["variables"])])?.items ?? []
-  return items.some(
-    (each) => each.kind === "variable" && each.name === name && each.workflows === workflows,
   )
 }

@@ -368,7 +368,7 @@ class Vault(Protocol):
         ...
 
     async def put_variable(
-        self, name: str, scope: str, kind: str, value: str, by: str
+        self, name: str, scope: str, kind: str, value: str, by: str, if_stamp: int | None = None
     ) -> bool | Refusal:
         """Encrypts and stores an Airflow variable or connection. See `put_secret`."""
         ...

@@ -110,3 +110,4 @@ class VariableValue(Answer):
 class VariableRequest(HiddenRequest):
     value: str = Field(description="For a connection: Airflow's URI or JSON.", examples=["eu"])
     secret: bool = Field(default=False, description="Hide the value, whatever its name is.")
+    if_revision: IfRevision = Field(default=None, description=IF_REVISION)

@@ -239,10 +239,10 @@ class Vault:
         return None
 
     async def put_variable(
-        self, name: str, scope: str, kind: str, value: str, by: str
+        self, name: str, scope: str, kind: str, value: str, by: str, if_stamp: int | None = None
     ) -> bool | Refusal:
         """Stores an item of `domain.airflow.variables`. Otherwise like `put_secret`."""
-        return await self._put(name, scope, kind, {}, {"value": value}, None, by)
+        return await self._put(name, scope, kind, {}, {"value": value}, if_stamp, by)
 
     async def _put(
         self,

@@ -8,7 +8,7 @@ from fastapi import Path, Query, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
-from grampus.api.problems import WRITES, responses, unwrap_answer
+from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import TheAuthor
 from grampus.api.requests.bodies import json_body
 from grampus.api.rights.rights import TheRights
@@ -25,7 +25,7 @@ from grampus.api.schemas.secrets import (
 from grampus.domain.airflow.requests import Item, ItemKind
 from grampus.domain.airflow.variables import MAX_NAME, SECTIONS, secrets_in, stored_value
 from grampus.domain.definition.workflow_pattern import PATTERN_FORMAT, is_workflow_pattern
-from grampus.errors import InvalidInput, NotFound, Problem, Refused, UsageError
+from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, Refused, UsageError
 from grampus.ledger.apply_versions import AIRFLOW_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.queries import list_items, sealed_items
@@ -58,6 +58,7 @@ async def store_item(
     value: str,
     by: str,
     secret: bool = False,
+    if_revision: int | None = None,
 ) -> bool:
     """Returns True if the item is new. One that was marked as secret stays so."""
     if not await backend.reads.query(RunQueries.has_version, AIRFLOW_VERSION):
@@ -68,7 +69,7 @@ async def store_item(
         raise InvalidInput([Problem(str(error))]) from None
     secret = secret or (await find_scopes(backend, kind, name)).get(scope, False)
     answer = await backend.vault.put_variable(
-        SECTIONS[kind] + name, scope, _SECRET if secret else kind, value, by
+        SECTIONS[kind] + name, scope, _SECRET if secret else kind, value, by, if_revision
     )
     return bool(unwrap_answer([answer]))
 
@@ -110,7 +111,7 @@ async def get_variable(
     "/variables/{name:path}",
     operation_id="putVariable",
     summary="Store an Airflow variable or connection",
-    responses=responses(*WRITES, "conflict"),
+    responses=responses(*WRITES, "conflict", "precondition-failed"),
 )
 async def put_variable(
     backend: TheBackend,
@@ -124,7 +125,12 @@ async def put_variable(
         text = "this is not a pattern for workflows"
         raise InvalidInput([Problem(text, field="workflows", allowed=PATTERN_FORMAT)])
     secret = asked.secret and kind == "variable"
-    created = await store_item(backend, kind, name, workflows, asked.value, author, secret)
+    try:
+        created = await store_item(
+            backend, kind, name, workflows, asked.value, author, secret, asked.if_revision
+        )
+    except ConditionFailed as error:
+        raise HttpProblem("precondition-failed", str(error)) from error
     return SecretSaved(name=name, workflows=workflows, created=created)
 
 
