@@ -14,7 +14,7 @@ from api_node import Node, play, problem_of, shell
 
 from grampus.api import shared_answer
 from grampus.api.shared_answer import SharedAnswer
-from grampus.cli.submit.definition import job_task
+from grampus.cli.submit.definition import job_task, with_kept_files
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.run import AttemptState
 from grampus.errors import Overloaded
@@ -106,6 +106,23 @@ def test_jobs_and_held_work_are_shown_to_those_who_may_see_them(tmp_path: Path) 
         assert [each["job"]["by"] for each in everyone["jobs"]].count("bob") == MAX_JOBS_OF_USER
         assert everyone["jobs"][-1]["id"] == first
         assert (hers["held"], everyone["held"]) == (3, 4 + MAX_JOBS_OF_USER)
+
+    play(tmp_path, scenario)
+
+
+def test_a_job_shows_its_variables_and_flags_but_no_secrets(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        command = ["train", "--hub-token", "hf_abc", "--max-tokens", "9"]
+        env = ["LR=3e-4", "CONF={a}", "WANDB_API_KEY=abc", "DB=postgres://u:a/b c@db/x"]
+        task = with_kept_files(job_task(command, [], env, [], {}), "1G")
+        task |= {"name": "job", "action": {"type": "shell", "command": task.pop("shell")}}
+        await root.do("POST", "/runs:trial", {"definition": {"name": "fit", "tasks": [task]}})
+        (run,) = (await root.get("/overview"))["jobs"]
+        assert run["job"]["command"] == (
+            "CONF={a} DB=postgres://u:***@db/x LR=3e-4 WANDB_API_KEY=***"
+            " train --hub-token *** --max-tokens 9"
+        )
 
     play(tmp_path, scenario)
 

@@ -8,6 +8,7 @@ import pytest
 
 from grampus.domain.secrets.named_values import (
     find_hidden_values,
+    hide_arguments,
     hide_values,
     is_secret,
     restore_values,
@@ -100,3 +101,18 @@ def test_headers_of_http_tasks_are_values_too() -> None:
 )
 def test_what_is_no_definition_stays(given: dict[str, Any]) -> None:
     assert hide_values(given) == restore_values(given, given) == given
+
+
+@pytest.mark.parametrize(
+    ("command", "shown"),
+    [
+        ("fit --password hunter2 --lr 3", "fit --password *** --lr 3"),
+        ("fit --api-key=abc db.password=x", "fit --api-key=*** db.password=***"),
+        ("""fit --token 'a b'"'"'c' x""", "fit --token *** x"),
+        ("fit --token 'cut o…", "fit --token ***"),
+        ("fit --use-auth-token --tokenizer bert --max-tokens 100", None),
+        ("fit --token-file a.txt --token $HF_TOKEN", None),
+    ],
+)
+def test_secret_arguments_are_hidden(command: str, shown: str | None) -> None:
+    assert hide_arguments(command) == (shown or command)

@@ -31,6 +31,7 @@ export function TaskCommand({ run, task }: { run: Run; task: Task }) {
   const [isOpen, setOpen] = useState(false)
   const { workflow, version } = run
   const defined = useDefinition(run, task)
+  const typed = run.tasks === 1 && run.job?.command
   return (
     <div className="inspector-result">
       {defined && (
@@ -40,8 +41,8 @@ export function TaskCommand({ run, task }: { run: Run; task: Task }) {
           title="Show the command and its inputs"
           onClick={() => setOpen(true)}
         >
-          {task.operator ? "operator" : task.kind}{" "}
-          <code>{taskLine(defined).slice(0, MAX_LINE) || "details"}</code>
+          {!typed && `${task.operator ? "operator" : task.kind} `}
+          <code>{(typed || taskLine(defined)).slice(0, MAX_LINE) || "details"}</code>
         </button>
       )}
       {defined && isOpen && (

@@ -32,6 +32,8 @@ from grampus.domain.run import RunState
 from grampus.domain.schedules.schedule import is_time_zone
 from grampus.domain.secrets.named_values import hide_values
 from grampus.domain.secrets.url_passwords import hide_passwords
+from grampus.domain.training.job_command import name_flags
+from grampus.domain.training.job_files import JOB_TASK
 from grampus.domain.workflow import Workflow
 from grampus.ledger.airflow.run_dates import may_be_dag_run, read_dag_dates
 from grampus.ledger.deployments.queries import OriginView
@@ -91,6 +93,8 @@ def origin_answer(view: OriginView | None) -> OriginAnswer | None:
 def run_answer(view: RunView, tz: str | None = None, dates: Dates | None = None) -> RunAnswer:
     """`tz` is the time zone of its tick, and `dates` are Airflow's, if the answer shows them."""
     failure, reason = view.failure, view.reason
+    if failure is not None and view.job is not None and failure.task == JOB_TASK:
+        failure = msgspec.structs.replace(failure, error=name_flags(failure.error))
     if failure is not None and view.state == RunState.FAILED and not reason:
         reason = describe_failure(failure)
     return RunAnswer.of(

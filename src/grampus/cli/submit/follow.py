@@ -21,6 +21,7 @@ from grampus.cli.run.summary import print_warnings, time_taken
 from grampus.cli.submit.definition import TASK
 from grampus.clock import SystemClock
 from grampus.domain.run import FINAL_TASK, AttemptState, RunState, TaskState
+from grampus.domain.training.job_command import name_flags
 from grampus.errors import GrampusError, NotFound, Overloaded, ServerUnreachable
 from grampus.sdk.answers import Attempt, Run, TaskRun
 from grampus.sdk.answers.tasks import Element
@@ -236,13 +237,6 @@ class _Job:
         elif count := len(self._client.files(view.id, TASK).items):
             kept = "1 file" if count == 1 else f"{count:,} files"
             yield f"  kept {kept}:  grampus run files {view.id} --to DIR"
-
-
-def name_flags(reason: str) -> str:
-    """Replaces the fields in Grampus's advice about memory with the flags that set them."""
-    return reason.replace(
-        "raise resources.memory, or set max_memory", "raise --memory, or set --max-memory"
-    ).replace("raise resources.max_memory", "raise --max-memory")
 
 
 def warn_if_impossible(client: Client, run: str) -> None:

@@ -41,6 +41,10 @@ _PATH = re.compile(r"(~|\.{1,2})?/[\w./-]*\Z")
 #: Matches the only names that make a path secret, because a password may look like a path.
 _PASSWORD = re.compile(r"pass|pwd|secret")
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.:-]*://")
+#: Matches what comes before a value in a command: `--name ` or `name=`.
+_ARGUMENT_NAME = re.compile(r"(?<![\w.-])(?:-[\w.-]+ +(?!-)|[\w.-]+=)")
+#: Matches one word of a shell command, even if its closing quote was cut off.
+_SHELL_WORD = re.compile(r"""(?:'[^']*'?|"[^"]*"?|[^\s'"])*""")
 
 
 class Place(Struct, frozen=True):
@@ -72,6 +76,17 @@ def hide_values(definition: Mapping[str, Any]) -> dict[str, Any]:
     return _map_values(
         definition, lambda place, value: HIDDEN if is_secret(place.name, value) else value
     )
+
+
+def hide_arguments(command: str) -> str:
+    """Returns a shell command with `***` for values such as that of `--password`. The result is
+    only for people to read."""
+    shown, end = "", 0
+    for name in _ARGUMENT_NAME.finditer(command):
+        value = _SHELL_WORD.match(command, name.end())
+        if value and name.start() >= end and is_secret(name[0], value[0].strip("'\"")):
+            shown, end = shown + command[end : name.end()] + HIDDEN, value.end()
+    return shown + command[end:]
 
 
 def find_hidden_values(definition: Mapping[str, Any]) -> list[str]:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 import shlex
 
-from grampus.domain.training.job_files import JOB_TASK
+from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
 from grampus.domain.workflow import Python, Score, Shell, Task, Workflow
 
 _EXEC = re.compile(r"(?:^|; )(exec .*)", re.DOTALL)
@@ -36,7 +36,28 @@ def job_command(workflow: Workflow) -> str:
     return ""
 
 
+def job_variables(workflow: Workflow) -> dict[str, str]:
+    """Returns what `grampus submit --env` has set."""
+    submitted = submitted_task(workflow)
+    return {
+        name: _with_placeholders(text).replace('{{ "{" }}', "{")
+        for name, text in (submitted[0].env if submitted else {}).items()
+        if name != MAX_KEPT and not text.startswith("{{ secrets.")
+    }
+
+
+def name_flags(reason: str) -> str:
+    """Replaces the fields in Grampus's advice about memory with the flags that set them."""
+    return reason.replace(
+        "raise resources.memory, or set max_memory", "raise --memory, or set --max-memory"
+    ).replace("raise resources.max_memory", "raise --max-memory")
+
+
 def _as_typed(command: str) -> str:
     """Undoes what `grampus submit` does to turn a command into a template."""
     text = command.removeprefix("exec ").replace('"$GRAMPUS_CHECKPOINTS"', "{checkpoints}")
-    return _ITEM.sub(lambda found: f"{{{found[1] or found[2]}}}", text).replace("{''", "{")
+    return _with_placeholders(text).replace("{''", "{")
+
+
+def _with_placeholders(text: str) -> str:
+    return _ITEM.sub(lambda found: f"{{{found[1] or found[2]}}}", text)

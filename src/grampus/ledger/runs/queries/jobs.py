@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 
 from grampus.domain.access.visible import Visible
-from grampus.domain.secrets.url_passwords import hide_passwords
-from grampus.domain.training.job_command import job_command
+from grampus.domain.secrets.named_values import hide_arguments, is_secret
+from grampus.domain.secrets.url_passwords import HIDDEN, hide_passwords
+from grampus.domain.training.job_command import job_command, job_variables
+from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.views import JobView
 from grampus.storage.sqlite import Database
@@ -15,8 +17,8 @@ from grampus.storage.sqlite import Database
 MAX_NAMES, MAX_RUNS_OF_NAME = 50, 20
 #: How many are listed of one person, and how many definitions are read for all people.
 MAX_JOBS_OF_USER, MAX_JOBS = 6, 60
-#: A longer command is cut.
-MAX_COMMAND = 500
+#: A longer command is cut, and so are its variables.
+MAX_COMMAND, MAX_VARIABLES = 500, 200
 
 _SUBMITTER = """
 coalesce((SELECT json_extract(CAST(data AS TEXT), '$.by') FROM event
@@ -38,12 +40,10 @@ WHERE (SELECT trial FROM workflow_version v
 def read_job(
     db: Database, graphs: GraphCache, run: str, workflow: str, version: int
 ) -> JobView | None:
-    """Returns the job that a trial is, or None. Its command has no passwords of URLs."""
-    command: str = hide_passwords(_command(db, graphs, workflow, version))
-    if not command:
+    """Returns the job that a trial is, or None."""
+    graph = graphs.get(db, workflow, version)
+    if graph is None or not (command := _shown_command(graph.workflow)):
         return None
-    if len(command) > MAX_COMMAND:
-        command = f"{command[: MAX_COMMAND - 1]}…"
     sql = f"SELECT {_SUBMITTER.format(run='run.id')} FROM run WHERE id = ?"
     return JobView(command, db.value(sql, (run,)) or "")
 
@@ -61,12 +61,21 @@ def newest_jobs(db: Database, graphs: GraphCache, visible: Visible) -> list[str]
     for _, run, workflow, version, user in sorted(trials, reverse=True):
         if examined < MAX_JOBS and listed[user] < MAX_JOBS_OF_USER:
             examined += 1
-            if _command(db, graphs, workflow, version):
+            if (graph := graphs.get(db, workflow, version)) and job_command(graph.workflow):
                 listed[user] += 1
                 found.append(run)
     return found
 
 
-def _command(db: Database, graphs: GraphCache, workflow: str, version: int) -> str:
-    graph = graphs.get(db, workflow, version)
-    return "" if graph is None else job_command(graph.workflow)
+def _shown_command(workflow: Workflow) -> str:
+    """Returns the command after its variables, as in a shell, without what looks like a secret."""
+    command = hide_arguments(_cut(hide_passwords(job_command(workflow)), MAX_COMMAND))
+    variables = " ".join(
+        f"{name}={HIDDEN if is_secret(name, text) else hide_passwords(text)}"
+        for name, text in job_variables(workflow).items()
+    )
+    return f"{_cut(variables, MAX_VARIABLES)} {command}".lstrip()
+
+
+def _cut(text: str, length: int) -> str:
+    return text if len(text) <= length else f"{text[: length - 1]}…"
