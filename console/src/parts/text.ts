@@ -12,6 +12,7 @@ export const count = (value: number, noun: string, plural = `${noun}s`): string 
 
 /** As "412 MiB". */
 export function bytes(value: number): string {
+  if (Math.round(value) === 1) return "1 byte"
   const units = ["bytes", "KiB", "MiB", "GiB", "TiB"]
   let unit = 0
   let rest = value

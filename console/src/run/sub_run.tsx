@@ -1,4 +1,5 @@
 import { address } from "../api/http"
+import { useMay } from "../api/me"
 import { CALM_MS, LIVE_MS, useRead } from "../api/queries"
 import type { Run } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
@@ -12,11 +13,16 @@ import "./sub_run.css"
 /** The run that a task has started: a link, and how far it is. */
 export function SubRun({ id }: { id: string }) {
   const now = useNow()
+  const seesAll = useMay("viewer", "*")
   const { data: run, error } = useRead<Run>(address(["runs", id]), {
     every: (data) => (data && isFinal(data.state) ? CALM_MS : LIVE_MS),
   })
   if (error?.status === 404 && !run) {
-    return <p className="empty">It ran as {id}, which has been deleted.</p>
+    return (
+      <p className="empty">
+        It ran as {id}, which has been deleted{seesAll ? "" : " or is hidden by your roles"}.
+      </p>
+    )
   }
   return (
     <section className="sub-run" aria-label="Sub-run">

@@ -2,7 +2,7 @@ import type { Replica, Service } from "../api/types"
 import { Ago } from "../parts/live"
 import { href, runPath } from "../routes/hash"
 import { State } from "../states/mark"
-import { replicaLook, revisionName } from "./present"
+import { plainReason, replicaLook, revisionName } from "./present"
 import { Where } from "./service_row"
 import "./replicas.css"
 
@@ -40,7 +40,7 @@ function Row({ replica }: { replica: Replica }) {
       <a className="button plain" href={href(runPath(run, "main"))} aria-label={`Log of ${run}`}>
         Log
       </a>
-      {reason && <p className="quiet">{reason}</p>}
+      {reason && <p className="quiet">{plainReason(reason)}</p>}
     </li>
   )
 }

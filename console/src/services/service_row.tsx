@@ -4,7 +4,7 @@ import { count } from "../parts/text"
 import { href, servicePath } from "../routes/hash"
 import { Mark } from "../states/mark"
 import { OpenLink } from "./open_link"
-import { conditionOf, describeVersion, MARKS, needsPerson } from "./present"
+import { conditionOf, describeVersion, MARKS, needsPerson, plainReason } from "./present"
 import { TrafficSummary } from "./traffic_summary"
 import { Why } from "./why"
 import "./service_row.css"
@@ -45,7 +45,7 @@ export const ServiceRow = memo(function ServiceRow(props: ServiceRowProps) {
       {isUrgent ? (
         <Why service={service} why={why} />
       ) : (
-        note && note !== condition && <p className="service-row-note quiet">{note}</p>
+        note && note !== condition && <p className="service-row-note quiet">{plainReason(note)}</p>
       )}
     </li>
   )

@@ -1,7 +1,7 @@
 import type { Service } from "../api/types"
 import { useRunReasons } from "../parts/run_reasons"
 import { count } from "../parts/text"
-import { explainedRuns, missingReasons, needsPerson, revisionName } from "./present"
+import { explainedRuns, missingReasons, needsPerson, plainReason, revisionName } from "./present"
 
 /** Why replicas of services that need a person have no worker, by run. */
 export const useWhy = (services: Service[], now: number): Map<string, string> =>
@@ -44,7 +44,9 @@ export function Why({ service, why }: WhyProps) {
           {reason}
         </p>
       ))}
-      {reasons.length === 0 && !rejected && !alias_rejected && !errors && <p>{service.note}</p>}
+      {reasons.length === 0 && !rejected && !alias_rejected && !errors && (
+        <p>{plainReason(service.note)}</p>
+      )}
     </div>
   )
 }

@@ -72,7 +72,7 @@ function Row({ quota, usage, isChosen }: RowProps) {
       </div>
       <Use used={usage?.slots ?? 0} limit={slots} noun="slot" />
       <Use used={usage?.gpus ?? 0} limit={gpus} noun="GPU" />
-      <Waiting byWorkflow={Object.entries(usage?.waiting ?? {})} />
+      <Waiting pattern={pattern} byWorkflow={Object.entries(usage?.waiting ?? {})} />
       <span className="buttons">
         {isAdmin && (
           <button
@@ -112,9 +112,11 @@ function Use({ used, limit, noun }: { used: number; limit: number | null; noun: 
   )
 }
 
-function Waiting({ byWorkflow }: { byWorkflow: [string, number][] }) {
+function Waiting({ pattern, byWorkflow }: { pattern: string; byWorkflow: [string, number][] }) {
+  // The server leaves out the workflows that your roles hide.
+  const seesAll = useMay("viewer", pattern)
   const tasks = byWorkflow.reduce((sum, [, each]) => sum + each, 0)
-  if (tasks === 0) return <span className="quota-waiting quiet">none waiting</span>
+  if (tasks === 0) return <span className="quota-waiting quiet">{seesAll && "none waiting"}</span>
   const more = byWorkflow.length - MAX_NAMED
   return (
     <span className="quota-waiting">
