@@ -431,6 +431,40 @@ def test_a_task_fails_only_if_the_function_did_not_handle_its_failed_calls(
     assert (world.state(), found.state, found.reason) == (driver, state, reason)
 
 
+@workflow(dynamic=True)
+def with_backup():
+    try:
+        step("main")
+    except ValueError:
+        step("backup")
+    step("publish")
+    raise ValueError("the function's own")
+
+
+@pytest.mark.parametrize(
+    ("broken", "call", "handled"),
+    [({"main", "publish"}, "step.2", ["step.0"]), ({"main"}, "", ["step.0"])],
+)
+def test_a_failed_run_tells_its_fatal_call_from_those_it_handled(broken, call, handled):
+    BROKEN.update(broken)
+    world = DynamicWorld(with_backup)
+    world.drive()
+    failure = world.queries().run("top").failure
+    assert (failure.task, failure.more) == ("with_backup", 0)
+    assert failure.call == call
+    found, _ = list_calls(world.queries(), "top", None, 9)
+    assert [each.name for each in found if each.handled] == handled
+
+
+def test_a_cancelled_run_has_not_failed_because_of_a_handled_call():
+    BROKEN.add("main")
+    world = DynamicWorld(with_backup)
+    world.script[3] = lambda: world.do(CancelRun(0, "top", "ann"))
+    world.drive()
+    run = world.queries().run("top")
+    assert (run.state, run.counts["FAILED"], run.failure) == ("CANCELLED", 1, None)
+
+
 def test_a_timer_that_a_retry_reopens_gets_its_whole_duration():
     world = DynamicWorld(tidy)
     world.add(timers(500))

@@ -388,6 +388,7 @@ export interface components {
             attempt: number;
             due: string | null;
             ended: string | null;
+            handled: boolean;
             line: string;
             name: string;
             number: number;
@@ -738,6 +739,7 @@ export interface components {
         };
         FailureAnswer: {
             attempt: number;
+            call: string;
             error: string;
             exit: number | null;
             more: number;
@@ -3189,6 +3191,8 @@ export interface components {
             items: components["schemas"]["VariableAnswer"][];
         };
         VariableRequest: {
+            /** @default null */
+            if_revision: number | null;
             /** @default false */
             secret: boolean;
             value: string;

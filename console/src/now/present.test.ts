@@ -31,7 +31,7 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
     ended: time(30),
     tasks: 1,
     counts: {},
-    failure: { task: "check", attempt: 1, tries: 1, exit: 1, error: "no rows", more: 0 },
+    failure: { task: "check", attempt: 1, tries: 1, exit: 1, error: "no rows", more: 0, call: "" },
     trial: false,
     deadline: null,
     late: "",
@@ -199,7 +199,15 @@ test.each([
   [3, 0, 1, "failed after 3 attempts"],
   [1, 5, 4, "failed, and 5 more, 4 runs in a row since 00:00"],
 ])("%i tries, %i more tasks, %i runs: %s", (tries, more, in_a_row, text) => {
-  const failure = { task: "check", attempt: tries, tries, exit: 1, error: "no rows", more }
+  const failure = {
+    task: "check",
+    attempt: tries,
+    tries,
+    exit: 1,
+    error: "no rows",
+    more,
+    call: "",
+  }
   const failing: Failing = {
     run: run("a", 1, { failure }),
     since: time(30),

@@ -167,8 +167,8 @@ export function sentence({ trouble, running, waiting }: Present, needs: Needs = 
 
 /** What follows the name of the task: "failed, and 1 more, 4 runs in a row since 02:41". */
 export function describeFailure({ run, in_a_row, since }: Failing, now: number): string {
-  const { tries = 1, more = 0 } = run.failure ?? {}
-  const parts = [tries > 1 ? `failed after ${tries} attempts` : "failed"]
+  const { tries = 1, more = 0, call } = run.failure ?? {}
+  const parts = [tries > 1 && !call ? `failed after ${tries} attempts` : "failed"]
   if (more > 0) parts.push(`and ${more} more`)
   if (in_a_row > 1) {
     const first = moment(since, now).replace(/:\d\d$/, "")

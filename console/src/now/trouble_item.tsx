@@ -12,7 +12,7 @@ import "./trouble_item.css"
 export const TroubleItem = memo(function TroubleItem({ trouble }: { trouble: Trouble }) {
   const { name, failing, state, history } = trouble
   const { run } = failing
-  const task = run.failure?.task
+  const task = run.failure?.call || run.failure?.task
   const newer = history.find(({ ended, seq }) => !ended && seq > run.seq)
   const detail = `${dataDate(run)} ${paramsText(run)}`.trim()
   return (

@@ -12,7 +12,7 @@ interface RunAgainProps {
 /** As "Run load again" or "Run 2 tasks again". */
 export function againText({ failure }: Pick<Run, "failure">): string {
   const failed = 1 + (failure?.more ?? 0)
-  return `Run ${failed > 1 || !failure ? count(failed, "task") : failure.task} again`
+  return `Run ${failed > 1 || !failure ? count(failed, "task") : failure.call || failure.task} again`
 }
 
 /** Runs the failed tasks of a run again, and those that were not reached because of them. */

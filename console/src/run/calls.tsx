@@ -7,7 +7,7 @@ import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
 import { duration, ms } from "../parts/time"
 import { Mark } from "../states/mark"
-import { isFinal, tone, word } from "../states/states"
+import { isFinal, word } from "../states/states"
 import { Panel } from "./task_panel"
 import type { TaskRow } from "./task_rows"
 import { Axis, Bars } from "./task_table"
@@ -28,9 +28,9 @@ export function useCalls(run: Run | undefined) {
   return { items: data?.items ?? [], total: data?.total, error, first, setFirst }
 }
 
-/** As "failed, handled" for a call that the run has survived; otherwise empty. */
-export const handledText = (run: Run, state: string): string =>
-  run.state === "SUCCEEDED" && tone(state) === "bad" ? `${word(state)}, handled` : ""
+/** As "failed, handled" for a call that the function has survived; otherwise empty. */
+export const handledText = (call: Call | undefined): string =>
+  call?.handled ? `${word(call.state)}, handled` : ""
 
 interface CallsProps {
   run: Run
@@ -87,9 +87,7 @@ export function Calls({ run, driver, calls, selected, onSelect, now }: CallsProp
         <Mark state={each.state} size={14} />
         <span className="cut-text calls-name">{each.name}</span>
         <span className="cut-text quiet">{call ? call.arguments : "the workflow"}</span>
-        {handledText(run, each.state) && (
-          <span className="calls-handled">{handledText(run, each.state)}</span>
-        )}
+        {call?.handled && <span className="calls-handled">{handledText(call)}</span>}
       </span>
       <span className="number right">
         {each.started !== null && duration((each.ended ?? now) - each.started)}

@@ -9,7 +9,6 @@ import { isFinal, word } from "../states/states"
 import { TaskTabs } from "../tracking/task_tabs"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
-import { handledText } from "./calls"
 import { Log } from "./log"
 import { RenderedInputs } from "./rendered_inputs"
 import { Result } from "./result"
@@ -22,6 +21,8 @@ interface ElementProps {
   name: string
   /** True for a call of a dynamic run, which has the whole panel. */
   isCall?: boolean
+  /** It replaces the word for its state. */
+  stateText?: string
   /** More buttons beside its name. */
   actions?: ReactNode
   /** What follows its facts. */
@@ -60,7 +61,7 @@ export function ElementDetail(props: ElementProps) {
             </div>
           </div>
           <p className="inspector-facts">
-            <span>{(isCall && handledText(run, task.state)) || word(task.state)}</span>
+            <span>{props.stateText || word(task.state)}</span>
             {task.started && <span>{took(task.started, task.ended, now)}</span>}
             {attempt && <span>on {attempt.worker}</span>}
             {attempt?.usage && <span>{usageText(attempt)}</span>}

@@ -11,7 +11,7 @@ import { TaskTabs } from "../tracking/task_tabs"
 import { Again } from "./again"
 import { Attempts } from "./attempts"
 import { CacheNote } from "./cache_note"
-import type { Call } from "./calls"
+import { type Call, handledText } from "./calls"
 import { ElementDetail } from "./element"
 import { Elements } from "./elements"
 import { Log } from "./log"
@@ -76,6 +76,7 @@ function CallInspector(props: InspectorProps & { name: string }) {
         run={run}
         name={name}
         isCall
+        stateText={handledText(call)}
         actions={actions}
         attempt={attempt}
         onAttempt={onAttempt}

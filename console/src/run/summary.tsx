@@ -49,10 +49,10 @@ export function Summary({ run, isDeleted, tasks, onSelect, now }: SummaryProps) 
         {failure ? (
           <>
             <h2>
-              <button type="button" onClick={() => onSelect(failure.task)}>
-                {failure.task}
+              <button type="button" onClick={() => onSelect(failure.call || failure.task)}>
+                {failure.call || failure.task}
               </button>{" "}
-              failed{failure.tries > 1 && ` after ${failure.tries} attempts`}
+              failed{!failure.call && failure.tries > 1 && ` after ${failure.tries} attempts`}
               {failure.more > 0 && `, and ${number(failure.more)} more`}
               {!isFinal(run.state) &&
                 (run.cleaning.length > 0 ? "; cleanup is running" : "; the run continues")}

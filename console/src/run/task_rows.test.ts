@@ -36,7 +36,7 @@ test.each([
 })
 
 test("the page selects the task that failed first, not the first in the list", () => {
-  const failure = { task: "task_1", attempt: 1, tries: 1, exit: 1, error: "", more: 1 }
+  const failure = { task: "task_1", attempt: 1, tries: 1, exit: 1, error: "", more: 1, call: "" }
   expect(chooseTask(rows("FAILED", "FAILED"), failure)?.index).toBe(1)
   expect(chooseTask([], failure)).toBeUndefined()
 })

@@ -177,7 +177,7 @@ const Row = memo(function Row({ run, top, isChosen }: RowProps) {
       <span className="run-list-why cut-text">
         {run.failure ? (
           <>
-            <b>{run.failure.task}</b> {run.failure.error}
+            <b>{run.failure.call || run.failure.task}</b> {run.failure.error}
           </>
         ) : (
           run.reason || (run.warnings.length > 0 && warningCount(run.warnings.length))

@@ -27,6 +27,12 @@ _WITH_ELEMENTS = "call c LEFT JOIN element e ON e.run = c.run AND e.idx = c.idx"
 #: Timers and clock readings have no element, and so no stored state.
 _STATE = """coalesce(e.state, CASE WHEN c.end_order IS NULL THEN 'WAITING'
     WHEN c.cancelled THEN 'CANCELLED' ELSE 'SUCCEEDED' END)"""
+_FAILED = (TaskState.FAILED, TaskState.TIMED_OUT)
+#: The function has handled the failures before this position. That's only known once it has ended.
+_HANDLED_BEFORE = """
+SELECT CASE t.state WHEN 'SUCCEEDED' THEN h.ends WHEN 'FAILED' THEN h.cut END
+FROM call_history h JOIN task_run t ON t.run = h.run AND t.idx = ? WHERE h.run = ?
+"""
 
 
 class CallView(Struct, frozen=True):
@@ -35,6 +41,7 @@ class CallView(Struct, frozen=True):
     line: str
     arguments: str
     state: TaskState
+    handled: bool
     reason: str
     attempt: int
     started: int | None
@@ -158,8 +165,9 @@ def list_calls(
         return [], 0
     db = queries.database
     total = db.value("SELECT calls FROM call_history WHERE run = ?", (run,)) or 0
+    handled_before = db.value(_HANDLED_BEFORE, (DRIVER, run)) or 0
     rows = db.query(
-        f"SELECT c.number, c.task, c.idx, c.line, c.preview, {_STATE},"
+        f"SELECT c.number, c.task, c.idx, c.end_order, c.line, c.preview, {_STATE},"
         " coalesce(nullif(e.reason, ''), (SELECT cache FROM attempt a WHERE e.state = 'SUCCEEDED'"
         " AND a.run = c.run AND a.task = c.idx AND a.attempt = e.attempt), ''),"
         " coalesce(e.attempt, 0), iif(c.idx IS NULL, c.made, e.started),"
@@ -170,6 +178,9 @@ def list_calls(
         (run, total - limit if first is None else first, total, limit),
     )
     return [
-        CallView(number, element_name(task, element or 0), line, preview, TaskState(state), *rest)
-        for number, task, element, line, preview, state, *rest in rows
-    ], total
+        CallView(
+            number, element_name(task, element or 0), line, preview, TaskState(state),
+            state in _FAILED and position is not None and position < handled_before, *rest,
+        )
+        for number, task, element, position, line, preview, state, *rest in rows
+    ], total  # fmt: skip

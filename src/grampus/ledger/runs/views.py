@@ -39,6 +39,8 @@ class FailureView(Struct, frozen=True, kw_only=True):
     error: str
     #: Number of other failed tasks.
     more: int
+    #: The call that made a dynamic run fail, or "".
+    call: str = ""
 
 
 class SubRunView(Struct, frozen=True):

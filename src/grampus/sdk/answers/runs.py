@@ -29,6 +29,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     `exit`: exit code; the negative number of the signal if one ended the process.
     `error`: why it failed, at most 500 characters.
     `more`: number of other tasks that failed.
+    `call`: the call that made a dynamic run fail, if one did.
     """
 
     task: str
@@ -37,6 +38,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     exit: int | None = None
     error: str = ""
     more: int = 0
+    call: str = ""
 
 
 class RunWarning(Struct, frozen=True, kw_only=True):

@@ -22,6 +22,9 @@ class CallAnswer(Answer):
     ended: Time | None
     due: Time | None = Field(description="When a timer ends.")
     sub_run: str | None = Field(description="The run that it has started, if it calls a workflow.")
+    handled: bool = Field(
+        description="True if it failed and the function went on. False until the function ends."
+    )
 
 
 class CallList(Answer):

@@ -179,6 +179,7 @@ class FailureAnswer(Answer):
         examples=["ValueError: no rows"],
     )
     more: int = Field(description="Number of other failed tasks.")
+    call: str = Field(description="The call that made a dynamic run fail, if one did.")
 
 
 class RunWarningAnswer(Answer):

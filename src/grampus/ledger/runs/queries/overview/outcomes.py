@@ -10,7 +10,8 @@ from collections import OrderedDict
 from threading import Lock
 from typing import NamedTuple
 
-from grampus.domain.flow.elements import element_index
+from grampus.domain.flow.calls import DRIVER
+from grampus.domain.flow.elements import element_index, element_name
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.failures import find_failures
@@ -35,6 +36,16 @@ SELECT t.attempt, t.failures, a.exit, substr(t.reason, 1, {MAX_ERROR_LENGTH}) FR
 _BLAMED_EXIT = """
 SELECT a.exit FROM outcome o JOIN attempt a USING (run, task, attempt)
     WHERE o.run = ? AND o.task >= ? AND o.task < ? AND o.attempt = ? AND o.blamed
+"""
+_FAILED_DRIVER = """
+SELECT 1 FROM task_run t JOIN run r ON r.id = t.run WHERE t.run = ? AND t.idx = ?
+    AND (t.state IN ('FAILED', 'TIMED_OUT') OR (t.state = 'CANCELLED' AND r.failed))
+"""
+#: The call whose failure the function of a dynamic workflow didn't handle.
+_FATAL_CALL = """
+SELECT c.task, c.idx FROM call_history h JOIN call c ON c.run = h.run AND c.end_order = h.cut
+    JOIN element e ON e.run = c.run AND e.idx = c.idx
+    WHERE h.run = ? AND e.state IN ('FAILED', 'TIMED_OUT')
 """
 _FAILED = (TaskState.FAILED, TaskState.TIMED_OUT)
 
@@ -92,7 +103,13 @@ def read_outcome(
     graph = graphs.get(db, workflow, version)
     if graph is None:
         return Outcome(counts, None)  # The run was deleted since the first query.
-    if more < 0 or graph.is_ruled:
+    call = None
+    if graph.is_dynamic:
+        # Only the function decides the outcome. Its tasks also fail for calls that it has handled.
+        if not db.one(_FAILED_DRIVER, (run, DRIVER)):
+            return Outcome(counts, None)
+        index, more, call = DRIVER, 0, db.one(_FATAL_CALL, (run,))
+    elif more < 0 or graph.is_ruled:
         failures = find_failures(db, graph, run)
         if not failures:
             return Outcome(counts, None)
@@ -109,6 +126,6 @@ def read_outcome(
         (exit,) = db.one(_BLAMED_EXIT, (run, *members, attempt)) or (exit,)
     failure = FailureView(
         task=graph.tasks[index].name, attempt=attempt, tries=tries, exit=exit, error=error,
-        more=more,
+        more=more, call=element_name(*call) if call else "",
     )  # fmt: skip
     return Outcome(counts, failure)
