@@ -43,8 +43,9 @@ SELECT 1 FROM task_run t JOIN run r ON r.id = t.run WHERE t.run = ? AND t.idx = 
 """
 #: The call whose failure the function of a dynamic workflow didn't handle.
 _FATAL_CALL = """
-SELECT c.task, c.idx FROM call_history h JOIN call c ON c.run = h.run AND c.end_order = h.cut
-    JOIN element e ON e.run = c.run AND e.idx = c.idx
+SELECT c.task, c.idx FROM call_history h
+    CROSS JOIN call c INDEXED BY call_by_end ON c.run = h.run AND c.end_order = h.cut
+    CROSS JOIN element e ON e.run = c.run AND e.idx = c.idx
     WHERE h.run = ? AND e.state IN ('FAILED', 'TIMED_OUT')
 """
 _FAILED = (TaskState.FAILED, TaskState.TIMED_OUT)
