@@ -79,8 +79,8 @@ def hide_values(definition: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def hide_arguments(command: str) -> str:
-    """Returns a shell command with `***` for values such as that of `--password`. The result is
-    only for people to read."""
+    """Returns a shell command with `***` for the values of options such as `--password`. The
+    result is only for people to read."""
     shown, end = "", 0
     for name in _ARGUMENT_NAME.finditer(command):
         value = _SHELL_WORD.match(command, name.end())

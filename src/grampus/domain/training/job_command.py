@@ -1,5 +1,5 @@
 """Recognizes jobs, which `grampus submit`, `model score` and `model update` start as unpublished
-workflows, and tells their commands."""
+workflows, and recovers their commands."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ class Summary(Struct):
 
 
 def visible_experiments(db: Database, may_see: Callable[[str], bool]) -> dict[int, str]:
-    """Returns names by ID, without those of deleted experiments."""
+    """Returns names by ID. It leaves out deleted experiments."""
     rows = db.sql.execute(
         "SELECT experiment_id, name FROM experiments WHERE lifecycle_stage = 'active' ORDER BY name"
     )

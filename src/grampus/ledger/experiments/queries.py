@@ -81,7 +81,7 @@ def read_registry(queries: RunQueries) -> Registry:
 
 
 def read_source(queries: RunQueries, run: str) -> tuple[OriginView | None, str]:
-    """Returns where the code of a run comes from, and the user who has started it, if only one."""
+    """Returns the origin of a run's code, and who started the run, if that was one user."""
     db = queries.database
     with db.transaction():
         row = db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))

@@ -13,7 +13,7 @@ from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, read_pairs
 
 #: The tag from which a later attempt learns the prefix of a run's names in the stream.
 PREFIX_TAG = "grampus.prefix"
-#: So many params of nested runs are copied, which leaves room for those of the first run.
+#: Copying only this many params of nested runs leaves room for the first run's own.
 _MAX_NESTED_PARAMS = 200
 _COPIED = ("runs/update", "runs/delete-tag", "runs/log-inputs", "experiments/set-experiment-tag")
 
