@@ -99,8 +99,9 @@ def test_event_that_starts_a_late_run(site: Site, tabs: Tabs, tmp_path: Path) ->
     expect(page.get_by_role("link", name="alerts to pager")).to_be_visible()
     expect(page.get_by_text("`where` is false")).to_be_visible()
     page.get_by_role("link", name=RUN_ID).click()
-    expect(page.get_by_text("of shop/orders")).to_be_visible()
-    expect(page.get_by_text("late: longer than 1s")).to_be_visible()
+    head = page.locator(".run-head")  # The history below it says both again.
+    expect(head.get_by_text("of shop/orders")).to_be_visible()
+    expect(head.get_by_text("late: longer than 1s")).to_be_visible()
 
 
 def test_alert_leads_to_its_run(

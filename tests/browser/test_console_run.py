@@ -98,7 +98,7 @@ def test_run_starts_again_for_the_same_tick(site, tabs, tmp_path):
     page = tabs.open(f"/runs/{first}")
     page.get_by_role("button", name="Start again").click()
     expect(page.get_by_role("heading", level=1)).not_to_contain_text(first)
-    expect(page.get_by_text("tick 2020-02-03 00:00")).to_be_visible()
+    expect(page.locator(".run-head").get_by_text("tick 2020-02-03 00:00")).to_be_visible()
 
 
 def test_tasks_and_story_end_with_their_run(site: Site, tabs: Tabs, tmp_path: Path) -> None:
