@@ -123,3 +123,25 @@ def wait(): time.sleep(0.5); return look()
         await until(lambda: "died" not in house.log(), "nothing is said to have died")
 
     apart("private", lambda: tell_warm(tmp_path, source, story, python=sys.executable))
+
+
+def test_the_mounts_of_other_tests_do_not_replace_a_fork_server(tmp_path: Path) -> None:
+    """Removing a mount point also removes its mount from every copy of the namespace."""
+    disk, own = tmp_path / "disk", tmp_path / "own"
+    disk.mkdir()
+    own.mkdir()
+
+    async def story(house: House) -> None:
+        await house.warm_up()
+        unmount(disk)
+        disk.rmdir()
+        for _ in range(3):
+            n = house.start("nothing")
+            await house.ground.ended(n)
+            assert await house.is_warm(n)
+
+    def tell() -> None:
+        mount("-t", "tmpfs", "tmpfs", str(disk))
+        tell_warm(own, "def nothing(): pass", story)
+
+    apart("private", tell)

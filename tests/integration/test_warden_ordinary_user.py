@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 import pytest
-from warden_ground import insist_on_cgroups
+from warden_ground import OWN_MOUNTS, insist_on_cgroups
 
 from grampus.worker.process import cgroup
 
@@ -32,10 +32,10 @@ DEPENDS_ON_THE_USER = (
 
 
 #: Becomes nobody where no mount of another test is seen, see `with_own_mounts`.
-WITH_OWN_MOUNTS = (
-    "unshare --mount --propagation private"
-    f" setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups"
-).split()
+WITH_OWN_MOUNTS = [
+    *OWN_MOUNTS,
+    *f"setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups".split(),
+]
 
 
 def as_nobody(

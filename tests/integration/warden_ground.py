@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shlex
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -179,6 +180,15 @@ def interpreter(folder: Path, prelude: str) -> str:
     return str(script)
 
 
+#: Runs a command in a mount namespace of its own. It drops the copies of other tests' mounts first,
+#: because a copy vanishes when its test removes the mount point.
+OWN_MOUNTS = [
+    *("unshare", "--mount", "--propagation", "private", "sh", "-c"),
+    "cut -d' ' -f5 /proc/self/mountinfo | grep -E '^/run/netns/|/pytest-of-' | sort -r"
+    ' | xargs -r umount -l 2>/dev/null; exec "$0" "$@"',
+]
+
+
 def with_own_mounts(folder: Path) -> str:
     """A Python whose warden does not see the mounts that other tests make meanwhile: it would
     replace its fork servers after each.
@@ -189,9 +199,7 @@ def with_own_mounts(folder: Path) -> str:
     if os.geteuid() != 0:
         return sys.executable
     script = folder / "python"
-    script.write_text(
-        f'#!/bin/sh\nexec unshare --mount --propagation private "{sys.executable}" "$@"\n'
-    )
+    script.write_text(f'#!/bin/sh\nexec {shlex.join([*OWN_MOUNTS, sys.executable])} "$@"\n')
     script.chmod(0o700)
     return str(script)
 
