@@ -16,19 +16,7 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = [
-    "unit/test_ledger_bucket.py",
-    "unit/test_ledger_callees.py",
-    "unit/test_ledger_dag_rules.py",
-    "unit/test_ledger_expiry.py",
-    "unit/test_ledger_lineage.py",
-    "unit/test_ledger_packages.py",
-    "unit/test_ledger_parking.py",
-    "unit/test_ledger_repairs.py",
-    "unit/test_ledger_restores.py",
-    "unit/test_ledger_service_requests.py",
-    "unit/test_ledger_worker_trouble.py",
-]
+UNRELEASED = []
 SEEDS = ("1", "2", "3")
 REPLAY = """
 import json, sys, msgspec

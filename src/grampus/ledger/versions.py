@@ -63,7 +63,7 @@ from grampus.storage.sqlite import Migration
 
 FIRST = 1
 #: The newest version that is released. Handlers and scripts of a later one may still change.
-RELEASED = 9
+RELEASED = 10
 #: What is added to the handlers of runs. Each subject wraps those above it, so the order decides
 #: the revisions of events, and never changes for subjects of a released version.
 SUBJECTS: tuple[Subject, ...] = (
@@ -192,6 +192,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.expiry", "schema_10.sql"),
         ("grampus.ledger.lineage", "schema_10.sql"),
     ),
+    11: (),
 }
 
 

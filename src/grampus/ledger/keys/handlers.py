@@ -81,4 +81,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     8: _VERSION_8,
     9: _VERSION_9,
     10: _VERSION_9,
+    11: _VERSION_9,
 }

@@ -148,4 +148,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     8: _VERSION_8,
     9: _VERSION_8,
     10: _VERSION_8,
+    11: _VERSION_8,
 }
