@@ -152,6 +152,14 @@ $(VENV)/libraries.stamp: | $(VENV)/dev.stamp
 	@touch $@
 export OTHER_LIBRARIES ?= $(abspath $(VENV))/libraries
 
+# Older releases of those libraries, which teams still pin. Each set has a folder of its own.
+OLDER := $(patsubst tests/integration/older_libraries/%.txt,$(VENV)/older/%.stamp,$(wildcard tests/integration/older_libraries/*.txt))
+$(VENV)/older/%.stamp: tests/integration/older_libraries/%.txt | $(VENV)/dev.stamp
+	@echo "Installing older libraries ($*), for the tests of forks ..."
+	@rm -rf $(VENV)/older/$*
+	@$(BIN)/uv pip install -q --python $(BIN)/python --no-deps --only-binary :all: --target $(VENV)/older/$* -r $<
+	@touch $@
+
 $(VENV)/bench.stamp: | $(VENV)/serving.stamp
 	@echo "Installing the libraries of the nightly pipeline ..."
 	@$(INSTALL) duckdb loguru polars python-dotenv
@@ -289,12 +297,13 @@ needs-browser: $(BROWSER)
 needs-workbench: $(VENV)/workbench.stamp
 needs-serving needs-triton: $(VENV)/serving.stamp
 needs-kserve: $(VENV)/kserve.stamp
+needs-older_libraries: $(OLDER)
 needs-nodejs: $(TOOLS)
 needs-airflow: $(VENV)/airflow-$(AIRFLOW).stamp $(VENV)/airflow-$(AIRFLOW_2).stamp
 needs-spark: $(SPARK)
 needs-kubernetes: $(KUBERNETES)
 needs-%: ;
-NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow)
+NEEDS_OF_CI := $(addprefix needs-,raft workbench serving kserve browser nodejs airflow older_libraries)
 SUBMAKE = $(MAKE) --no-print-directory --silent
 
 ifeq ($(ONLY),)

@@ -24,6 +24,8 @@ from tests.integration.database_servers import KINDS, missing
 CONSOLE = Path(__file__).parents[1] / "console"
 #: Where `make test-all` puts the client of KServe. Beside Grampus it cannot be installed.
 KSERVE = Path(sys.prefix) / "kserve"
+#: Where it puts each set of releases in `tests/integration/older_libraries/`.
+OLDER_LIBRARIES = Path(sys.prefix) / "older"
 #: The Python that has Airflow. By default, it is the one that `make test-all` installs.
 AIRFLOW_PYTHON = os.environ.get("AIRFLOW_PYTHON") or f"{sys.prefix}/airflow-3.3.2/bin/python"
 AIRFLOW_2_PYTHON = os.environ.get("AIRFLOW_2_PYTHON") or f"{sys.prefix}/airflow-2.10.5/bin/python"
@@ -98,6 +100,10 @@ def _missing_kserve() -> str | None:
     return None if Path(KSERVE, "kserve").is_dir() else "the client of KServe is not installed"
 
 
+def _missing_older_libraries() -> str | None:
+    return None if OLDER_LIBRARIES.is_dir() else "older releases of libraries are not installed"
+
+
 def _missing_programs(*names: str) -> str | None:
     missing = [name for name in names if shutil.which(name) is None]
     return f"{' and '.join(missing)} not installed" if missing else None
@@ -164,6 +170,11 @@ REQUIREMENTS = {
     "kserve": Requirement(
         _missing_kserve,
         "tests of models with the client of KServe",
+        "Run: make test-all",
+    ),
+    "older_libraries": Requirement(
+        _missing_older_libraries,
+        "tests of forks with older libraries",
         "Run: make test-all",
     ),
     "nginx": Requirement(
