@@ -94,3 +94,5 @@ RERUN_VERSION = 10  # Reruns match calls by function and arguments, in every kin
 DAG_RULES_VERSION = 10  # DAGs catch up after a pause, and their run ids and dates are unique.
 RESTORE_VERSION = 10  # A restore warns about the work that may run twice, and can hold it.
 EXPIRY_VERSION = 10  # Alerts about expiry and old snapshots, and renewals of the authority.
+TEMPLATE_WARNING_VERSION = 11  # Runs get the warnings of the templates that the leader renders.
+SWEEP_PARAMS_VERSION = 11  # Every kind of trial passes its values on to its experiment.

@@ -82,7 +82,7 @@ SUBJECTS: tuple[Subject, ...] = (
     reservations.RESERVATIONS,
     services.SCOPES,
     deployments.SOURCES,
-    run_warnings.WARNINGS,
+    run_warnings.WARNINGS, run_warnings.OF_TEMPLATES,
     outputs.OUTPUTS,
     experiments.CURVES,
     elastic.EPHEMERAL,

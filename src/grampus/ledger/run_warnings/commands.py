@@ -1,4 +1,4 @@
-"""The command that records an attempt's warnings. It belongs to apply version 9."""
+"""The commands that record warnings."""
 
 from __future__ import annotations
 
@@ -25,3 +25,13 @@ class AnnotateAttempt(
     #: The ms until its Python function was called, if that was slow, and why it started cold.
     startup: int = 0
     cold_reason: str = ""
+
+
+class WarnRun(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="warn-run"):
+    """Records the warnings of templates that the leader has rendered. Repeating it adds nothing."""
+
+    at: int
+    run: str
+    #: The task, or None for the whole run.
+    index: int | None
+    warnings: WarningTexts

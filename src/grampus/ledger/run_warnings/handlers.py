@@ -1,10 +1,10 @@
-"""Handler that records the warnings and the image of an attempt."""
+"""Handlers that record warnings, and the image of an attempt."""
 
 from __future__ import annotations
 
-from grampus.ledger.apply_versions import WARNING_VERSION
+from grampus.ledger.apply_versions import TEMPLATE_WARNING_VERSION, WARNING_VERSION
 from grampus.ledger.cache.entries import record_cache_use
-from grampus.ledger.run_warnings.commands import AnnotateAttempt
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, WarnRun
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Subject
@@ -33,4 +33,10 @@ def annotate_attempt(tx: RunTransaction, command: AnnotateAttempt) -> bool:
     return True
 
 
+def warn_run(tx: RunTransaction, command: WarnRun) -> None:
+    for text in command.warnings:
+        add_warning(tx, command.run, text, index=command.index, counts=False)
+
+
+OF_TEMPLATES = Subject(TEMPLATE_WARNING_VERSION, commands={WarnRun: warn_run})
 WARNINGS = Subject(WARNING_VERSION, commands={AnnotateAttempt: annotate_attempt})
