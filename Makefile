@@ -92,7 +92,7 @@ $(VENV)/workbench.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 # MLflow, LightGBM and XGBoost are not part of the extra, because a model brings its own. The tests need some version.
 $(VENV)/serving.stamp: pyproject.toml constraints.txt | $(VENV)/dev.stamp
 	@echo "Installing onnxruntime, pyarrow and a client, for the tests of models (half a minute, once) ..."
-	@$(INSTALL) -e '.[serving,mlflow]' skops lightgbm xgboost-cpu 'tritonclient[http]'
+	@$(INSTALL) -e '.[serving,mlflow]' skops lightgbm xgboost-cpu pillow 'tritonclient[http]'
 	@touch $@
 
 # The client of KServe wants an older psutil than Grampus, and half a gigabyte for a server. So it is in a folder
@@ -120,7 +120,7 @@ $(VENV)/dbt.stamp: | $(VENV)/dev.stamp
 $(VENV)/huggingface.stamp: | $(VENV)/dev.stamp
 	@echo "Installing PyTorch and transformers, for the tests of Hugging Face models (minutes, once) ..."
 	@$(BIN)/python -m venv --without-pip $(VENV)/huggingface
-	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm soundfile soxr gguf
+	@$(call into,$(VENV)/huggingface) -e '.[serving]' 'transformers[serving]' sentence-transformers timm peft soundfile soxr gguf
 	@touch $@
 
 # Airflow pins many libraries too. Tasks run in this environment, so it needs Grampus too.

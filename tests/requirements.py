@@ -81,7 +81,7 @@ def _missing_jupyter() -> str | None:
 
 
 def _missing_serving() -> str | None:
-    names = ("onnxruntime", "pyarrow", "mlflow")
+    names = ("onnxruntime", "pyarrow", "mlflow", "av", "PIL")
     missing = [name for name in names if importlib.util.find_spec(name) is None]
     return f"{' and '.join(missing)} not installed" if missing else None
 
@@ -148,7 +148,8 @@ REQUIREMENTS = {
     "serving": Requirement(
         _missing_serving,
         "tests of models",
-        "Run make test-all, or: pip install -c constraints.txt -e '.[serving]' mlflow-skinny skops",
+        "Run make test-all, or: pip install -c constraints.txt -e '.[serving]' mlflow-skinny"
+        " pillow skops",
         "onnxruntime",
     ),
     "airflow": Requirement(
