@@ -16,10 +16,12 @@ from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.tasks.tracking.file_archive import LeftOut, Packed
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.process.file_tree import mark_unmodified
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging import file_keeper
 from grampus.worker.staging.left_files import find_dangling, judge
 from grampus.worker.staging.staged_attempt import StagedAttempt
+from tests.checkouts import write_files
 
 LOST, LINK = LeftOut("big", "too large"), LeftOut("link", "a link", "skipped")
 UNMATCHED = LeftOut("*.csv", "no match", "unmatched")
@@ -260,3 +262,19 @@ def test_the_parts_of_a_split_archive_are_uploaded_and_reported(attempt):
     attempt.packs((blob, size, packed._replace(parts=("aa" * 32, "bb" * 32))))
     assert attempt.end().parts == b"\xaa" * 32 + b"\xbb" * 32
     assert attempt.uploaded == ["aa" * 32, "bb" * 32, "frame"]
+
+
+@pytest.mark.parametrize(("project", "target"), [("", "target"), ("a/b/", "build/dbt")])
+@pytest.mark.parametrize(
+    "other", ["", "dev.duckdb", "{}/dev.duckdb", "{}/run/a.csv", "logs/a.csv", "web/manifest.json"]
+)
+def test_the_output_of_dbt_is_not_missed(attempt, project, target, other):
+    (attempt.folder / "model.pt").unlink()
+    write_files(attempt.folder / project, {"dbt_project.yml": "", "profiles.yml": ""})
+    mark_unmodified(str(attempt.folder))
+    built = "partial_parse.msgpack manifest.json run/shop/seeds/s.csv compiled/shop/models/a.sql"
+    names = ["logs/dbt.log", ".user.yml", "dbt_packages/utils/a.sql", other := other.format(target)]
+    names += [f"{target}/{name}" for name in built.split()]
+    write_files(attempt.folder / project, dict.fromkeys(filter(None, names), ""))
+    said = [text.partition(". ")[0] for text in attempt.end().warnings]
+    assert said == ([f"{DELETED} with {project}{other}"] if other else [])

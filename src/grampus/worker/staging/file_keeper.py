@@ -35,6 +35,7 @@ from grampus.worker.process.file_tree import written_files
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
+from grampus.worker.staging.dbt_output import without_dbt_output
 from grampus.worker.staging.left_files import find_dangling, judge
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
@@ -170,8 +171,9 @@ class FileKeeper:
                 f"left {names} on its worker, in {self._hold()}. To keep files with the run, list"
                 " them in `files`, or pass --files to grampus submit"
             ]
-        if not has_succeeded:
+        if not has_succeeded or not (missed := without_dbt_output(self._folder.path, leftovers)):
             return []
+        names = name_files(missed, self._mask)
         return [
             f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
             " to another task, return its Path. Write temporary ones to a temporary directory, or"
