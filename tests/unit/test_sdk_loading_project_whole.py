@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import os
 import py_compile
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -277,3 +279,26 @@ def test_a_local_sub_workflow_adds_no_warning_about_ignore_files(tmp_path: Path)
     argv = [sys.executable, "flows/w.py"]
     done = subprocess.run(argv, cwd=tmp_path, check=True, capture_output=True, timeout=60)
     assert done.stderr == b""
+
+
+@pytest.mark.parametrize(
+    ("command", "unsent"),
+    [
+        ("cd conf && dbt run --profiles-dir ..", []),
+        ("cd 'conf'; cd ../flows\ndbt run --profiles-dir=../ && cd ..", []),
+        ("if true; then pushd conf >/dev/null; ls ..; fi", []),
+        ("# it's nested\nbash -ec 'cd conf && ls ..'; cat top.db", ["top.db"]),
+        ("cd $DBT && cd conf && ls .. low.db", []),
+        ("cd /tmp && ls .. top.db", []),
+        ("cd; ls ..", []),
+        ("cd conf && cat low.db top.db ../top.db", ["low.db", "../top.db"]),
+        ("(cd conf && ls ..) && cat top.db", ["top.db"]),
+        ("echo cd conf; ls ..", [".."]),
+    ],
+)
+def test_the_paths_of_a_command_follow_cd(tmp_path: Path, command: str, unsent: list[str]) -> None:
+    text = f"workflow: plain\ntasks: {{a: {{shell: {json.dumps(command)}}}}}"
+    files = {".gitignore": "*.db", "top.db": "", "conf/low.db": "", "flows/plain.yaml": text}
+    write_files(tmp_path, FILES | files)
+    (loaded,) = load_project(open_project(tmp_path))
+    assert re.findall(r"(\S+) isn't sent", "\n".join(map(str, loaded.notes))) == unsent

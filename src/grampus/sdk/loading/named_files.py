@@ -153,6 +153,13 @@ def _add_command(
     if name := literal_variable(command, secret):
         text = f"within single quotes the shell does not replace ${name}: use double quotes"
         sources.add_note(field, text)
+    for part, folder in sources.split_command(command):
+        _add_words(sources, part, base / folder, defaults, field)
+
+
+def _add_words(
+    sources: SourceFiles, command: str, base: Path, defaults: Mapping[str, Any], field: str
+) -> None:
     words = plain_words(command)
     for before, word in zip(["", *words], words, strict=False):
         if before == "-m" and re.match(r"[A-Za-z_][\w.]*\Z", word):

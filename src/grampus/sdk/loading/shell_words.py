@@ -7,12 +7,16 @@ it runs.
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 _SIGNS = re.compile(r"[\s'\"`;|&()<>=]+")
 _WORD = re.compile(r"""(?:\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^\s'"\\`;|&()<>])+""", re.DOTALL)
+_TOKEN = re.compile(rf"#[^\n]*|{_WORD.pattern}|[;|&()`\n]", re.DOTALL)
+#: What may precede the name of a command.
+_KEYWORDS = frozenset("if then else elif do while until { ! command builtin".split())
 _QUOTED = re.compile(r"""'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)""", re.DOTALL)
 _ESCAPED = re.compile(r'\\(["\\$`])')
 _PARAM = re.compile(r"\{\{-?\s*params\.(\w+)\s*(?:\|[^{}]*)?-?\}\}")
@@ -25,6 +29,41 @@ _DEPTH_LIMIT = 3
 def plain_words(command: str) -> list[str]:
     """Returns the parts between spaces, quotes and operators, in their order."""
     return _SIGNS.split(command)
+
+
+def parts_by_folder(
+    command: str, start: str | None = ".", depth: int = 0
+) -> Iterator[tuple[str, str]]:
+    """Yields the parts of a command, each with the folder that `cd` has led to by then. It leaves
+    out those whose folder only the shell knows."""
+    folder, outer, words = start, list[str | None](), list[str]()
+    for token in [*_TOKEN.findall(command.replace("\\\n", "")), ";"]:
+        if token.startswith("#") or (not words and token in _KEYWORDS):
+            continue
+        if token not in ";|&()`\n":
+            words.append(token)
+            continue
+        plain = [_QUOTED.sub(_inside, word) for word in words]
+        for index, word in enumerate(plain):
+            if index and re.fullmatch(r"-\w*c", plain[index - 1]) and depth < _DEPTH_LIMIT:
+                words[index] = ""  # As in `sh -c "..."`, it is a command of its own.
+                yield from parts_by_folder(word, folder, depth + 1)
+        if words and folder is not None:
+            yield " ".join(words), folder
+        if plain and plain[0] in ("cd", "pushd", "popd"):
+            folder = _entered(folder, plain[1:])
+        if token == "(":
+            outer.append(folder)
+        elif token == ")" and outer:
+            folder = outer.pop()
+        words = []
+
+
+def _entered(folder: str | None, arguments: list[str]) -> str | None:
+    """Returns where `cd` leads from `folder`, or None if that isn't a known, relative path."""
+    if folder is None or not arguments or re.search(r"^[-/~]|[$*?{]", arguments[0]):
+        return None
+    return posixpath.normpath(f"{folder}/{arguments[0]}")
 
 
 def expanded_words(command: str, defaults: Mapping[str, Any]) -> Iterator[str]:

@@ -198,6 +198,10 @@ class SourceFiles:
         if not found:
             self.add_problem("include", "matches no file", repr(pattern))
 
+    def split_command(self, command: str) -> list[tuple[str, str]]:
+        """Returns the parts of a command, each with the folder in which to look for its paths."""
+        return [(command, ".")]
+
     def add_word(self, before: str, word: str, base: Path) -> None:
         """Adds a word of a command, if it is a path. `before` is the word before it."""
         self.add_path(word, base)

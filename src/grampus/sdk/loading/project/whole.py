@@ -33,6 +33,7 @@ from grampus.sdk.loading.packages import ModuleLocation
 from grampus.sdk.loading.project.file import ProjectFile
 from grampus.sdk.loading.project.import_checks import USE_UV, LockedPackages
 from grampus.sdk.loading.required_files import Digests
+from grampus.sdk.loading.shell_words import parts_by_folder
 from grampus.sdk.loading.source_files import PATH_LIMIT, SourceFiles
 from grampus.sdk.tracing.uv_projects import build_paths, local_paths, reader_of
 from grampus.system.portable import normal_name, relative_name
@@ -204,6 +205,9 @@ class WholeFiles(SourceFiles):
         if os.path.isdir(path):
             return any(str(file).startswith(f"{path}{os.sep}") for file in self.files)
         return path in self.files
+
+    def split_command(self, command: str) -> list[tuple[str, str]]:
+        return list(parts_by_folder(command))
 
     def add_path(self, text: str, base: Path) -> bool:
         if not text or text.startswith(("/", "~", "-")) or len(text) > PATH_LIMIT:
