@@ -7,32 +7,21 @@ because all servers have to make the same decision.
 from __future__ import annotations
 
 from grampus.domain.definition.polling import looking_limit, poll_interval
+from grampus.domain.definition.retry_rule import Failure, covers
 from grampus.domain.run import OUTPUT_NOT_KEPT, SECRET_IN_RESULT, AttemptState
 from grampus.domain.workflow import Retry, Task
 from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION, SECRET_VERSION
 from grampus.ledger.runs.commands import ReportAttempt
 
+#: The exceptions that are never retried, and the apply version from which that holds.
+_FINAL_SINCE = {SECRET_IN_RESULT: SECRET_VERSION, OUTPUT_NOT_KEPT: KEPT_OUTPUT_VERSION}
+
 
 def may_retry(retry: Retry, command: ReportAttempt, version: int) -> bool:
-    """Returns True if the failure may be retried. `on_exit` and `on_exception` restrict that. A
-    timeout can always be retried, an output that can't be kept never. `version` is the apply
-    version."""
-    if command.state == AttemptState.TIMED_OUT:
-        return True
-    if version >= SECRET_VERSION and SECRET_IN_RESULT in command.exception:
-        return False
-    if version >= KEPT_OUTPUT_VERSION and OUTPUT_NOT_KEPT in command.exception:
-        return False
-    if retry.on_exit is None and retry.on_exception is None:
-        return True
-    if retry.on_exit is not None and command.exit is not None:
-        code = command.exit if command.exit >= 0 else 128 - command.exit
-        if code in retry.on_exit:
-            return True
-    return retry.on_exception is not None and any(
-        name in retry.on_exception or name.rpartition(".")[2] in retry.on_exception
-        for name in command.exception
-    )
+    """Returns True if the failure may be retried under this apply version."""
+    failure = Failure(command.exit, command.exception, command.state == AttemptState.TIMED_OUT)
+    final = [name for name, since in _FINAL_SINCE.items() if version >= since]
+    return covers(retry, failure, final)
 
 
 def longest_delay(retry: Retry) -> int:
