@@ -17,7 +17,7 @@
 Declare a workflow with `workflow`, and its tasks with `task`, `shell`, `http`, `sql`, `notebook`,
 `score`, `wait` and `sleep`. `approve` asks a person for approval, and `start` runs another
 workflow. To branch on how other tasks ended, use `either`, `failed`, `ended`, `state` and
-`default`.
+`default`. `at_publish` marks code that is meant to run only when you publish.
 
 `@workflow(dynamic=True)` runs as plain Python on real results. See `Future`, `now`, `TaskFailed`
 and `Cancelled`.
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from grampus.errors import GrampusError, InvalidInput
     from grampus.sdk import task_models as models
     from grampus.sdk.approvals import approve
+    from grampus.sdk.at_publish import at_publish
     from grampus.sdk.calls import http, notebook, score, shell, sleep, sql, wait
     from grampus.sdk.client import Client
     from grampus.sdk.context import Context, context
@@ -73,6 +74,7 @@ __all__ = [
     "TaskFailed",
     "after",
     "approve",
+    "at_publish",
     "context",
     "cron",
     "default",
@@ -119,6 +121,7 @@ _MODULES = {
     "TaskFailed": "grampus.sdk.dynamic.futures",
     "after": "grampus.sdk.declarations.timing",
     "approve": "grampus.sdk.approvals",
+    "at_publish": "grampus.sdk.at_publish",
     "context": "grampus.sdk.context",
     "cron": "grampus.sdk.declarations.timing",
     "default": "grampus.sdk.declarations.upstream",

@@ -12,12 +12,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from grampus.system.clocks import mentioned_clock
 from grampus.tasks.cache import watcher
 from grampus.tasks.cache.system_calls import CALLS, MACHINES, call_names
 from grampus.worker.cache import records
 from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
 from grampus.worker.cache.records import PROJECT, Files, Observed, Record
-from grampus.worker.cache.source_code import mentioned_clock, used_code
+from grampus.worker.cache.source_code import used_code
 from grampus.worker.cache.surroundings import Surroundings, make_record
 
 PYTHON = f"{sys.executable} -I -S"

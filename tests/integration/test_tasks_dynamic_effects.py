@@ -6,19 +6,21 @@ import sys
 
 import pytest
 
-#: The watch can't be undone, so it gets a process of its own.
+#: The watcher has to see compiled libraries being imported, so it gets a process of its own.
 PROGRAM = """
 import json, os, sys
-from grampus.tasks.dynamic.effects import EFFECTS
+from grampus.tasks.effects.own_files import OwnFiles
+from grampus.tasks.effects.policy import REPLAY
+from grampus.tasks.effects.watcher import Watcher
 
-EFFECTS.watch("flow", os.getcwd())
 found, names = {}, {"__name__": "flow", "__file__": os.path.abspath("flow.py")}
-for line in json.load(sys.stdin):
-    EFFECTS._first = ""
-    EFFECTS._compiled._ran, EFFECTS._compiled._unread = {}, {}
-    EFFECTS._compiled.start()
-    exec(compile(line, names["__file__"], "exec"), names)
-    found[line] = EFFECTS.first()
+report = lambda effect: found.setdefault(line, f"it {effect}")
+with Watcher(OwnFiles("flow", [os.getcwd()]), REPLAY, report) as watcher:
+    for line in json.load(sys.stdin):
+        watcher._ran, watcher._searched = {}, 0
+        exec(compile(line, names["__file__"], "exec"), names)
+        watcher.catch_up()
+        found.setdefault(line, "")
 print(json.dumps(found))
 """
 STANDARD = {
@@ -53,11 +55,11 @@ STANDARD = {
     "os.environb[b'STAGE']": "variable STAGE",
     "os.path.expandvars('$STAGE')": "variable STAGE",
     "sorted(os.environ)": "environment variables",
-    "Path('../other').exists()": "file",
-    "os.listdir('..')": "file",
+    "Path('../other').exists()": "looked at",
+    "os.listdir('..')": "it read /",
     "Path('out').write_text('')": "file",
     "logging.FileHandler('log')": "file",
-    "sqlite3.connect(':memory:')": "SQLite",
+    "sqlite3.connect(':memory:')": "database",
     "subprocess.run('true')": "it ",
     "socket.socket().bind(('127.0.0.1', 0))": "network",
 }
@@ -79,7 +81,7 @@ FRAMES = {
     "db = apsw.Connection(':memory:')": "compiled library apsw at flow.py:1",
     "db.execute('SELECT random()')": "compiled library apsw",
     "def connect():\n import apsw as a\n global db; db = a.Connection('')\nconnect()": "apsw",
-    "np.random.rand()": "numpy.random",
+    "np.random.rand()": "randomness at flow.py:1",
 }
 
 

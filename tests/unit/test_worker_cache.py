@@ -16,12 +16,13 @@ from grampus.domain.training.outcome import KeptFiles
 from grampus.domain.workflow import Python, Shell, Task
 from grampus.protocol import Invocation
 from grampus.storage.blob_store import LocalBlobStore
+from grampus.system.clocks import mentioned_clock
 from grampus.tasks.cache.stamps import listing, stamp, version
 from grampus.tasks.launch import Process, PythonEnvironment
 from grampus.worker.cache import file_contents
 from grampus.worker.cache.file_contents import FileContents, NotCacheable
 from grampus.worker.cache.records import PROJECT, Files, Observed
-from grampus.worker.cache.source_code import mentioned_clock, used_code
+from grampus.worker.cache.source_code import used_code
 from grampus.worker.cache.surroundings import make_record, surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
 from tests.checkouts import write_files

@@ -10,6 +10,7 @@ import copy
 import functools
 import inspect
 import os
+import sys
 import traceback
 import typing
 from collections.abc import Callable, Mapping, Sequence
@@ -39,6 +40,7 @@ from grampus.sdk.tracing.param_types import has_model, param_of, schema_of, unty
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.refs import Item, TraceError
 from grampus.sdk.tracing.schedule_fields import Schedules, read_named_schedules, read_schedules
+from grampus.sdk.tracing.strictness import is_strict
 from grampus.sdk.tracing.trace import Place, Trace, current_trace, display_path
 from grampus.sdk.tracing.trace import Traced as Traced  # Programs import it from this module.
 from grampus.system.project_root import find_root
@@ -110,6 +112,7 @@ class WorkflowFunction(HasTarget):
         self._start_options: dict[str, Any] = {}
         functools.update_wrapper(self, function)
         self._loop = LoopVariables(function)
+        self._declared_at = _running_statement()
 
     @property
     def name(self) -> str:
@@ -267,7 +270,9 @@ class WorkflowFunction(HasTarget):
                 trace.reader.add_problem("", f"{text}. Save it in a file, and import it again")
             try:
                 refs = param_refs(trace, self.__wrapped__, params)
-                returns = returned_task(trace, self.__wrapped__(**refs))
+                with trace.effects.building():
+                    result = self.__wrapped__(**refs)
+                returns = returned_task(trace, result)
                 trace.report_uncalled()
             except TraceError as error:
                 if error.problem not in problems:
@@ -295,10 +300,10 @@ class WorkflowFunction(HasTarget):
             with_suggestion,
         )
         from grampus.sdk.tracing.checkout_paths import checkout_path_notes
-        from grampus.sdk.tracing.clock_reads import with_clock_notes
+        from grampus.sdk.tracing.frozen_values.watching import GraphEffects
         from grampus.sdk.tracing.observing import hooks
 
-        trace = Trace(self.source.parent, hooks)
+        trace = Trace(self.source.parent, hooks, GraphEffects(self.__wrapped__))
         place = (display_path(str(self.source)), self.__wrapped__.__code__.co_firstlineno)
         trace.reader.places[""] = place
         params = _params(trace.reader, self.__wrapped__)
@@ -373,8 +378,9 @@ class WorkflowFunction(HasTarget):
         source = _source(self.__wrapped__)
         problems = trace.drop_consequences(problems, source)
         notes = list(trace.reader.notes)
+        frozen = trace.effects.warnings(trace.observer.functions(), self._declared_at)
+        (problems if is_strict() else notes).extend(frozen)
         if not is_dynamic:
-            notes = list(with_clock_notes(notes, function, place[0]))
             suggest_dynamic(self, trace.graph_limits, problems or notes)
         notes += checkout_path_notes(workflow, self.source.parent, trace.reader.places)
         include = tuple(self._options.get("include") or ())
@@ -385,6 +391,14 @@ class WorkflowFunction(HasTarget):
 
 
 watch_function(WorkflowFunction)
+
+
+def _running_statement() -> tuple[str, int]:
+    """Returns the module whose top level is running, and its line."""
+    frame = sys._getframe()
+    while frame.f_code.co_name != "<module>" and frame.f_back is not None:
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__")), frame.f_lineno
 
 
 def _read_timing(reader: FieldReader, given: object) -> Schedules:

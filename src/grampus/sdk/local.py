@@ -9,6 +9,7 @@ of `retry`. A task with `nodes` runs as a gang of one member.
 from __future__ import annotations
 
 import os
+import subprocess
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, nullcontext
@@ -23,13 +24,14 @@ import msgspec
 
 from grampus.clock import SystemClock
 from grampus.domain.definition.polling import NOT_YET_EXIT, looking_limit, poll_interval
+from grampus.domain.definition.retry_rule import Failure, covers
 from grampus.domain.definition.until import until_time
 from grampus.domain.flow.elements import ITEM_INPUT, PARAM_INPUT
 from grampus.domain.flow.workflow_calls import warnings_for
 from grampus.domain.graph import read_by_tasks, references_of
 from grampus.domain.later_uses import find_later_uses
 from grampus.domain.params import resolve_params
-from grampus.domain.run import OUTPUT_NOT_KEPT, TaskState
+from grampus.domain.run import TaskState
 from grampus.domain.schedules.planned_ticks import read_tick
 from grampus.domain.schedules.window import Window, own_window, passed_window
 from grampus.domain.templates.references import FILES_INPUT
@@ -40,7 +42,6 @@ from grampus.domain.worker_task import for_worker
 from grampus.domain.workflow import (
     Approve,
     Python,
-    Retry,
     Sleep,
     StartWorkflow,
     Task,
@@ -64,6 +65,7 @@ from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.sub_workflows import SubRun, sub_run_of
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
+from grampus.sdk.tracing.frozen_values.watching import without_publishing
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
 from grampus.sdk.training.local import training_variables
@@ -152,7 +154,8 @@ def run_local(
     not installed, and the exception of the first task that fails finally. With `raises=False` the
     run continues instead, as `on_failure` says, and the exceptions are in `errors`.
     """
-    traced = flow.trace()
+    with without_publishing():
+        traced = flow.trace()
     if traced.problems:
         raise InvalidInput(traced.problems)
     workflow = traced.workflow
@@ -260,13 +263,15 @@ class _Worker:
                 result = copy_context().run(self._run_attempt, task, name, number, item)
                 self.decisions.partials.pop(name, None)
                 return result
-            except Exception as error:
+            except (Exception, SystemExit) as error:
+                if isinstance(error, SystemExit) and error.code in (None, 0):
+                    return None
                 interval = poll_interval(task)
                 if interval and _is_not_yet(error) and time.monotonic() < given_up:
                     self.seen[name] = str(error)
                     time.sleep(interval / 1000 if self.delays else min(interval / 1000, 1))
                     continue
-                if number > task.retry.max or not _may_retry(task.retry, error):
+                if number > task.retry.max or not covers(task.retry, _failure_of(task, error)):
                     raise
             if self.delays:
                 wait = min(
@@ -466,7 +471,8 @@ class _Worker:
                 f"{task.name}: there is no workflow function {action.name} beside this one: import"
                 " it, so that it can run here"
             )
-        other = flow.trace().workflow
+        with without_publishing():
+            other = flow.trace().workflow
         window = passed_window(self.window, other)
         called = sub_run_of(action, scope, other, window)
         for changed in called.changed:
@@ -502,19 +508,17 @@ class _Worker:
         )
 
 
-def _is_not_yet(error: Exception) -> bool:
+def _is_not_yet(error: BaseException) -> bool:
     return isinstance(error, NotYet) or (
         isinstance(error, CommandFailed) and error.exit_code == NOT_YET_EXIT
     )
 
 
-def _may_retry(retry: Retry, error: Exception) -> bool:
-    """Returns True if `on_exit` and `on_exception` allow another attempt after `error`."""
-    if isinstance(error, TaskFailure) and OUTPUT_NOT_KEPT in error.names:
-        return False
-    if retry.on_exit is None and retry.on_exception is None:
-        return True
-    if isinstance(error, CommandFailed) and error.exit_code in (retry.on_exit or ()):
-        return True
-    names = error.names if isinstance(error, TaskFailure) else class_names(error)
-    return any(name in (retry.on_exception or ()) for name in names)
+def _failure_of(task: Task, error: BaseException) -> Failure:
+    """Returns what a worker would report about an attempt that ended with `error`."""
+    if isinstance(error, CommandFailed):
+        return Failure(error.exit_code)
+    if isinstance(error, subprocess.TimeoutExpired) and not isinstance(task.action, Python):
+        return Failure(None, is_timeout=True)
+    code = error.code if isinstance(error, SystemExit) and isinstance(error.code, int) else 1
+    return Failure(code, error.names if isinstance(error, TaskFailure) else class_names(error))

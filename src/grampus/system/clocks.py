@@ -6,10 +6,8 @@ in the cache. All three use this table. `time.monotonic` and its kind only measu
 
 from __future__ import annotations
 
-import datetime
-import time
+import re
 from collections.abc import Sequence
-from types import BuiltinFunctionType, CodeType, FunctionType, MethodType
 
 #: The methods of date classes that read the clock. Some libraries also take them as strings.
 CLOCK_WORDS = frozenset(("now", "today", "utcnow"))
@@ -36,43 +34,37 @@ CLOCKS: dict[str, int | None] = {
     "email.utils.formatdate": 0,
     "email.utils.localtime": 0,
 }
-_TIME_FUNCTIONS = {
-    function: f"time.{name}" for name, function in vars(time).items() if f"time.{name}" in CLOCKS
-}
-
-
-def clock_of(function: object) -> str:
-    """Returns the key in `CLOCKS` for a function, however it was imported or inherited, or ""."""
-    if isinstance(function, FunctionType):
-        path = f"{str(function.__module__).partition('.')[0]}.{function.__qualname__}"
-        return path if path in CLOCKS else ""
-    if not isinstance(function, BuiltinFunctionType | MethodType):
-        return ""
-    owner, name = function.__self__, getattr(function, "__name__", "")
-    if name in CLOCK_WORDS and isinstance(owner, type) and issubclass(owner, datetime.date):
-        return f"datetime.datetime.{name}"
-    return _TIME_FUNCTIONS.get(function, "") if owner is time else ""
+#: These take today's date for a text that has none, such as "06:00".
+_COMPLETING = ("dateutil.parser.parse", "pendulum.parse", "pandas.Timestamp", "pandas.to_datetime")
+#: For shell, SQL and other languages.
+_CLOCK = (
+    r"\b(?:(?:utc)?now|today|getdate|curdate|get_current_time\w*|Sys\.(?:Date|time))\("
+    r"|\b(?:date|datetime|Timestamp)\.(?:now|utcnow|today)\b|\btime\.strftime\b"
+    r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|systime|unixepoch|new Date)\(\)"
+    r"|(?<![\w.])(?:(?:date|datetime|julianday)\(\s*\)|strftime\(\s*(['\"])[^'\"]*\1\s*\))"
+    r"|\b(?:(?:clock|statement|transaction|utc|unix)_timestamp|curtime|sysdatetime)\(\)"
+    r"|\b(?:st_|get)[mca]time|['\"](?:now|today|yesterday)\\?['\"]"
+    r"|\b(?:current_(?:date|time|timestamp)|localtimestamp|sysdate|EPOCH(?:SECONDS|REALTIME))\b"
+    r"|(?<= )-(?:[mca]time|[mca]min|newer\w*|nt|ot)\b|\bls(?: -\w+)* -\w*t|%\([^)]*\)(?-i:T)"
+)
 
 
 def reads_clock(path: str, arguments: Sequence[object]) -> bool:
     """Returns True for `time.gmtime()`, but not for `time.gmtime(0)` or a path that is no clock."""
+    if path in _COMPLETING:
+        text = arguments[0] if arguments else None
+        return isinstance(text, str) and text != "NaT" and not has_year(text)
     if path not in CLOCKS:
         return False
     position = CLOCKS[path]
     return position is None or len(arguments) <= position or arguments[position] is None
 
 
-def named_clock(code: CodeType) -> str:
-    """Returns the clock function that this code names, functions defined within it excluded; or
-    ""."""
-    if not CLOCK_WORDS.isdisjoint(code.co_names):
-        import dis  # Imported late, because few modules name a clock.
+def has_year(text: str) -> bool:
+    return re.search(r"\d{4}|\d+[-/.]\w+[-/.]\d+", text) is not None
 
-        for step in dis.get_instructions(code):
-            if step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in CLOCK_WORDS:
-                return str(step.argval)
-    if PARSERS.isdisjoint(code.co_names):
-        return ""
-    return next(
-        (text for text in code.co_consts if isinstance(text, str) and text in CLOCK_WORDS), ""
-    )
+
+def mentioned_clock(text: str) -> str:
+    """Returns the first words that suggest a use of the time or of a file's timestamp, or ""."""
+    found = re.search(_CLOCK, text, re.IGNORECASE)
+    return "" if found is None else found[0] + (")" if found[0].endswith("(") else "")

@@ -18,6 +18,7 @@ from grampus.domain.definition.python_calls import MODULE_PART
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.validation.locations import Locations, with_location
 from grampus.domain.validation.service import as_in_file, as_in_task
+from grampus.domain.validation.tick_templates import tick_warnings
 from grampus.domain.workflow import Python, Serve, Workflow
 from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.flow import WorkflowFunction
@@ -106,7 +107,8 @@ class _Declaration(Struct, frozen=True):
     def all_notes(self, needed: SourceFiles) -> list[Problem]:
         """Returns the warnings about the declaration, and about the files beside it."""
         missing = [] if self.stored else needed.missing
-        return [*self.notes, *self.named([*needed.notes, *missing])]
+        of_ticks = (with_location(each, self.places) for each in tick_warnings(self.workflow))
+        return [*self.notes, *of_ticks, *self.named([*needed.notes, *missing])]
 
     def named(self, problems: Iterable[Problem]) -> list[Problem]:
         """Returns problems of tasks with the names that the fields have in the file."""
@@ -385,6 +387,8 @@ def _read_yaml(path: Path) -> tuple[list[_Declaration], list[Problem]]:
 
 def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration], list[Problem]]:
     """Imports a Python file, and traces the workflow functions and services that it defines."""
+    from grampus.sdk.tracing.frozen_values.watching import ImportEffects  # YAML doesn't need it.
+
     location = project.locate(path) if project else locate_module(path)
     is_whole = project is not None and project.whole is not None
     first = location.root if is_whole else path.parent
@@ -393,13 +397,15 @@ def _read_python(path: Path, project: Project | None) -> tuple[list[_Declaration
     watching = recording_reads(project.root) if project and is_whole else contextlib.nullcontext(())
     with importing(first, location, project.module_roots if project else ()), at_root:
         before = set(sys.path)
-        with recording() as declared, watching as reads:
+        effects = ImportEffects(location.name, path, project.module_roots if project else ())
+        with recording() as declared, watching as reads, effects.importing():
             module, problems = run_file(path, location)
         roots = tuple(Path(os.path.abspath(root)) for root in sys.path if root not in before)
         if module is None:
             return [], problems
         flows, notes = flows_of(module, declared, in_project=project is not None)
-        traced = [(flow, flow.trace()) for flow in flows]
+        with effects.tracing():
+            traced = [(flow, flow.trace()) for flow in flows]
     if not flows:
         return [], [Problem(DECLARES_NOTHING, display_path(str(path)))]
     found = [

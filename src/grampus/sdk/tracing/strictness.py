@@ -30,3 +30,8 @@ def tracing_with(strictness: Strictness) -> Iterator[None]:
 def strictness_for(folder: Path | None) -> Strictness:
     """Returns the strictness of a workflow whose file is in `folder`."""
     return "exact" if folder and format_2_root(folder) else _chosen.get()
+
+
+def is_strict() -> bool:
+    """Returns True if the user has asked for `--strict`, whatever the project's format is."""
+    return _chosen.get() == "strict"

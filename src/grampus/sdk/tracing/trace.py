@@ -49,6 +49,7 @@ from grampus.tasks.arguments import as_json
 
 if TYPE_CHECKING:
     from grampus.sdk.changes.shared_state import SharedState
+    from grampus.sdk.tracing.frozen_values.watching import GraphEffects
 
 #: Maximum number of times that the function may use unknown values wrongly, or branch on them. A
 #: loop whose condition is unknown might never end otherwise.
@@ -106,13 +107,14 @@ class Traced(Struct, frozen=True):
 class Trace:
     """Records the graph of one run of a workflow function. Use it as a context manager."""
 
-    def __init__(self, folder: Path, hooks: ModuleType) -> None:
+    def __init__(self, folder: Path, hooks: ModuleType, effects: GraphEffects) -> None:
         """`folder` is that of the file that declares the workflow. Rewritten code calls `hooks`."""
         # Tasks import this module, too, and shouldn't pay for what only tracing needs.
         from grampus.sdk.tracing.added_tasks import AddedTasks
         from grampus.sdk.tracing.rewriting.observer import Observer
 
         self.observer = Observer(hooks, folder)
+        self.effects = effects
         self.strictness = strictness_for(folder)
         self.added = AddedTasks(self)
         #: What `repr` has returned for placeholders. No task may get such a text.

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from grampus.system.clocks import CLOCKS, reads_clock
+from grampus.system.clocks import CLOCKS, mentioned_clock, reads_clock
 from grampus.system.syntax import dotted_name, literal_arguments
-from grampus.worker.cache.source_code import mentioned_clock, words_in
+from grampus.worker.cache.source_code import words_in
 
 #: These decorators don't register what they wrap, so it is only reached by its name.
 _WRAPPERS = {
@@ -243,9 +243,9 @@ def _steps(
 
 
 def _clock_among(paths: list[str], arguments: tuple[object, ...] | None) -> str:
-    if known := [path for path in paths if path in CLOCKS]:
-        return next((path for path in known if reads_clock(path, arguments or ())), "")
-    if "datetime.time" in paths:
+    if clock := next((path for path in paths if reads_clock(path, arguments or ())), ""):
+        return clock
+    if "datetime.time" in paths or not CLOCKS.keys().isdisjoint(paths):
         return ""
     # The table can't list every library, so `func.now()` and `status.st_mtime` go by their names.
     call = "" if arguments is None else "(...)" if arguments else "()"

@@ -7,10 +7,10 @@ import os
 import re
 from typing import NamedTuple
 
+from grampus.system.clocks import mentioned_clock
 from grampus.tasks.cache.stamps import is_untouched, is_within, real_path, time_to_settle, version
 from grampus.worker.cache.clock_use import Outline, outline_of
 from grampus.worker.cache.source_code import (
-    mentioned_clock,
     mentioned_variables,
     used_code,
     words_in,

@@ -9,18 +9,6 @@ from collections.abc import Collection
 
 _Function = ast.FunctionDef | ast.AsyncFunctionDef
 _VARIABLE = re.compile(r"GRAMPUS_[A-Z_]*")
-#: For shell, SQL and other languages. `clock_use.py` follows Python code.
-_CLOCK = re.compile(
-    r"\b(?:(?:utc)?now|today|getdate|curdate|get_current_time\w*|Sys\.(?:Date|time))\("
-    r"|\b(?:date|datetime|Timestamp)\.(?:now|utcnow|today)\b|\btime\.strftime\b"
-    r"|\b(?:time|time_ns|localtime|gmtime|ctime|asctime|systime|unixepoch|new Date)\(\)"
-    r"|(?<![\w.])(?:(?:date|datetime|julianday)\(\s*\)|strftime\(\s*(['\"])[^'\"]*\1\s*\))"
-    r"|\b(?:(?:clock|statement|transaction|utc|unix)_timestamp|curtime|sysdatetime)\(\)"
-    r"|\b(?:st_|get)[mca]time|['\"](?:now|today|yesterday)\\?['\"]"
-    r"|\b(?:current_(?:date|time|timestamp)|localtimestamp|sysdate|EPOCH(?:SECONDS|REALTIME))\b"
-    r"|(?<= )-(?:[mca]time|[mca]min|newer\w*|nt|ot)\b|\bls(?: -\w+)* -\w*t|%\([^)]*\)(?-i:T)",
-    re.IGNORECASE,
-)
 #: With these, code can depend on functions that it neither names nor calls.
 _REFLECTION = {"globals", "vars", "dir", "eval", "exec", "modules", "getmembers"}
 
@@ -32,12 +20,6 @@ def mentioned_variables(text: str) -> frozenset[str]:
 def words_in(text: str) -> frozenset[str]:
     """Returns the words that could name a function."""
     return frozenset(re.findall(r"[^\W\d]\w*", text))
-
-
-def mentioned_clock(text: str) -> str:
-    """Returns the first words that suggest a use of the time or of a file's timestamp, or ""."""
-    found = _CLOCK.search(text)
-    return "" if found is None else found[0] + (")" if found[0].endswith("(") else "")
 
 
 def used_code(source: bytes, used: Collection[str], is_home: bool) -> str | None:

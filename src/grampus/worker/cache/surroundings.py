@@ -13,6 +13,7 @@ from grampus.domain.graph import templated_fields
 from grampus.domain.templates.template import texts_in
 from grampus.domain.workflow import Python
 from grampus.protocol import Invocation
+from grampus.system.clocks import mentioned_clock
 from grampus.tasks.launch import PythonEnvironment, identity_variables, plan
 from grampus.worker.cache.clock_use import find_clock
 from grampus.worker.cache.file_contents import Content, FileContents, NotCacheable
@@ -24,7 +25,7 @@ from grampus.worker.cache.records import (
     Record,
     without_roots,
 )
-from grampus.worker.cache.source_code import mentioned_clock, mentioned_variables, words_in
+from grampus.worker.cache.source_code import mentioned_variables, words_in
 
 _READERS = "the use of its result by other tasks"
 _LATER_USES = "the later use of an argument that it changes"

@@ -44,10 +44,14 @@ class LibraryFiles:
         folders = (*self._packages, sysconfig.get_path("stdlib"), bundle, _GRAMPUS, *_SYSTEM)
         self._ignored = tuple(f"{each}/" for each in folders)
         self._paths: set[str] = set()
+        #: Those that any code has made meanwhile.
+        self.temporary_folders: list[str] = []
         self._is_over = False
         sys.addaudithook(self._on_event)
 
     def _on_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+        if not self._is_over and event == "tempfile.mkdtemp":
+            self.temporary_folders.append(arguments[0])
         if self._is_over or event not in ("open", "os.listdir", "os.scandir"):
             return
         path = arguments[0]

@@ -18,6 +18,7 @@ from grampus.tasks.failure import one_line
 from grampus.tasks.startup.libraries import SHARED, package_of
 from grampus.worker.warm_pool.import_watch import ImportWatch, file_state
 from grampus.worker.warm_pool.library_files import LibraryFiles, is_library_importing
+from grampus.worker.warm_pool.reseeding import keep_torch_seed
 
 #: Each attempt repeats what the import has printed, up to this size per stream.
 _MAX_PRINTED = 1 << 16
@@ -44,17 +45,19 @@ class ModuleImport:
         sys.meta_path.insert(0, self)
         folder, tracer = os.getcwd(), import_tracer.start()
         try:
-            with self._capturing(1), self._capturing(2), self.watch:
+            with self._capturing(1), self._capturing(2), self.watch.watching():
                 importlib.import_module(self._module)
         except BaseException as error:
             traceback.print_exc()
             return one_line(error)
         sys.meta_path[:] = [each for each in sys.meta_path if each is not self]
+        if self.watch.has_seeded_torch:
+            keep_torch_seed()
         import_tracer.pause(False)
         effect = self._record_files(import_tracer.finish(tracer))
         if self.setting is False:
             return "it sets GRAMPUS_WARM = False"
-        if any(map(os.path.exists, self.watch.temporary_folders)):
+        if any(map(os.path.exists, self.library_files.temporary_folders)):
             return "its import makes a temporary folder, which attempts would share"
         if self.setting is True:
             self.printed.clear()
@@ -80,8 +83,8 @@ class ModuleImport:
 
     def _find_difference(self, folder: str) -> str:
         """Returns how a fork could differ from a fresh process, or ""."""
-        if call := self.watch.volatile_call:
-            return f"its import depends on time, chance or the process ({call})"
+        if self.watch.effect is not None:
+            return f"its import {self.watch.effect}"
         for name in self._wanted:
             if name in sys.modules and not self._is_own(name):
                 return f"it imports {name}, which isn't known to be safe in a fork"

@@ -7,7 +7,13 @@ import sys
 import time
 from typing import Any
 
-from grampus.worker.warm_pool.torch_generator import TORCH_GENERATOR
+_keeps_torch_seed = False
+
+
+def keep_torch_seed() -> None:
+    """Call it if the import of the user's module has chosen PyTorch's seed."""
+    global _keeps_torch_seed
+    _keeps_torch_seed = True
 
 
 def reseed() -> None:
@@ -15,7 +21,9 @@ def reseed() -> None:
     itself."""
     if (numpy_random := sys.modules.get("numpy.random")) is not None:
         numpy_random.seed()
-    TORCH_GENERATOR.reseed()
+    generator = getattr(sys.modules.get("torch"), "default_generator", None)
+    if generator is not None and not _keeps_torch_seed:
+        generator.seed()
 
 
 def reset_start() -> None:

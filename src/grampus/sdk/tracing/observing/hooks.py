@@ -10,6 +10,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+from grampus.sdk.at_publish import PublishBlock
 from grampus.sdk.tracing.constants import placeholders_in
 from grampus.sdk.tracing.observing.in_place import check_last_update
 from grampus.sdk.tracing.observing.library_calls import call_library, is_own
@@ -227,6 +228,7 @@ def discarded(value: object) -> None:
 def entered(manager: object, line: int) -> object:
     trace = current_trace()
     is_reading = isinstance(manager, io.IOBase) and not manager.writable()
-    if trace is not None and not is_reading and not isinstance(manager, contextlib.nullcontext):
+    is_inert = isinstance(manager, contextlib.nullcontext | PublishBlock)
+    if trace is not None and not is_reading and not is_inert:
         trace.observer.managed.add((sys._getframe(1).f_code.co_filename, line))
     return manager

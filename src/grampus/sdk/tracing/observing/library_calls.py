@@ -15,11 +15,11 @@ import typing
 from collections.abc import Iterator
 from typing import Any
 
-from grampus.sdk.tracing.clock_reads import changing_call
 from grampus.sdk.tracing.constants import placeholders_in
 from grampus.sdk.tracing.observing.type_tests import is_instance
 from grampus.sdk.tracing.refs import Computed, Reference
 from grampus.sdk.tracing.trace import Trace
+from grampus.tasks.effects.stand_ins import original_of
 from grampus.tasks.expressions import FUNCTIONS, is_pure_method
 from grampus.tasks.model_classes import fields_of, is_pydantic
 
@@ -40,15 +40,19 @@ def is_own(function: object) -> bool:
     """Returns True for tasks, workflows, placeholders and the other callables of Grampus."""
     if isinstance(function, functools.partial):
         return is_own(function.func)
+    function = original_of(function)
     is_named = isinstance(function, types.FunctionType | types.MethodType | type)
     module = getattr(function if is_named else type(function), "__module__", None)
     return str(module).startswith("grampus.")
 
 
 def call_library(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+    with trace.effects.calling(function, args, kwargs):
+        return _call_or_record(trace, function, *args, **kwargs)
+
+
+def _call_or_record(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -> Any:
     owner, name = getattr(function, "__self__", None), getattr(function, "__name__", "this call")
-    if text := changing_call(function, args, kwargs):
-        trace.warn(text)
     for each in (*args, *kwargs.values()):
         trace.observer.observe_instance(each)
         if isinstance(each, types.FunctionType | types.MethodType):

@@ -58,6 +58,10 @@ class Observer:
         entry = kind.__init__ if kind is target else kind.__call__
         return isinstance(entry, FunctionType) and self._swap(entry)
 
+    def functions(self) -> list[FunctionType]:
+        """Returns the user's functions that tracing has reached."""
+        return list(self._originals)
+
     def observe_instance(self, value: object) -> None:
         """Rewrites the class of an object that may have been created before the trace."""
         kind = type(value)

@@ -1,0 +1,36 @@
+"""Marks code that is meant to run only once, when a workflow is published."""
+
+from __future__ import annotations
+
+from contextlib import ContextDecorator
+
+#: An entry for each block that is running. The threads that a block starts belong to it too.
+OPEN_BLOCKS: list[None] = []
+
+
+class PublishBlock(ContextDecorator):
+    def __enter__(self) -> None:
+        OPEN_BLOCKS.append(None)
+
+    def __exit__(self, *_: object) -> None:
+        OPEN_BLOCKS.pop()
+
+
+def at_publish() -> PublishBlock:
+    """Marks values that you mean to read once, when you publish a workflow.
+
+        @workflow
+        def export():
+            with at_publish():
+                tables = os.listdir("/data/tables")
+            for table in tables:
+                copy(table)
+
+    Publishing normally warns when code outside tasks uses a clock, randomness, files outside the
+    project, a database, the network or another program. Inside this block, it doesn't. You can
+    also decorate a helper function with `@at_publish()`.
+
+    It doesn't change when code runs: workers still run the top level of your module, and the
+    function of a dynamic workflow.
+    """
+    return PublishBlock()

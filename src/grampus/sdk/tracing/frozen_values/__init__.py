@@ -1,0 +1,1 @@
+"""Warns about values that code outside tasks reads once, and that all runs of a graph share."""

@@ -1,0 +1,152 @@
+"""Runs the watcher while a workflow's file is imported, and while its graph is built."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
+from contextvars import ContextVar
+from pathlib import Path
+from types import FunctionType
+from typing import Any
+
+from grampus.errors import Problem
+from grampus.sdk.at_publish import OPEN_BLOCKS
+from grampus.sdk.tracing.frozen_values.earlier_import import default_factories, infer_effects
+from grampus.sdk.tracing.frozen_values.messages import warnings_for
+from grampus.sdk.tracing.frozen_values.outline import outline_of
+from grampus.sdk.tracing.frozen_values.used_lines import UsedLines
+from grampus.system.project_root import find_root
+from grampus.tasks.effects.kinds import Effect, Place
+from grampus.tasks.effects.own_files import OwnFiles
+from grampus.tasks.effects.policy import CONSTANT, GRAPH, Column
+from grampus.tasks.effects.watcher import Watcher
+
+
+class _Recording:
+    """Keeps the first effect of each kind and line, unless it is in `at_publish()`."""
+
+    def __init__(self, own: OwnFiles, column: Column) -> None:
+        self.watcher = Watcher(own, column, self._add)
+        self.effects: dict[object, Effect] = {}
+
+    def _add(self, effect: Effect) -> None:
+        if not OPEN_BLOCKS:
+            self.effects.setdefault((effect.kind, effect.place, effect.statement), effect)
+
+
+_current_import: ContextVar[_Recording | None] = ContextVar("grampus_import", default=None)
+_is_published: ContextVar[bool] = ContextVar("grampus_is_published", default=True)
+
+
+@contextmanager
+def without_publishing() -> Iterator[None]:
+    """For `local()`, which builds the graph again for each run."""
+    token = _is_published.set(False)
+    try:
+        yield
+    finally:
+        _is_published.reset(token)
+
+
+class ImportEffects(_Recording):
+    """The effects of importing one workflow file."""
+
+    def __init__(self, module: str, file: Path, folders: Iterable[Path]) -> None:
+        super().__init__(OwnFiles(module, [_project_of(file), *folders]), CONSTANT)
+
+    @contextmanager
+    def importing(self) -> Iterator[None]:
+        with self.watcher, self.watcher.profiling():
+            yield
+
+    @contextmanager
+    def tracing(self) -> Iterator[None]:
+        """The workflows that are traced within the block come from this import."""
+        token = _current_import.set(self)
+        try:
+            yield
+        finally:
+            _current_import.reset(token)
+
+
+class GraphEffects(_Recording):
+    """The effects that have gone into the graph of one workflow function."""
+
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._function, self._import = function, _current_import.get()
+        self._place = Place(function.__code__.co_filename, function.__code__.co_firstlineno)
+        if self._import is None:
+            own = OwnFiles(str(function.__module__), [_project_of(Path(self._place.file))])
+            super().__init__(own, GRAPH)
+        else:
+            super().__init__(self._import.watcher.own, GRAPH)
+            self.watcher.generators.seeded |= self._import.watcher.generators.seeded
+        #: The line of the user's program that is publishing the workflow.
+        self._publisher = self.watcher.own.statement_of(sys._getframe())
+        self._is_on = _is_published.get()
+
+    @contextmanager
+    def building(self) -> Iterator[None]:
+        with self.watcher if self._is_on else nullcontext():
+            yield
+
+    @contextmanager
+    def calling(
+        self, function: Any, args: Sequence[object], kwargs: Mapping[str, object]
+    ) -> Iterator[None]:
+        """Surrounds each call from the user's code into a library."""
+        if not self._is_on:
+            yield
+            return
+        for factory in default_factories(function, len(args), kwargs):
+            self.watcher.on_call(factory, (), {})  # pydantic calls it from compiled code.
+        with self.watcher.calling(function, args, kwargs):
+            yield
+
+    def warnings(
+        self, functions: Iterable[FunctionType], declared: tuple[str, int]
+    ) -> list[Problem]:
+        """`functions` ran while the graph was built. `declared` is the module and the line of
+        the statement that has created the workflow."""
+        if not self._is_on:
+            return []
+        found, on_import = [], list(self._import.effects.values() if self._import else ())
+        for effect in self.effects.values():
+            if effect.statement in (None, self._publisher):
+                found.append(effect)
+            elif CONSTANT[effect.kind]:  # The function has imported a module.
+                on_import.append(effect)
+        if on_import or self._import is None:
+            used = UsedLines(self.watcher.own)
+            used.add_statement_at(self._place, self._function.__globals__)
+            names = getattr(sys.modules.get(declared[0]), "__dict__", {})
+            used.add_statement_at(Place(str(names.get("__file__")), declared[1]), names)
+            ran = [(each.__code__, each.__globals__) for each in functions]
+            for code, names in (*ran, *self.watcher.profiled_code()):
+                used.add_function(code, names)
+            found += [each for each in on_import if each.statement in used.statements]
+            found += self._infer(used) if self._import is None else []
+        return warnings_for((each for each in found if not _is_intended(each)), self._place)
+
+    def _infer(self, used: UsedLines) -> list[Effect]:
+        with self.watcher:
+            self.watcher.compiled.add_loaded()
+            found = [each for call in used.calls for each in infer_effects(call, self.watcher)]
+        return [each for each in found if CONSTANT[each.kind]]
+
+
+def _is_intended(effect: Effect) -> bool:
+    """Some effects are only found after their `at_publish()` block has ended."""
+    places = filter(None, (effect.place, effect.statement))
+    return any(each.line in outline_of(each.file).intended for each in places)
+
+
+def _project_of(file: Path) -> Path:
+    """Returns the folder with the workflow's own files. Without a project, that is its checkout."""
+    folder = Path(os.path.abspath(file)).parent
+    if root := find_root(folder):
+        return root
+    around = (each for each in (folder, *folder.parents) if str(each) != os.path.expanduser("~"))
+    return next((each for each in around if os.path.exists(each / ".git")), folder)

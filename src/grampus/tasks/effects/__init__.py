@@ -1,0 +1,1 @@
+"""Watches code outside tasks for effects, such as reading a clock or a file."""

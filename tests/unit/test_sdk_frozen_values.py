@@ -1,0 +1,160 @@
+"""Which code of a module a graph depends on, and what publishing does about its effects."""
+
+import datetime
+import os
+import pickle
+import random
+import sys
+import threading
+import time
+from importlib.machinery import SourceFileLoader
+
+import pytest
+
+from grampus import InvalidInput
+from grampus.sdk.loading.load import load
+from grampus.sdk.tracing.strictness import tracing_with
+from grampus.tasks.effects.kinds import Kind
+from grampus.tasks.effects.own_files import OwnFiles
+from grampus.tasks.effects.policy import GRAPH, POLICY
+from grampus.tasks.effects.watcher import Watcher
+
+HEAD = """import functools, logging, os, random, time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from grampus import at_publish, shell, task, workflow
+OUT = Path(__file__).parents[1] / "outside"
+@task
+def use(value): ...
+"""
+FLOW = "\n@workflow\ndef flow(): use(A)"
+
+
+@pytest.fixture
+def publish(tmp_path):
+    (project := tmp_path / "project").mkdir()
+    (tmp_path / "outside").write_text("a b")
+    (project / "settings.py").write_text("import time\nSTAMP = time.time()\nSIZE = 3\n")
+
+    def publish(source):
+        (project / "daily.py").write_text(HEAD + source + "\n")
+        notes = [note for each in load(project / "daily.py") for note in each.notes]
+        return sorted(
+            {(os.path.basename(x.file), x.line) for x in notes if "runs once" in x.message}
+        )
+
+    return publish
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "B = time.time() #!\nA = B + 1" + FLOW,
+        "A = time.time() #!\nA += 1" + FLOW,
+        "with open(OUT) as file: #!\n A = file.read()" + FLOW,
+        "A = 1\nif OUT.exists(): #!\n A = 2" + FLOW,
+        "A = {}\nA['at'] = time.time() #!" + FLOW,
+        "A = []\nA.append(time.time()) #!" + FLOW,
+        "A = []\ndef fill(): A.append(time.time()) #!\nfill()" + FLOW,
+        "def init():\n global A\n A = time.time() #!\ninit()" + FLOW,
+        "B = time.time() #!\ndef get(): return B\nA = get()" + FLOW,
+        "class Config:\n at = time.time() #!\nA = Config.at" + FLOW,
+        "B = time.time() #!\ndef get(): return B\n@workflow\ndef flow(): use(get())",
+        "B = time.time() #!\n@functools.cache\ndef get(): return B\n"
+        "@workflow\ndef flow(): use(get())",
+        "@task(env={'AT': time.ctime()}) #!\ndef step(): ...\n@workflow\ndef flow(): step()",
+        "@workflow(dynamic=True)\ndef flow(at: float = time.time()): use(at) #!",
+        "def make(x):\n @workflow(name=x)\n def flow(): use(x)\n return flow\n"
+        "a, b = map(make, OUT.read_text().split()) #!",
+        "def get(_): return OUT.read_text() #!\n@workflow\ndef flow():\n"
+        " with ThreadPoolExecutor() as pool: texts = list(pool.map(get, [1]))\n use(texts)",
+        "@workflow\ndef flow():\n with at_publish(): use(time.time())\n use(time.time()) #!",
+        "A = time.time()\nA = 1" + FLOW,
+        "B = 1\nA = B\nB = time.time()" + FLOW,
+        "with open(OUT) as f: B = f.read()\nwith open(__file__) as f: A = len(f.read())" + FLOW,
+        "A = time.time()\n@workflow\ndef flow(A: int = 1): use(A)",
+        "OUT.touch()\nOUT.stat()\nA = str(OUT)" + FLOW,
+        "A = time.time()\ndef show(): print(A)\nshow = task(show)\n@workflow\ndef flow(): show()",
+        "log = logging.getLogger(time.ctime())\n@workflow\ndef flow(): log.info('a'); use(1)",
+        "random.seed(1)\n@workflow\ndef flow(): use(random.random())",
+        "@at_publish()\ndef get(): return time.time()\n@workflow\ndef flow(): use(get())",
+        "def get(): return time.time()\n@workflow\ndef flow():\n with at_publish(): use(get())",
+        "A = time.time()\n@workflow(dynamic=True)\ndef flow(): use(A)",
+        "A = OUT.with_name('.env').exists()" + FLOW,
+    ],
+)
+def test_only_what_the_graph_depends_on_gets_a_warning(publish, source):
+    lines = enumerate((HEAD + source).splitlines(), 1)
+    assert publish(source) == [("daily.py", number) for number, line in lines if "#!" in line]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "from settings import NAME as A" + FLOW,
+        "from settings import *\nA = NAME" + FLOW,
+        "import settings\nA = settings.NAME" + FLOW,
+        "@workflow\ndef flow():\n from settings import NAME\n use(NAME)",
+        "@workflow\ndef flow():\n import settings as s\n use(s.NAME)",
+    ],
+)
+def test_constants_of_other_modules(publish, source):
+    assert publish(source.replace("NAME", "STAMP")) == [("settings.py", 2)]
+    assert publish(source.replace("NAME", "SIZE")) == []
+
+
+def test_only_strict_refuses_even_in_a_project(publish, tmp_path):
+    (tmp_path / "project/grampus.yaml").write_text("project: shop\nformat: 2\nworkflows: [.]\n")
+    source = "def fetch(): return OUT.read_text()\n@workflow\ndef flow(): use(fetch())"
+    assert publish(source)
+    with tracing_with("strict"):
+        with pytest.raises(InvalidInput, match=r"daily.py:8: .*read .*outside.*@task.*at_publish"):
+            publish(source)
+        assert not publish(f"@task\n{source}")
+        assert not publish("@workflow\ndef flow():\n with at_publish(): use(OUT.read_text())")
+
+
+def test_a_checkout_without_a_project_file_owns_its_files(publish, tmp_path):
+    (tmp_path / ".git").mkdir()
+    assert not publish("A = OUT.read_text()" + FLOW)
+
+
+def test_the_process_is_as_before_even_after_an_error(publish):
+    owners = (
+        time,
+        os,
+        random,
+        random.Random,
+        datetime.datetime,
+        type(os.environ),
+        SourceFileLoader,
+    )
+
+    def identities():
+        return [{name: id(value) for name, value in vars(each).items()} for each in owners]
+
+    publish("A = 1" + FLOW)
+    before = identities()
+    for source in ("1 / 0", "@workflow\ndef flow(): int('a')"):
+        with pytest.raises(InvalidInput):
+            publish(source)
+    assert identities() == before
+    assert sys.getprofile() is None
+
+
+def test_older_threads_dont_count_and_stand_ins_stay_usable():
+    found, started = [], threading.Event()
+    other = threading.Thread(target=lambda: started.wait() and os.urandom(1))
+    other.start()
+    with Watcher(OwnFiles(__name__, []), GRAPH, found.append):
+        started.set()
+        other.join()
+        kept = time.time, datetime.datetime.now
+        time.time()
+    for function in (*kept, *pickle.loads(pickle.dumps(kept))):
+        assert function()
+    assert [each.kind for each in found] == [Kind.CLOCK]
+
+
+def test_each_kind_has_a_rule():
+    assert POLICY.keys() == set(Kind)
