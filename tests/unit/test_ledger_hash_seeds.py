@@ -16,7 +16,10 @@ from tests.promises.ledger_logs import Log, logs_of_tests, read_logs, tag_of
 
 TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
-UNRELEASED = []
+UNRELEASED = [
+    "unit/test_ledger_catch_up.py",
+    "unit/test_ledger_run_warnings.py",
+]
 SEEDS = ("1", "2", "3")
 REPLAY = """
 import json, sys, msgspec

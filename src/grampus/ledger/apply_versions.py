@@ -96,3 +96,4 @@ RESTORE_VERSION = 10  # A restore warns about the work that may run twice, and c
 EXPIRY_VERSION = 10  # Alerts about expiry and old snapshots, and renewals of the authority.
 TEMPLATE_WARNING_VERSION = 11  # Runs get the warnings of the templates that the leader renders.
 SWEEP_PARAMS_VERSION = 11  # Every kind of trial passes its values on to its experiment.
+CATCH_UP_VERSION = 11  # `overlap` drops none of the ticks that `missed` asks for.

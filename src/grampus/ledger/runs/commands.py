@@ -382,6 +382,10 @@ class PlanSchedule(
     next_tick: int | None
 
 
+#: A tick that is overdue by more than this was missed, in ms. `apply` depends on the value.
+ON_TIME_MS = 60_000
+
+
 class FireTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fire-tick"):
     """Turns the planned tick into a run, or records why there is no run.
 

@@ -24,7 +24,7 @@ from msgspec import Struct
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workflow import Schedule
 from grampus.ids import run_id_of_key
-from grampus.ledger.runs.commands import FireTick, PlanSchedule, Refusal, SkipTicks
+from grampus.ledger.runs.commands import ON_TIME_MS, FireTick, PlanSchedule, Refusal, SkipTicks
 from grampus.ledger.runs.events import (
     AnyEvent,
     Event,
@@ -35,8 +35,6 @@ from grampus.ledger.runs.events import (
 )
 from grampus.ledger.runs.views import ScheduleView
 
-#: A tick that is overdue by more than this was missed, in ms.
-ON_TIME_MS = 60_000
 #: How many missed ticks `missed: all` fires at most.
 MAX_CATCH_UP_TICKS = 100
 #: After this many commands a step ends, so that it stays short. All commands of one schedule stay

@@ -26,11 +26,13 @@ from grampus.domain.schedules.schedule_names import (
     workflow_of,
 )
 from grampus.domain.workflow import Schedule, Workflow
-from grampus.ledger.apply_versions import FLOW_VERSION, KEPT_PAUSE_VERSION
+from grampus.ledger.apply_versions import CATCH_UP_VERSION, FLOW_VERSION, KEPT_PAUSE_VERSION
 from grampus.ledger.runs.apply.overlap import Overlapping, alone_of
 from grampus.ledger.runs.apply.progress import check_queue
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.runs import cancel_run, create_run, find_free_id
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows.catch_up import count_missed, is_next_due, part_in_catch_up
 from grampus.ledger.runs.apply.workflows.dag_schedules import (
     carry_over_last_run,
     forget_last_run,
@@ -389,14 +391,22 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         if known[0] != request:
             return Outcome("failed", f"run {command.run} exists, and was made by another request")
         return Outcome("run", "", command.run)
-    overlap = _definition(tx, name, command.version).overlap
-    others = Overlapping(name, condition)
+    schedule, others = _definition(tx, name, command.version), Overlapping(name, condition)
+    is_dag = tx.graph(workflow, command.version).workflow.airflow_rules != 0
+    overlap, part = schedule.overlap, ""
+    if tx.version >= CATCH_UP_VERSION and not is_dag:
+        part = part_in_catch_up(tx, command, schedule, others)
+        if not part and overlap == "skip" and is_next_due(command):
+            return Outcome("skipped", "overlap: a newer tick is due too")
+    if part and overlap != "allow":
+        overlap = "queue"
     refusal = _make_room(tx, command, overlap, others)
     if refusal:
         return Outcome("skipped", refusal)
     waiting = check_queue(tx, workflow)
     if waiting.refusal and overlap == "allow":
-        return Outcome("skipped", waiting.refusal)
+        if not part or count_queued(tx, workflow) >= MAX_QUEUED_RUNS:
+            return Outcome("skipped", waiting.refusal)
     alone = alone_of(name) if overlap in ("queue", "cancel_old") else 0
     if overlap == "latest" and run_limit(tx.graph(workflow, command.version)) is None:
         alone = alone_of(name)
@@ -411,7 +421,13 @@ def _fire(tx: RunTransaction, command: FireTick, condition: str) -> Outcome:
         ),
         tx.graph(workflow, command.version), reason, planned=True, alone=alone, schedule=name,
     )  # fmt: skip
-    return Outcome("run", reason, command.run)
+    if part and schedule.missed == "all" and (missed := count_missed(tx, command)):
+        text = (
+            f"too many ticks were missed to run them all, so {missed:,} before this one got no"
+            f" run. `grampus schedule ticks {name}` shows their dates, which you can backfill"
+        )
+        add_warning(tx, command.run, text)
+    return Outcome("run", "; ".join(filter(None, (part, reason))), command.run)
 
 
 def _make_room(tx: RunTransaction, command: FireTick, overlap: str, others: Overlapping) -> str:
