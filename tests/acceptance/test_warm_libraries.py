@@ -98,3 +98,54 @@ def test_run_show_says_how_long_a_task_took_to_start_and_why(tmp_path):
         until(lambda: "GRAMPUS_WARM" in attempt().cold_reason)
         shown = ground.cli("run", "show", "last").stdout
         assert "it sets GRAMPUS_WARM = False" in shown.partition("START-UP")[2]
+
+
+CRASHING = """
+import atexit, ctypes, os, sys
+from grampus import Retry, context, task, workflow
+
+class Unwritable:
+    def __reduce__(self):
+        os.abort()
+
+@task(retry=Retry(1, delay="1ms"))
+def load(when):
+    if context().attempt > 1:
+        return None
+    if when == "exit":
+        atexit.register(ctypes.pythonapi.Py_FatalError, b"too late")
+    if when == "fork" and "grampus.worker.warm_pool.libraries" in sys.modules:
+        os.abort()
+    return Unwritable() if when == "result" else None
+
+@workflow
+def single(when: str):
+    load(when)
+
+@workflow
+def mapped():
+    load.map(["result"])
+
+@workflow(dynamic=True)
+def called():
+    load("exit")
+"""
+
+
+def test_a_retry_does_not_hide_a_crash(tmp_path):
+    ground = Ground(tmp_path)
+    with ground.up(slots=1), ground.client() as client:
+        client.apply(ground.write("crashing.py", CRASHING))
+
+        def warnings_of(name, **params):
+            run = client.start(name, params, wait=True)
+            assert run.state == "SUCCEEDED"
+            return str(run.warnings)
+
+        until(lambda: "after a warm start (ended by SIGABRT)" in warnings_of("single", when="fork"))
+        assert "repeats finished work" in warnings_of("mapped")
+        assert "repeats finished work" in warnings_of("called")
+        run = client.start("single", {"when": "exit"}, wait=True)
+        assert "repeats finished work" in str(run.warnings)
+        first = client.task(run, "load").attempts[0]
+        assert first.error == "ended by SIGABRT: Fatal Python error: too late"

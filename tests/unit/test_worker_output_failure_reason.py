@@ -90,3 +90,14 @@ def test_the_reason_is_the_error_and_not_what_follows_it(reason, trailer):
 def test_the_greeting_of_java_is_no_reason():
     greeting = LogEnd("Picked up JAVA_TOOL_OPTIONS: -Xmx1g\n")
     assert find_reason(LogEnd("no table\n"), greeting) == "no table"
+
+
+@pytest.mark.parametrize(
+    "end", ["", "\nExtension modules: msgspec._core (total: 1)\n", "Aborted (core dumped)\n"]
+)
+def test_the_reason_of_a_crash_is_pythons_fatal_error(end):
+    fatal = "Fatal Python error: PyEval_SaveThread: the GIL is released"
+    stack = 'Thread 0x7f (most recent call first):\n  File "a.py", line 1 in load\n'
+    log = f"loading...{fatal}\nPython runtime state: initialized\n\n{stack}{end}"
+    assert find_reason(LogEnd(), LogEnd(log)) == fatal
+    assert find_reason(LogEnd(), LogEnd(f"{log}no such table\n")) == "no such table"

@@ -14,7 +14,7 @@ import pytest
 from grampus.clock import SystemClock
 from grampus.domain.run import INLINE_LIMIT
 from grampus.storage.blob_store import LocalBlobStore
-from grampus.tasks.output import write_value
+from grampus.tasks.output import mark_returned, write_error, write_value
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.output.logs import AttemptLogs
 from grampus.worker.output.masked_results import MaskedResults, clean_output
@@ -130,3 +130,42 @@ def test_a_task_is_warned_about_a_cut_log_but_an_endpoint_is_not(tmp_path, port,
     ended = Ended(1, 0, "exit", 0, "", DEFAULT_CAP, DEFAULT_CAP + 1, False)
     read = asyncio.run(make_reader(tmp_path).read(staged, ended))
     assert [text.partition(" to ")[2].partition(",")[0] for text in read.warnings] == streams
+
+
+WRITERS = {
+    "result": lambda path: write_value(path, "json", b"1"),
+    "mark": mark_returned,
+    "error": lambda path: (mark_returned(path), write_error(path, "no", ())),
+    "lines": lambda path: Path(path).write_text("a=1"),
+}
+
+
+@pytest.mark.parametrize("has_secrets", [False, True])
+@pytest.mark.parametrize(
+    ("written", "cause", "exit", "is_fork", "expected"),
+    [
+        ("result", "exit", 0, True, []),
+        ("result", "exit", -6, False, ["had returned (ended by SIGABRT)"]),
+        ("result", "exit", -11, True, ["had returned", "warm start (ended by SIGSEGV)"]),
+        ("result", "exit", 120, True, ["had returned (exit code 120)"]),
+        ("result", "timeout", -15, False, ["had returned (it timed out)"]),
+        ("result", "timeout", 0, False, []),
+        ("result", "end", -15, False, []),
+        ("mark", "memory", -9, True, ["had returned (it ran out of memory)"]),
+        ("error", "exit", 1, True, []),
+        ("lines", "exit", -6, False, []),
+        ("lines", "exit", -6, True, ["warm start"]),
+    ],
+)
+def test_warns_of_failures_that_a_retry_would_hide(
+    tmp_path, written, cause, exit, is_fork, expected, has_secrets
+):
+    path = tmp_path / "attempts" / f"{raw_stem(STEM) if has_secrets else STEM}.output"
+    path.parent.mkdir(parents=True)
+    WRITERS[written](str(path))
+    reader, staged = make_reader(tmp_path), StagedAttempt(1, None, STEM, shell=False)
+    if has_secrets:
+        reader.mask(staged, {"secrets.s": VALUE})
+    ended = Ended(1, 0, cause, exit, "", 0, 0, True, is_fork=is_fork)
+    warnings = asyncio.run(reader.read(staged, ended)).warnings
+    assert all(part in text for part, text in zip(expected, warnings, strict=True))

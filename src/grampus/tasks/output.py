@@ -5,7 +5,8 @@ A shell task writes `key=value` lines or one JSON object. The runner writes one 
 body: `\\0grampus json`, `pickle` or `notebook`, or `\\0grampus error` with the reason of a failure.
 What the task itself wrote before it failed follows the line with the reason.
 A failed notebook task has `\\0grampus failed`, one line with the reason, and the executed notebook.
-A large pickle has no header (`tasks.result_writer`).
+A large pickle has no header (`tasks.result_writer`). While a result is being encoded, the file has
+only the beginning of a header.
 The worker decodes only the output of shell tasks, and unpickles nothing.
 """
 
@@ -16,6 +17,7 @@ import os
 import re
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, BinaryIO, get_args
 
 import msgspec
@@ -77,6 +79,24 @@ def write_value(path: str, encoding: str, data: bytes) -> None:
     _write(path, _MAGIC + encoding.encode() + b"\n", data)
 
 
+def mark_returned(path: str) -> None:
+    """Records that the task's function has returned, in case its result is never written."""
+    with suppress(OSError), open(path, "ab", buffering=0, opener=_open_private) as file:
+        if not file.tell():
+            file.write(_MAGIC)
+
+
+def _open_private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
+
+
+def has_returned(file: BinaryIO) -> bool:
+    """Returns True if the runner has written a result to this output file, or was about to."""
+    head = file.read(_HEADER_LIMIT)
+    is_failure = head.startswith((_MAGIC + b"error\n", _MAGIC + b"failed\n"))
+    return head.startswith((_MAGIC, MAPPED)) and not is_failure
+
+
 def check_size(size: int, limit: int = BLOB_LIMIT) -> None:
     """Raises TaskFailure if a result is too large."""
     if size > limit:
@@ -129,10 +149,10 @@ def report_failure(reason: str, shown: str, exception: tuple[str, ...]) -> int:
 
 
 def _write(path: str, *parts: bytes) -> None:
-    # An empty file is not truncated: after that, ext4 would wait for the disk at `close`.
+    # After a truncation, ext4 would wait for the disk at `close`. Any header covers a mere mark.
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | BINARY, 0o600)
     try:
-        if os.fstat(fd).st_size:
+        if os.fstat(fd).st_size > len(_MAGIC):
             os.ftruncate(fd, 0)
         left = memoryview(b"".join(parts))
         while left:

@@ -11,6 +11,7 @@ import pickle
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
+from types import NoneType
 from typing import TYPE_CHECKING, Any, BinaryIO
 
 from grampus.domain.run import INLINE_LIMIT
@@ -19,7 +20,7 @@ from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.system.disk_space import FULL_DISK, require_room
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.output import check_size, write_value
+from grampus.tasks.output import check_size, mark_returned, write_value
 from grampus.tasks.secret_values import held
 from grampus.tasks.spec import Spec
 from grampus.tasks.value import encode, encode_plain, not_picklable, without_view
@@ -40,6 +41,8 @@ _MAX_TRIES = 100
 
 def write_result(output: str, result: Any, spec: Spec, folder: str) -> None:
     """`folder` is where the attempt has started. Raises TaskFailure."""
+    if type(result) not in (NoneType, bool, int, float):  # Encoding anything else might crash.
+        mark_returned(output)
     result, paths, carried = without_view(result), list[Path](), set[str]()
     own = (spec.bundle or folder).encode(errors="replace")
     # Workers of earlier releases name no scratch folder, and need a header.
@@ -122,6 +125,7 @@ class _Output:
             with suppress(OSError):
                 self.file.close()
             os.truncate(self.path, 0)
+            mark_returned(self.path)
 
 
 def _write_patiently(

@@ -218,5 +218,7 @@ def _has_files_to_read(attempt: Attempt, ended: Ended) -> bool:
         return True  # The driver knows what has become of its GPUs.
     if ended.output:  # After a timeout or a cancel, it is a partial output.
         return True
+    if ended.is_fork and ended.has_crashed:
+        return True  # It gets a warning.
     may_say_why = ended.exit != 0 and ended.stdout + ended.stderr > 0
     return ended.cause == "exit" and may_say_why

@@ -35,6 +35,12 @@ _TRAILER = re.compile(
     r"\s+at \S.*(?:\)|:\d+)(?: \{| ~?\[.*\])?$|\s+\.\.\. \d+ (?:more|common frames omitted)$"
     r"|Node\.js v\d|Execution halted$|Calls: |LINE \d+: |(?:HINT|DETAIL|CONTEXT):  "
 )
+#: How Python begins the report of a crash, and the lines with which that report can end.
+_FATAL = "Fatal Python error: "
+_FATAL_END = re.compile(
+    r'Extension modules: |Python runtime state: |  File ".*", line \S+ in |  <no Python frame>'
+    r"|  Binary file |.*\b(?:Aborted|Segmentation fault|Bus error)\b"
+)
 #: dbt lists deprecations after its summary.
 _AFTERWORD = "[WARNING][DeprecationsSummary]"
 #: What a line worth reading contains. A masked secret is asterisks.
@@ -51,6 +57,9 @@ class LogEnd(NamedTuple):
 def find_reason(stdout: LogEnd, stderr: LogEnd) -> str:
     """Returns one line for people, or "" if the program has written nothing to read."""
     errors = _with_words(visible_lines(stderr.text))
+    fatal = [line[line.index(_FATAL) :] for line in errors if _FATAL in line]
+    if fatal and _FATAL_END.match(errors[-1]):
+        return fatal[-1].strip()[:MAX_LENGTH]
     said = _without_noise(errors)
     lines = _with_words([_FRAME.sub("", line).strip() for line in visible_lines(stdout.text)])
     lines = list(takewhile(lambda line: not line.startswith(_AFTERWORD), lines))

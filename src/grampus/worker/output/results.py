@@ -21,6 +21,7 @@ from grampus.tasks.output import (
     MalformedOutput,
     ReportedError,
     TaskOutput,
+    has_returned,
     read_output,
     read_partial,
 )
@@ -35,8 +36,10 @@ from grampus.worker.process.warden_messages import Ended
 _MAX_JSON_GROWTH = 6
 #: How many bytes at the end of each stream are searched for the reason of a failure.
 _TAIL_BYTES = 8192
-#: The same for stderr with a stack of Java, whose error is above hundreds of frames.
+#: The same for stderr with a stack of Java, or a crash of Python, whose error is above hundreds of
+#: frames.
 _STACK_BYTES = 128 * 1024
+_STACK_SIGNS = ("\n\tat ", "\nExtension modules: ", "(most recent call first):\n")
 
 
 class Results:
@@ -93,6 +96,14 @@ class Results:
         except OSError:
             return None  # The failure of the attempt has to be reported in any case.
 
+    def has_returned(self, stem: str, ended: Ended) -> bool:
+        """Returns True if the function of an attempt had returned before its process ended."""
+        try:
+            with self._open(stem, ended) as file:
+                return has_returned(file)
+        except OSError:
+            return False
+
     def remove_file(self, stem: str, hash: str) -> None:
         """Deletes an output file that has become the blob `hash`, once it has been reported."""
         self._blobs.remove_source(self._path(stem), hash)
@@ -127,7 +138,7 @@ class Results:
         """Returns `error`, followed by what the log says. `has_traceback`: stderr ends with the
         traceback of `error`, which adds nothing."""
         stdout, stderr = (self._logs.tail(stem, name, _TAIL_BYTES) for name in ("stdout", "stderr"))
-        if "\n\tat " in stderr.text:
+        if any(sign in stderr.text for sign in _STACK_SIGNS):
             stderr = self._logs.tail(stem, "stderr", _STACK_BYTES)
         if has_traceback:
             before, header, _ = stderr.text.rpartition("Traceback (most recent call last):\n")

@@ -17,6 +17,7 @@ not change.
 
 from __future__ import annotations
 
+from signal import SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGTRAP
 from typing import Literal
 
 from msgspec import Struct
@@ -317,6 +318,12 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     cold_reason: str = ""
     #: For the cause `lost`: why no shim works on this machine, or "" if others do.
     fault: str = ""
+    #: Whether its process came from a fork server.
+    is_fork: bool = False
+
+    @property
+    def has_crashed(self) -> bool:
+        return self.exit in (-SIGSEGV, -SIGBUS, -SIGILL, -SIGFPE, -SIGTRAP, -SIGABRT)
 
     @property
     def is_all_clean(self) -> bool:

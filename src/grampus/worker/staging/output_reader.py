@@ -15,6 +15,7 @@ from grampus.domain.tracking.summary import find_omissions
 from grampus.errors import GrampusError
 from grampus.system.disk_space import ROOM_TIMEOUT_S
 from grampus.worker.core.inputs import ResultRead
+from grampus.worker.output.crashes import crash_warnings, has_died
 from grampus.worker.output.masked_results import MaskedResults
 from grampus.worker.output.results import Results
 from grampus.worker.output.secret_masking.finished_files import raw_stem
@@ -87,6 +88,10 @@ class OutputReader:
             read = self._results.read(stem, ended, shell, may_repeat=may_repeat)
         else:
             read = ResultRead(ended.n)
+        if has_died(ended) and not shell and not staged.port:
+            stems = (stem, raw_stem(stem)) if ended.output else ()  # Masking may have moved it.
+            has_returned = any(self._results.has_returned(each, ended) for each in stems)
+            read = replace(read, warnings=crash_warnings(ended, has_returned))
         has_failed = ended.cause != "exit" or ended.exit != 0 or read.broken
         if not (has_failed and ended.output) or read.output is not None:
             return read
@@ -117,7 +122,7 @@ class OutputReader:
             read = replace(read, summary=summary if summary.metrics or summary.params else None)
         if staged.masks is not None:
             warnings = [staged.masks.mask_text(text) for text in warnings]
-        read = replace(read, warnings=tuple(warnings))
+        read = replace(read, warnings=(*read.warnings, *warnings))
         if staged.keeps_files or staged.has_written:
             keeper, upload = (
                 FileKeeper(self._tracking, staged, ended, self._set_waiting),

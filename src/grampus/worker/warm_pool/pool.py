@@ -12,7 +12,6 @@ warm slots are LOST.
 from __future__ import annotations
 
 import os
-import signal
 import socket
 import sys
 from collections.abc import Callable
@@ -50,7 +49,6 @@ MIN_IDLE_MS = 10_000
 MAX_CRASHES = 2
 #: Airflow takes seconds to import, so its fork server gets more time for that, and stays longer.
 AIRFLOW_IMPORT_MS, AIRFLOW_IDLE_MS = 120_000, 900_000
-_CRASHED = (-signal.SIGSEGV, -signal.SIGBUS, -signal.SIGILL, -signal.SIGABRT)
 _ROOT = os.path.dirname(
     os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 )
@@ -197,7 +195,7 @@ class WarmPool:
         server.idle.append(slot)
         if server.is_outdated:
             self._loop.call_later(0, self._end_outdated)
-        server.crashes = server.crashes + 1 if ended.exit in _CRASHED else 0
+        server.crashes = server.crashes + 1 if ended.has_crashed else 0
         if server.crashes >= MAX_CRASHES and not server.busy:
             why = "its attempts crash"
             # Later, because the connection of this slot is being read now.

@@ -115,7 +115,7 @@ class WarmShim(Shim):
         self._inherited = inherited
         #: Limits and the cache's watcher need a process that is forked for its attempt.
         self._can_prefork = True
-        self._has_old_libraries = False
+        self._has_old_libraries = self._has_forked = False
         self._preforked: PreforkedProcess | None = None
         #: Whether the warden has reported that no launch is waiting.
         self._prefork_wanted = False
@@ -153,6 +153,7 @@ class WarmShim(Shim):
         if self._preforked is not None and (is_outdated or not self._can_prefork):
             self._preforked.end()
             self._preforked = None
+        self._has_forked = not is_outdated
         if is_outdated:
             # The old content is in memory, so this attempt starts cold. The pool replaces old
             # libraries at once, but a module only after a while: its file may change all the time.
@@ -174,8 +175,9 @@ class WarmShim(Shim):
         return self._fork_for(start, descriptors, watcher)
 
     def _send(self, message: Ended | StillAlive) -> None:
-        if self._has_old_libraries and isinstance(message, Ended):
-            message = replace(message, cold_reason=OLD_LIBRARIES)
+        if isinstance(message, Ended):
+            reason = OLD_LIBRARIES if self._has_old_libraries else ""
+            message = replace(message, cold_reason=reason, is_fork=self._has_forked)
         super()._send(message)
 
     def _fork_for(self, start: AttemptStart, streams: list[int], watcher: str) -> int:
