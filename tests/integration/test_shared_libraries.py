@@ -1,6 +1,7 @@
 """A library is in `SHARED` only if its forks behave like fresh processes.
 
-CI tests the installed ones. `make test-peers` installs the others, except for PyTorch.
+CI tests the installed ones, and the releases in `older_libraries/`. `make test-peers` installs the
+others, except for PyTorch. A release that fails belongs in `UNSAFE_RELEASES`.
 """
 
 import os
@@ -9,12 +10,14 @@ import shutil
 import subprocess
 import sys
 from importlib.util import find_spec
+from pathlib import Path
 
 import pytest
 from test_warden_warm_torch import real_folder
 from warm_house import tell
 
 from grampus.tasks.startup.libraries import SHARED, is_read_on_load
+from tests.requirements import OLDER_LIBRARIES
 
 #: For each library: what to import, an expression that does real work, and one that is random.
 LIBRARIES = {
@@ -23,7 +26,7 @@ LIBRARIES = {
     "scipy": ("scipy.stats", "scipy.linalg.norm(X, 2).round(3)", "scipy.stats.norm.rvs()"),
     "sklearn": ("sklearn.ensemble",
                 "sklearn.ensemble.HistGradientBoostingRegressor(max_iter=1).fit(X, Y).predict(X)",
-                "sklearn.ensemble.HistGradientBoostingRegressor(max_iter=2, max_features=0.2)"
+                "sklearn.ensemble.HistGradientBoostingRegressor(max_iter=2, early_stopping=True)"
                 ".fit(X, Y).predict(X)"),
     "statsmodels": ("statsmodels.api", "statsmodels.api.OLS(Y, X).fit().params.round(3)", ""),
     "pyarrow": ("pyarrow.dataset", "pyarrow.dataset.dataset(pyarrow.table({'y': Y})).to_table()",
@@ -72,6 +75,8 @@ LIBRARIES = {
     "click": ("click", "click.style('a')", ""),
     "typing_extensions": ("typing_extensions", "typing_extensions.get_args(list[int])", ""),
 }  # fmt: skip
+COMPILED = ("pandas", "sklearn", "pyarrow", "duckdb", "torch", "xgboost", "lightgbm")
+POLARS = "__import__('polars').Series(Y).sort().sum()"
 SOURCE = """
 import datetime, gc, pathlib, random, sys, tempfile, uuid, numpy.random, {imports}
 from io import BytesIO, StringIO
@@ -79,7 +84,11 @@ X = numpy.sin(numpy.arange(4000.0) ** 2).reshape(400, 10); Y = numpy.arange(400)
 PLAIN = (str, bytes, int, float, datetime.date, pathlib.PurePath, uuid.UUID)
 GENERATORS = (random.Random, numpy.random.RandomState, numpy.random.Generator)
 
+def work(code):
+    return str(eval(code))
+
 def look():
+    gc.unfreeze()
     state = {{}}
     for module in list(sys.modules):
         for name, value in list(getattr(sys.modules[module], "__dict__", {{}}).items()):
@@ -91,11 +100,13 @@ def look():
     numbers = [each.random() for each in gc.get_objects() if issubclass(type(each), GENERATORS)]
     work = {{name: str(eval(code)) for name, code in {work!r}.items()}}
     return {{"state": state, "draws": draws, "numbers": numbers, "work": work}}
-gc.unfreeze()
 """
 #: Values that differ between fresh processes, but that forks can share: addresses of functions, the
-#: name of a deleted semaphore, and the time in generated Fortran comments.
-HARMLESS = r"_addr$|guards\._torchinductor_|_multiprocessing_helpers\.name$|\.generationtime$"
+#: name of a deleted semaphore, the time in generated Fortran comments, and a loop's last value.
+HARMLESS = (
+    r"_addr$|guards\._torchinductor_|_multiprocessing_helpers\.name$|\.generationtime$"
+    r"|^scipy\.sparse\._data\.name$"
+)
 
 
 def test_each_shared_library_is_tested():
@@ -122,7 +133,25 @@ def selection(request, tmp_path):
 
 @pytest.mark.serving
 def test_forks_are_like_fresh_processes(tmp_path, selection):
-    names, env = selection
+    compare_forks(tmp_path, *selection)
+
+
+@pytest.mark.older_libraries
+@pytest.mark.rotates("releases", always=["duckdb-1.5"])
+@pytest.mark.parametrize(
+    "releases", sorted(path.stem for path in Path(__file__).with_name("older_libraries").iterdir())
+)
+def test_forks_of_older_releases_are_like_fresh_processes(tmp_path, releases):
+    folder = OLDER_LIBRARIES / releases
+    if not (names := [name for name in LIBRARIES if (folder / name).is_dir()]):
+        pytest.skip("these releases need an older Python")
+    more_work = [POLARS] if (folder / "polars").is_dir() else []
+    # With one core, DuckDB starts no threads, which would keep it out of a fork server anyway.
+    env = {"PYTHONPATH": str(folder), "SLURM_CPUS_ON_NODE": "1"}
+    compare_forks(tmp_path, names, env, more_work, () if releases == "2025" else ["duckdb"])
+
+
+def compare_forks(tmp_path, names, env, more_work=(), left_out=()):
     imports = [LIBRARIES[name][0] for name in names]
     work = {name: LIBRARIES[name][1] for name in names}
     draws = {name: LIBRARIES[name][2] for name in names if LIBRARIES[name][2]}
@@ -143,14 +172,18 @@ def test_forks_are_like_fresh_processes(tmp_path, selection):
         fresh = await look_twice(house, False)
         house.preload(imports)
         forks = await look_twice(house, True)
-        assert house.preloaded() == imports
         assert [each["work"] for each in forks] == [each["work"] for each in fresh]
         assert differing(forks, "draws") == set(draws)
+        assert house.preloaded() == [each for each in imports if each not in left_out]
         shared = differing(fresh, "state") - differing(forks, "state")
         assert " ".join(name for name in shared if not re.search(HARMLESS, name)) == ""
         # Two private classes behind scikit-learn's HistGradientBoosting have a generator as a
         # default argument. Its draw above shows that the estimators don't use them.
         assert len(repeated(forks) - repeated(fresh)) <= (2 if "sklearn" in names else 0)
+        # A fork that leaves nothing open takes a shorter way out.
+        for code in ("None", *(work[name] for name in names if name in COMPILED), *more_work):
+            ended, result = await house.run("work", code=code)
+            assert (ended.exit, ended.is_fork) == (0, True), (code, result)
 
     tell(tmp_path, source, story)
 

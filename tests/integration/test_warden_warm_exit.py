@@ -2,6 +2,7 @@
 
 import shutil
 import subprocess
+import sys
 import zipfile
 from pathlib import Path
 
@@ -17,6 +18,30 @@ static void handler(void) { append("handler "); }
 __attribute__((constructor)) static void load(void) { atexit(handler); }
 __attribute__((destructor)) static void unload(void) { append("destructor"); }
 void remember(char *given) { snprintf(path, sizeof path, "%s", given); }
+"""
+#: An extension module that prints each step of its end. It declares the stable ABI itself, so it
+#: needs no headers of Python.
+EXTENSION = r"""
+#include <stdio.h>
+#include <stdlib.h>
+int Py_IsInitialized(void), Py_AtExit(void (*)(void)), PyModule_AddObject(void *, char *, void *);
+void *PyModuleDef_Init(void *), *PyCapsule_New(void *, char *, void (*)(void *));
+static void say(char *step) { printf("%s:%d\n", step, Py_IsInitialized()); }
+static void capsule(void *self) { say("capsule"); }
+static void object(void *self) { puts("object"); }
+static void module(void *self) { say("module"); }
+static void python(void) { say("Py_AtExit"); }
+static void handler(void) { say("atexit"); }
+__attribute__((destructor)) static void unload(void) { say("destructor"); }
+static void *make(void *self, void *none) { return PyCapsule_New("", NULL, object); }
+static int load(void *self) {
+    Py_AtExit(python);
+    atexit(handler);
+    return PyModule_AddObject(self, "cleanup", PyCapsule_New("", NULL, capsule));
+}
+static void *methods[8] = {"make", make, (void *)4}, *slots[4] = {(void *)2, load};
+static void *definition[] = {(void *)1, [5] = "native", [8] = methods, slots, [12] = module};
+void *PyInit_native(void) { return PyModuleDef_Init(definition); }
 """
 LEFT_OPEN = """
 import ctypes, json, sys, zipfile
@@ -90,6 +115,53 @@ def save(path): load().remember(path.encode())
 
     async def story(house):
         assert (await run_warm(house, "save")).read_text() == "handler destructor"
+
+    tell(tmp_path, source, story)
+
+
+@pytest.mark.skipif(not shutil.which("cc"), reason="needs a C compiler")
+@pytest.mark.parametrize(
+    ("place", "top", "holder", "preloaded"),
+    [
+        pytest.param("site/other", "", "os", None, id="imported in the task"),
+        pytest.param("site/other", "import other", "os", ["json"], id="beside libraries"),
+        pytest.param("site/other", "import other; GRAMPUS_WARM = True", "os", None, id="forced"),
+        pytest.param("worker/bundle/own", "from own import native", "os", None, id="in the bundle"),
+        pytest.param("site/sitecustomize", "", "mod", None, id="loaded with Python"),
+        pytest.param("site/duckdb", "from duckdb import native", "mod", None, id="shared"),
+        pytest.param("site/duckdb", "import duckdb", "mod", ["duckdb"], id="only libraries"),
+    ],
+)
+def test_finalizes_a_compiled_module_like_python(tmp_path, place, top, holder, preloaded):
+    package = tmp_path / place
+    package.mkdir(parents=True)
+    (package / "__init__.py").write_text("from . import native\ndef make(): return native.make()")
+    command = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", package / "native.so"]
+    subprocess.run(command, input=EXTENSION, text=True, check=True)
+    source = f"""
+{top}
+def use():
+    import {holder}, {package.name}
+    {holder}.held = {package.name}.make()
+"""
+
+    def run_fresh(house):
+        script = [sys.executable, "-Bc", "import mod; mod.use()"]
+        return subprocess.check_output(script, cwd=house.bundle, env=house.env, text=True).split()
+
+    async def story(house):
+        house.env["PYTHONPATH"] = str(tmp_path / "site")
+        fresh = run_fresh(house)
+        assert len(fresh) == 6
+        if preloaded:
+            house.preload(preloaded)
+        await house.warm_up()
+        ended, _ = await house.run("use")
+        assert await house.is_warm(ended.n)
+        assert (ended.exit, ended.stderr) == (0, 0)
+        fork = house.ground.file(ended.n, "out").read_text().split()
+        # Python promises no order among objects.
+        assert (sorted(fork[:3]), fork[3:]) == (sorted(fresh[:3]), fresh[3:])
 
     tell(tmp_path, source, story)
 

@@ -1,13 +1,17 @@
 """Forks with preloaded libraries: checks of the import, limits, secrets and the cache's watcher."""
 
 import json
+import sys
+from types import SimpleNamespace
 
 import pytest
+from warden_ground import until
 from warm_house import tell
 
 from grampus.tasks.cache import watcher
 from grampus.tasks.startup.attempt_host import CHECKED_IMPORTS, IMPORT_REPORT
 from grampus.worker.process.warden_messages import LaunchSecrets, Limits
+from grampus.worker.warm_pool.libraries import find_unsafe_release
 
 FORKED = "def forked(): import sys; return 'grampus.worker.warm_pool.libraries' in sys.modules\n"
 
@@ -107,6 +111,26 @@ def test_a_version_that_cannot_be_forked_is_left_out(tmp_path):
         assert house.preloaded() == ["yaml"]
 
     tell(tmp_path, FORKED, story)
+
+
+@pytest.mark.parametrize(
+    ("version", "is_shared"),
+    [("1.1.3", False), ("1.2", True), ("1.4", False), ("1.5.7.dev2", False), ("1.6", True),
+     ("1.40.0", True), ("99.0.0", True), (None, True)],
+)  # fmt: skip
+def test_only_releases_that_are_known_to_fail_are_unsafe(monkeypatch, version, is_shared):
+    monkeypatch.setitem(sys.modules, "duckdb", SimpleNamespace(__version__=version))
+    assert (find_unsafe_release() == "") == is_shared
+
+
+def test_a_module_with_an_unsafe_release_is_never_shared(tmp_path):
+    async def story(house):
+        install(house, "duckdb", "__version__ = '1.5.6'")
+        for _ in range(2):
+            await house.run("nothing")
+        await until(lambda: "duckdb 1.5.6, which isn't safe" in house.log(), "it is declined")
+
+    tell(tmp_path, "import duckdb; GRAMPUS_WARM = True", story)
 
 
 def test_each_fork_gets_its_own_variables(tmp_path):

@@ -20,6 +20,10 @@ SHARED = SLOW | frozenset(
     "yaml dateutil pytz dotenv joblib tqdm psycopg2 pymysql PIL lxml bs4 jinja2 msgspec orjson"
     " tenacity click urllib3 pydantic_settings typing_extensions".split()
 )
+#: The releases that fail that test, each range without its end. All others are shared, so that a
+#: new release keeps its warm starts. These DuckDBs open their default connection on import, and all
+#: forks would get the same values from `random()` and `uuid()`.
+UNSAFE_RELEASES = {"duckdb": [((0, 0), (1, 2)), ((1, 4), (1, 6))]}
 #: Each attempt imports these itself: Polars starts a thread, and loguru records its start time.
 #: They don't affect other imports. The values are the slow standard modules that they need.
 UNSHARED = {

@@ -1,7 +1,8 @@
 """Ends a forked attempt with the same effects as the exit of a fresh Python process.
 
 Python's own exit takes every module apart, which costs more than a short task. So an attempt does
-only as much of it as can make a difference.
+only as much of it as can make a difference. Compiled libraries always get Python's finalization,
+because their exit handlers rely on it.
 """
 
 from __future__ import annotations
@@ -12,19 +13,31 @@ import io
 import os
 import sys
 import traceback
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import PurePath
 from types import FunctionType, ModuleType
 from typing import Any, NoReturn
+
+from grampus.tasks.startup.libraries import SHARED, UNSHARED, package_of
 
 _LIBC = ctypes.CDLL(None)
 #: After this many calls, Python no longer writes to the code, which would copy pages in a fork.
 _WARM_UP_RUNS = 20
 #: Values that hold nothing to close. Daemon threads may still read them.
 _KEPT = (str, bytes, int, float, PurePath, ModuleType)
-#: Parts of the paths of shared libraries that save nothing at exit: Python's own, and those that
-#: come with `import grampus`.
-_PASSIVE = b"/lib-dynload/ /libcrypto. /libssl. /libz. /libbz2. /liblzma. /libuuid. /_yaml.".split()
+#: Parts of the paths of shared libraries that save nothing at exit: the C library, Python's own,
+#: and those that come with Grampus.
+_PASSIVE = (
+    b"linux-vdso. /ld-linux /ld-musl /libc. /libm. /libdl. /librt. /libutil. /libpthread."
+    b" /libgcc_s. /libpython3 /lib-dynload/ /libcrypt. /libcrypto. /libssl. /libz. /libzstd."
+    b" /libbz2. /liblzma. /libuuid. /libexpat. /libffi. /libmpdec. /_yaml. /msgspec/"
+).split()
+_TESTED = SHARED.union(UNSHARED, sys.stdlib_module_names, ("_duckdb", "_polars_runtime_32"))
+#: Large packages whose preloaded modules hold nothing but memory, so they can stay in one piece.
+_LEFT_INTACT = sys.stdlib_module_names.union(
+    "grampus msgspec yaml dateutil numpy pandas pyarrow scipy sklearn".split()
+) - {"sys", "builtins"}
 
 
 class _LinkMap(ctypes.Structure):
@@ -39,25 +52,38 @@ class _LinkMap(ctypes.Structure):
 
 
 class ForkExit:
-    """The fork server calls `before_import` and `after_import`, and each attempt calls `exit`."""
+    """The fork server calls `after_import`, and each attempt calls `exit`."""
 
     def __init__(self) -> None:
-        self._last_library = _LinkMap()
+        self._last_library = _LinkMap.from_address(_LIBC._handle)
         self._has_native_code = self._has_destructors = self._skips_handlers = False
         self._bundle: str | None = None
         self._descriptors = 0
+        #: Preloaded modules: those of `_LEFT_INTACT`, and the others that are written in Python.
+        #: The collector can't free frozen modules, but Python's exit clears those that we hold.
+        self._intact: dict[str, object] = {}
+        self._held: list[object] = []
+        #: The files of compiled modules that tested libraries have brought along.
+        self._dependencies: set[str] = set()
 
-    def before_import(self) -> None:
-        self._last_library = _LinkMap.from_address(_LIBC._handle)
-        while self._last_library.next:
-            self._last_library = _LinkMap.from_address(self._last_library.next)
-
-    def after_import(self, bundle: str | None, shared: int, skips_handlers: bool) -> None:
+    def after_import(
+        self, bundle: str | None, shared: int, skips_handlers: bool, is_forced: bool
+    ) -> None:
         """`bundle` is None if only libraries were imported. Attempts inherit `shared` descriptors.
-        With `skips_handlers`, they always end with `_exit`. It freezes the import's objects."""
+        With `skips_handlers`, they always end with `_exit`. `is_forced` means that the import may
+        have loaded untested libraries. It freezes the import's objects."""
         _LIBC.fflush(None)  # Otherwise each fork would write what is in the buffers.
         self._bundle, self._skips_handlers = bundle, skips_handlers
         self._descriptors = shared + 4  # With the standard streams, and the one that lists them.
+        for name, module in sys.modules.items():
+            file = _file_of(module)
+            is_own = file.startswith(f"{bundle}/")
+            if package_of(name) in _LEFT_INTACT and not is_own:
+                self._intact[name] = module
+            elif not file.endswith(".so"):
+                self._held.append(module)
+            elif not (is_own or is_forced):
+                self._dependencies.add(file)
         self._has_destructors = bundle is not None and bool(_types_with_destructors())
         gc.freeze()
         for _ in range(_WARM_UP_RUNS):
@@ -68,19 +94,33 @@ class ForkExit:
     def exit(self, code: int, folder: str | None) -> NoReturn:
         """Ends the process after its `atexit` functions. `folder` is its copy of the bundle."""
         needs_cleanup = self._needs_cleanup()
-        if needs_cleanup:
+        finalizes = not self._skips_handlers and (needs_cleanup or self._uses_native_code())
+        if needs_cleanup or finalizes:
+            names = [name for name in list(sys.modules) if name not in self._intact]
             if self._has_destructors:
                 gc.unfreeze()
-            _finalize_modules((f"{folder}/", f"{self._bundle}/"))
+            own = _finalize_modules(names, (f"{folder}/", f"{self._bundle}/"))
+            if finalizes:
+                self._finalize_python(code, own, needs_cleanup or self._has_untested(names))
         _flush_streams()
-        if not self._skips_handlers:
-            if needs_cleanup:
-                gc.unfreeze()
-                ctypes.pythonapi.Py_Exit(code)
-            if self._uses_native_code():
-                _LIBC.exit(code)
         _LIBC.fflush(None)
         os._exit(code)
+
+    def _finalize_python(self, code: int, own: list[object], is_complete: bool) -> None:
+        """Exits through Python's finalization. Unless `is_complete`, that skips the intact modules,
+        and doesn't search the fork server's objects for cycles. `own` has the user's modules."""
+        _flush_streams()
+        if is_complete:
+            self._intact, self._held = {}, own
+            gc.unfreeze()
+        for name in self._intact:
+            sys.modules.pop(name, None)
+        ctypes.pythonapi.Py_Exit(code)
+
+    def _has_untested(self, names: Iterable[str]) -> bool:
+        """Returns True if one of these modules is compiled, and isn't part of a tested library."""
+        files = {_file_of(sys.modules.get(x)) for x in names if package_of(x) not in _TESTED}
+        return any(file.endswith(".so") for file in files - self._dependencies)
 
     def _needs_cleanup(self) -> bool:
         """Returns True if the attempt leaves a destructor, a daemon thread or an open file."""
@@ -118,15 +158,28 @@ def _types_with_destructors() -> dict[int, type]:
     }
 
 
-def _finalize_modules(folders: tuple[str, ...]) -> None:
-    """Finalizes the user's modules while the libraries are intact. Python's exit would get to them
-    too late, because the shim's stack keeps them alive."""
-    namespaces: dict[str, dict[str, Any]] = {}
-    for name, module in reversed(list(sys.modules.items())):
-        with suppress(AttributeError):
-            variables = object.__getattribute__(module, "__dict__")
-            if str(variables.get("__file__")).startswith(folders):
-                namespaces[name] = variables
+def _variables_of(module: object) -> dict[str, Any]:
+    """Reads them without waking a lazy module."""
+    try:
+        variables: dict[str, Any] = object.__getattribute__(module, "__dict__")
+    except AttributeError:
+        return {}
+    return variables
+
+
+def _file_of(module: object) -> str:
+    return str(_variables_of(module).get("__file__"))
+
+
+def _finalize_modules(names: list[str], folders: tuple[str, ...]) -> list[object]:
+    """Finalizes the user's Python modules while the libraries are intact, and returns them.
+    Python's exit would get to them too late, because the shim's stack keeps them alive."""
+    modules: dict[str, object] = {}
+    for name in reversed(names):
+        file = _file_of(module := sys.modules.get(name))
+        if file.startswith(folders) and not file.endswith(".so"):
+            modules[name] = module
+    namespaces = {name: _variables_of(module) for name, module in modules.items()}
     gc.collect()  # As at Python's exit, this moves owners ahead of what they own.
     _run_destructors(set(namespaces))
     if not _is_running(folders):
@@ -135,6 +188,7 @@ def _finalize_modules(folders: tuple[str, ...]) -> None:
         if type(each) in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
             with suppress(OSError, ValueError):
                 each.flush()
+    return list(modules.values())
 
 
 def _is_running(folders: tuple[str, ...]) -> bool:

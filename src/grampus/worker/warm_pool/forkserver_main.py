@@ -41,6 +41,7 @@ from grampus.worker.warm_pool.fork_exit import FORK_EXIT
 from grampus.worker.warm_pool.libraries import (
     LibraryImport,
     Unshareable,
+    find_unsafe_release,
     import_airflow,
 )
 from grampus.worker.warm_pool.library_files import LibraryFiles, package_folders
@@ -80,7 +81,6 @@ def main() -> None:
     if not is_airflow:
         DEFAULT_LOGGING.install()
     before = descriptors()
-    FORK_EXIT.before_import()
     if is_airflow:
         reason, variables_read = import_airflow()
         inherited = Inherited(Preloaded(False, variables_read), package_folders())
@@ -96,9 +96,10 @@ def main() -> None:
             imported.watch.files_read,
             imported.printed,
         )
-    reason = reason or why_not_forkable(before)
+    reason = find_unsafe_release() or reason or why_not_forkable(before)
     has_threads = not reason and has_native_threads()
-    if has_threads and getattr(sys.modules.get(module), "GRAMPUS_WARM", None) is not True:
+    is_forced = getattr(sys.modules.get(module), "GRAMPUS_WARM", None) is True
+    if has_threads and not is_forced:
         reason = "its import starts native threads, which a fork would lose"
     sys.stdout.flush()
     sys.stderr.flush()
@@ -112,7 +113,8 @@ def main() -> None:
         # Exit handlers would wait forever for threads that exist only in the fork server. Airflow
         # ends its own tasks without them, and finalizing its modules would take over a second.
         skips_handlers = has_threads or is_airflow
-        FORK_EXIT.after_import(own, len(descriptors() - {control.fileno()}), skips_handlers)
+        shared = len(descriptors() - {control.fileno()})
+        FORK_EXIT.after_import(own, shared, skips_handlers, is_forced)
         _serve(control, inherited)
     # No exit handler of the user runs here. Each attempt runs them for itself.
     os._exit(0)

@@ -4,6 +4,7 @@ user's module itself, from its own copy of the bundle, as a cold one does."""
 from __future__ import annotations
 
 import os
+import re
 import sys
 import warnings
 from collections.abc import Iterator, Sequence
@@ -13,7 +14,7 @@ from typing import Any
 
 from grampus.domain.definition.import_path import import_path
 from grampus.tasks.failure import one_line
-from grampus.tasks.startup.libraries import FOLDER, SHARED, package_of
+from grampus.tasks.startup.libraries import FOLDER, SHARED, UNSAFE_RELEASES, package_of
 from grampus.worker.warm_pool.pool_messages import AIRFLOW_SETTING
 from grampus.worker.warm_pool.process_checks import (
     descriptors,
@@ -76,6 +77,16 @@ class LibraryImport:
         return f"the workflow has a file named like the module {hidden[0]}" if hidden else ""
 
 
+def find_unsafe_release() -> str:
+    """Returns a reason if a release that fails the tests of forks has been imported, or ""."""
+    for package, ranges in UNSAFE_RELEASES.items():
+        version = str(getattr(sys.modules.get(package), "__version__", ""))
+        release = tuple(map(int, re.findall(r"\d+", version)))
+        if any(first <= release < end for first, end in ranges):
+            return f"it imports {package} {version}, which isn't safe in a fork"
+    return ""
+
+
 def _import(target: str, before: set[int]) -> None:
     module, _, name = target.partition(":")
     package, count = package_of(target), len(sys.modules)
@@ -84,6 +95,8 @@ def _import(target: str, before: set[int]) -> None:
         __import__(module, fromlist=[name] if name else [])
     except BaseException:
         raise Unshareable(package) from None  # The attempt shows the error.
+    if find_unsafe_release():
+        raise Unshareable(package)
     if package in SHARED and len(sys.modules) > count:
         # Without a home, Matplotlib makes a temporary folder, which the first exit would delete.
         has_temporary_folder = os.environb.get(b"MPLCONFIGDIR") != config_folder
