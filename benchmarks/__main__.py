@@ -37,6 +37,7 @@ NAMES = (
     "dynamic",
     "suspended",
     "repairs",
+    "rerun_plans",
     *("checksum", "commands", "console", "gateway", "serving", "burst", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
@@ -53,6 +54,7 @@ NAMES = (
     "experiment_pages",
 )
 BRIEF = {
+    "rerun_plans": ["--rounds", "1"],
     "repairs": ["--runs", "5"],
     "burst": ["--requests", "8", "--seconds", "0.2"],
     "suspended": ["--runs", "50", "--calls", "50"],

@@ -144,3 +144,18 @@ def test_elements_from_before_a_map_started_over_are_not_reused():
     assert world.rerun("+unfinished") == ["load.0"]
     world.end("new", element_index(0, 0))
     assert world.running() == ["load.1"]
+
+
+def test_the_sql_for_a_rerun_of_sub_workflows_grows_linearly():
+    def steps(count):
+        world = Edited(*(Task(f"t{n}", StartWorkflow("clean")) for n in range(count)))
+        while world.attempts:
+            world.end(next(iter(world.attempts.values())).run, 0, "FAILED")
+        world.settle()
+        done = []
+        world.ledger.database._connection.set_progress_handler(lambda: bool(done.append(1)), 1)
+        rerun = SubmitPart(world.now, "new", "w", 1, b'{"x":1}', "", 0, 1, "top", "+unfinished")
+        assert world.propose(rerun) == ["created"]
+        return len(done)
+
+    assert steps(40) < 4.2 * steps(10)

@@ -314,18 +314,28 @@ class FlowRules:
             )
             if end.state != TaskState.SUCCEEDED and not forgiven and not is_settled(index):
                 again.add(index)
-        while True:
-            again = self.follow(again, by_hand)
-            removed = {
-                cleaned
-                for index in again
-                if states[index].started
-                and (cleaned := self.cleans[index]) is not None
-                and cleaned not in by_hand
-            }
-            if removed <= again:
-                return again
-            again |= removed
+        return self.joining_round(again, frozenset(), states, by_hand)
+
+    def joining_round(
+        self,
+        roots: Iterable[int],
+        again: Collection[int],
+        states: Sequence[TaskEnd],
+        by_hand: Collection[int],
+    ) -> set[int]:
+        """Returns `roots`, and the tasks that they bring into a round which has `again` so far."""
+        found = set(roots)
+        left = list(found)
+        while left:
+            index = left.pop()
+            others = list(self.downstream[index])
+            if states[index].started and (cleaned := self.cleans[index]) is not None:
+                others.append(cleaned)
+            for other in others:
+                if other not in found and other not in again and other not in by_hand:
+                    found.add(other)
+                    left.append(other)
+        return found
 
 
 def _edges(task: Task, index: dict[str, int]) -> tuple[Edge, ...]:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 
 from grampus.domain.airflow.tasks import parts_of
 from grampus.domain.reruns.selection import Selection
@@ -11,8 +13,14 @@ from grampus.domain.workflow import Task
 
 def with_task_names(selection: Selection, tasks: Sequence[Task]) -> Selection:
     """Replaces task groups, and Airflow's IDs of tasks and mapped instances. Other names stay."""
+    if not selection.names:
+        return selection
     by_id = {task.airflow.task: task.name for task in tasks if task.airflow}
     own = {task.name for task in tasks}
+    groups, prefixed = _groups(tasks), defaultdict[str, list[str]](list)
+    for id, name in by_id.items():
+        for prefix, _ in _splits(id):
+            prefixed[prefix].append(name)
 
     def names_of(id: str) -> list[str]:
         if id in by_id:
@@ -22,21 +30,29 @@ def with_task_names(selection: Selection, tasks: Sequence[Task]) -> Selection:
             return [f"{by_id[mapped]}.{number}"]
         if id.partition(".")[0] in own and (not mapped or number.isdecimal()):
             return [id]
-        prefixed = [name for each, name in by_id.items() if each.startswith(f"{id}.")]
-        return _in_group(id, tasks) or prefixed or [id]
+        return groups.get(id) or prefixed.get(id) or [id]
 
     names = (name for id in selection.names for name in names_of(id))
-    return selection._replace(names=tuple(dict.fromkeys(names)))
+    return replace(selection, names=tuple(dict.fromkeys(names)))
 
 
-def _in_group(name: str, tasks: Sequence[Task]) -> list[str]:
-    """An inner group needs no path if its name is unique, as with `prefix_group_id=False`."""
-    paths = [task.task_group.split(".") for task in tasks]
-    groups = {".".join(path[: end + 1]) for path in paths for end in range(len(path))}
-    found = [name] if name in groups else [each for each in groups if each.endswith(f".{name}")]
-    if len(found) != 1:
-        return []
-    return [task.name for task in tasks if f"{task.task_group}.".startswith(f"{found[0]}.")]
+def _groups(tasks: Sequence[Task]) -> dict[str, list[str]]:
+    """Returns the tasks of each group. An inner group needs no path if its name is unique, as with
+    `prefix_group_id=False`."""
+    members, paths = defaultdict[str, list[str]](list), defaultdict[str, list[str]](list)
+    for task in tasks:
+        for path, _ in _splits(f"{task.task_group}."):
+            members[path].append(task.name)
+    for path in members:
+        for _, ending in _splits(path):
+            paths[ending].append(path)
+    unique = {ending: members[found[0]] for ending, found in paths.items() if len(found) == 1}
+    return {**unique, **members}
+
+
+def _splits(path: str) -> Iterator[tuple[str, str]]:
+    """Yields what is before and after each dot."""
+    return ((path[:at], path[at + 1 :]) for at, char in enumerate(path) if char == ".")
 
 
 def setups_and_teardowns(

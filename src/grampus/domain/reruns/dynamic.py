@@ -65,17 +65,12 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
         cuts.append((-1, "the workflow starts over"))
     cut, downstream = min(cuts, default=(len(earlier.calls) + 1, ""))
     # A timer that ran out may be the reason why a call was cancelled. Both get another chance.
-    cancelled = {
-        position
-        for call in earlier.calls
-        if call.state == TaskState.CANCELLED and call.element is not None
-        for position in range(call.made_after, min(call.end_order, cut))
-    }
+    cancelled = _during_cancelled(earlier.calls, cut)
 
     def step_of(call: RecordedCall) -> Step:
         is_selected = call.name in heads or call.task in heads
         step = Step(call.name, "run", earlier=call.element, is_selected=is_selected)
-        if selection.inside(call.name) is None:
+        if selection.has_all_of(call.name):
             return step._replace(reason=SELECTED)
         if call.made_after > cut and not is_selected:
             return step._replace(reason=downstream)
@@ -102,6 +97,20 @@ def plan_dynamic(earlier: EarlierHistory, tasks: Sequence[Task], selection: Sele
     return Plan(steps, obstacle, cut if cuts else None)
 
 
+def _during_cancelled(calls: Sequence[RecordedCall], cut: int) -> set[int]:
+    """Returns the positions before the cut at which a call was open that got cancelled later."""
+    spans = sorted(
+        (call.made_after, min(call.end_order, cut))
+        for call in calls
+        if call.state == TaskState.CANCELLED and call.element is not None
+    )
+    positions, reached = set[int](), 0
+    for start, end in spans:
+        positions.update(range(max(start, reached), end))
+        reached = max(reached, end)
+    return positions
+
+
 def _expired_result(earlier: EarlierHistory, steps: Sequence[Step]) -> Obstacle | None:
     pairs = zip(earlier.calls, steps, strict=True)
     if not (gone := [call for call, step in pairs if call.is_gone and step.action == "reuse"]):
@@ -109,7 +118,7 @@ def _expired_result(earlier: EarlierHistory, steps: Sequence[Step]) -> Obstacle 
     text = f"the result of {gone[0].name} in run {earlier.run} is no longer stored"
     first_end = min(call.end_order for call in gone)
     earliest = [call for call in gone if call.made_after <= first_end]
-    names = (call.task if earliest[_MAX_CALLS_NAMED:] else call.name for call in earliest)
+    names = (call.task if len(earliest) > _MAX_CALLS_NAMED else call.name for call in earliest)
     return Obstacle(text, tuple(dict.fromkeys(names)))
 
 

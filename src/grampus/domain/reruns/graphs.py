@@ -1,8 +1,12 @@
-"""Plans the rerun of a graph."""
+"""Plans the rerun of a graph.
+
+Rule: this runs in `apply`, so its time has to grow linearly with the tasks and their edges.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from itertools import filterfalse
 from typing import NamedTuple
 
 from grampus.domain.airflow.tasks import mapped_group_of
@@ -86,6 +90,11 @@ class _Planner:
             earlier.outcomes[matches.same[index]] if index in matches.same else _ASSUMED
             for index in range(len(tasks))
         ]
+        self._ends = [each.end for each in self._outcomes]
+        self._by_hand = {index for index, each in enumerate(self._outcomes) if each.by_hand}
+        self._cleaned = {rules.cleans[each] for each in rules.cleaners if self._ends[each].started}
+        #: The result of `_finished_among`, by the `id` of a list in `matches.similar`.
+        self._finished: dict[int, Task | None] = {}
         heads = (head.partition(".")[0] for head in selection.heads())
         self._selected = {self._index[name] for name in heads if name in self._index}
         self._covered = self._next_round(self._selected)
@@ -102,7 +111,7 @@ class _Planner:
                 self._partly.add(index)
 
     def _keeps_elements(self, index: int) -> bool:
-        outcome, is_named = self._outcomes[index], self._tasks[index].name in self._selection.names
+        outcome, is_named = self._outcomes[index], self._selection.has(self._tasks[index].name)
         if index not in self._again or is_named or outcome.is_edited:
             return False
         return bool(outcome.elements) and not self._why_from_scratch(index)
@@ -110,10 +119,10 @@ class _Planner:
     def _next_round(self, named: Collection[int]) -> set[int]:
         outcomes, resumes = self._outcomes, self._selection.unfinished
         return self._rules.next_round(
-            [each.end for each in outcomes],
+            self._ends,
             lambda index: outcomes[index].is_settled,
             named,
-            by_hand={index for index, each in enumerate(outcomes) if each.by_hand},
+            by_hand=self._by_hand,
             edited={index for index, each in enumerate(outcomes) if each.is_edited and resumes},
         )
 
@@ -174,7 +183,7 @@ class _Planner:
             return from_scratch._replace(reason=self._setups[index])
         if index not in self._again:
             return self._reuse(index, self._matches.same[index])
-        if name in self._selection.names:
+        if self._selection.has(name):
             may_skip = "; its conditions may skip it again" * self._outcomes[index].is_settled
             return from_scratch._replace(reason=SELECTED + may_skip)
         if not self._is_asked(index) and (reason := self._why_repeated(index)):
@@ -247,10 +256,7 @@ class _Planner:
         return next((self._tasks[up].name for up in changed), "")
 
     def _was_cleaned_up(self, index: int) -> bool:
-        return any(
-            self._rules.cleans[cleaner] == index and self._outcomes[cleaner].end.started
-            for cleaner in self._rules.cleaners
-        )
+        return index in self._cleaned
 
     def _why_repeated(self, index: int) -> str:
         """Returns why a task would repeat finished work, or ""."""
@@ -263,13 +269,19 @@ class _Planner:
                 return ""
             cause = self._changed_upstream(index)
             return f"it follows {cause}, which has changed" if cause else "it was cleaned up"
-        for there in self._matches.similar[index]:
-            old, outcome = self._earlier.tasks[there], self._earlier.outcomes[there]
-            if outcome.has_finished_work and not is_expression(old):
-                if old.name == task.name:
-                    return "its arguments have changed"
-                return f"it may be {old.name} with another name or other arguments"
-        return ""
+        if (old := self._finished_among(self._matches.similar[index])) is None:
+            return ""
+        if old.name == task.name:
+            return "its arguments have changed"
+        return f"it may be {old.name} with another name or other arguments"
+
+    def _finished_among(self, similar: list[int]) -> Task | None:
+        """Returns the first of these earlier tasks that has finished some work."""
+        if id(similar) not in self._finished:
+            tasks, outcomes = self._earlier.tasks, self._earlier.outcomes
+            done = (tasks[there] for there in similar if outcomes[there].has_finished_work)
+            self._finished[id(similar)] = next(filterfalse(is_expression, done), None)
+        return self._finished[id(similar)]
 
     def _repeated_call(self, steps: Sequence[Step]) -> Obstacle | None:
         stops = {index for index, step in enumerate(steps) if step.action == "stop"}
@@ -313,10 +325,13 @@ class _Planner:
 
     def _earlier_approval(self) -> Obstacle | None:
         """A yes counts only for its own run, because the new one may have other params or code."""
+        checked: set[int] = set()
         for index, task in enumerate(self._tasks):
             if self._earlier.in_place or not isinstance(task.action, Approve):
                 continue
-            for taken in self._rules.follow([index]) - self._again:
+            approved = self._rules.follow([index], but=checked)
+            checked |= approved
+            for taken in approved - self._again:
                 if (
                     self._outcomes[taken].has_succeeded
                     and self._again & self._rules.downstream[taken]
@@ -364,15 +379,21 @@ class _Planner:
             if steps[index].action == "continue" and each.elements
             if each.lacks_result or (each.lacks_files and steps[index].name in folders)
         }
-        again = self._again
-        while more := {up for each in again for up in self._expired_inputs_of(each)} - again:
-            needed |= more
-            again = self._next_round(again | more)
+        needed |= self._expired_upstream()
         if not needed:
             return None
         names = tuple(self._tasks[index].name for index in sorted(needed))
         text = f"the output of {', '.join(names)} in run {self._earlier.run} has expired"
         return Obstacle(f"{text} because of `keep`", names)
+
+    def _expired_upstream(self) -> set[int]:
+        """Returns the tasks whose expired outputs the round needs, also to make others again."""
+        needed, again, joined = set[int](), set(self._again), self._again
+        while more := {up for each in joined for up in self._expired_inputs_of(each)} - again:
+            needed |= more
+            joined = self._rules.joining_round(more, again, self._ends, self._by_hand)
+            again |= joined
+        return needed
 
     def _expired_inputs_of(self, index: int) -> list[int]:
         used = references_of(self._tasks[index])

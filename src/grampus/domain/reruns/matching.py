@@ -6,8 +6,8 @@ Names can't decide that: removing the first of three calls turns `fetch_2` into 
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections import Counter, defaultdict, deque
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple
 
@@ -28,6 +28,7 @@ class Matches(NamedTuple):
     #: The tasks in `same` whose command, settings or packages differ.
     edited: set[int]
     #: For the others, the leftover tasks that they may be a changed or renamed form of.
+    #: Tasks with the same leftovers share one list.
     similar: dict[int, list[int]]
 
 
@@ -35,6 +36,33 @@ class _Call(NamedTuple):
     function: str
     arguments: str
     body: str
+
+
+class _Unused:
+    """The tasks of the earlier graph that have no match yet."""
+
+    def __init__(
+        self, tasks: Sequence[Task], calls: Sequence[_Call], kept: Collection[str]
+    ) -> None:
+        """`kept` are the names in the new graph."""
+        self._calls = dict(enumerate(calls))
+        #: By call and family. A task whose name is gone has no family, because it fits any.
+        self._queues = defaultdict[tuple[_Call, str | None], deque[int]](deque)
+        for index, task in enumerate(tasks):
+            self._queues[calls[index], _family(task) if task.name in kept else None].append(index)
+
+    def call_at(self, index: int | None) -> _Call | None:
+        return None if index is None else self._calls.get(index)
+
+    def first(self, call: _Call, family: str) -> int | None:
+        queues = self._queues.get((call, family)), self._queues.get((call, None))
+        for queue in queues:
+            while queue and queue[0] not in self._calls:
+                queue.popleft()
+        return min((queue[0] for queue in queues if queue), default=None)
+
+    def take(self, index: int) -> None:
+        del self._calls[index]
 
 
 def function_of(task: Task) -> str:
@@ -56,30 +84,23 @@ def match_tasks(before: Sequence[Task], tasks: Sequence[Task], rules: FlowRules)
     """`rules` belong to `tasks`. Identical calls match in order, each once."""
     by_name = {task.name: index for index, task in enumerate(before)}
     calls = [_call_of(task, {}) for task in before]
-    unused = defaultdict[_Call, dict[int, None]](dict)
-    for index, call in enumerate(calls):
-        unused[call][index] = None
-    names, numbered = {task.name for task in tasks}, _numbered(before) | _numbered(tasks)
+    unused = _Unused(before, calls, {task.name for task in tasks})
+    numbered = _numbered(before) | _numbered(tasks)
     found, unmatched = Matches({}, set(), {}), dict[int, _Call]()
     earlier_names: dict[str, str] = {}
     for index in _in_order(rules):
         task = tasks[index]
         call, family = _call_of(task, earlier_names), _family(task)
         namesake = by_name.get(task.name)
+        named = unused.call_at(namesake)
         if namesake is None or (family in numbered and task.airflow is None):
-            is_free = (
-                each
-                for each in unused[call]
-                if _family(before[each]) == family or before[each].name not in names
-            )
-            match = namesake if namesake in unused[call] else next(is_free, None)
+            match = namesake if named == call else unused.first(call, family)
         else:
-            is_same = calls[namesake][:2] == call[:2] and namesake in unused[calls[namesake]]
-            match = namesake if is_same else None
+            match = namesake if named is not None and named[:2] == call[:2] else None
         if match is None:
             earlier_names[task.name], unmatched[index] = f"new {task.name}", call
             continue
-        del unused[calls[match]][match]
+        unused.take(match)
         earlier_names[task.name], found.same[index] = before[match].name, match
         if (calls[match], _settings(before[match])) != (call, _settings(task)):
             found.edited.add(index)

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from dataclasses import dataclass
+from functools import cached_property
 
 #: The most characters in the text of a selection.
 MAX_SELECTION = 8_000
 UNFINISHED, _KEEP, _CHECKPOINTS = _FLAGS = "+unfinished", "+keep", "+checkpoints"
 
 
-class Selection(NamedTuple):
+@dataclass(frozen=True)
+class Selection:
     #: Tasks, elements or calls such as `fit.3`, and paths into sub-workflows such as `etl/load`.
     names: tuple[str, ...] = ()
     #: Also whatever didn't succeed, even upstream of `names`.
@@ -38,10 +40,31 @@ class Selection(NamedTuple):
         """Returns the selected tasks, elements and calls of the run itself."""
         return list(dict.fromkeys(name.partition("/")[0] for name in self.names))
 
+    def has(self, name: str) -> bool:
+        """Returns True if exactly this name is selected."""
+        return name in self._name_set
+
+    def has_all_of(self, label: str) -> bool:
+        """Returns True if a task or element is selected as a whole, by itself or with its task."""
+        return self.has(label) or self.has(label.partition(".")[0])
+
     def inside(self, label: str) -> Selection | None:
         """Returns the selection for the sub-run of a task or element, or None if it starts over."""
-        heads = label, label.partition(".")[0]
-        if any(name in heads for name in self.names):
+        if self.has_all_of(label):
             return None
-        paths = (name.partition("/") for name in self.names)
-        return Selection(tuple(p[2] for p in paths if p[0] in heads), True, self.keeps_results)
+        heads = {label, label.partition(".")[0]}
+        paths = sorted(path for head in heads for path in self._paths.get(head, ()))
+        return Selection(tuple(rest for _, rest in paths), True, self.keeps_results)
+
+    @cached_property
+    def _name_set(self) -> frozenset[str]:
+        return frozenset(self.names)
+
+    @cached_property
+    def _paths(self) -> dict[str, list[tuple[int, str]]]:
+        """For each head: the positions of its names, each with what follows the slash."""
+        found: dict[str, list[tuple[int, str]]] = {}
+        for position, name in enumerate(self.names):
+            head, _, rest = name.partition("/")
+            found.setdefault(head, []).append((position, rest))
+        return found

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
-from grampus.domain.flow.elements import element_index, task_index
+from grampus.domain.flow.elements import task_index
 from grampus.domain.reruns.plan import describe_cancelled
 from grampus.domain.run import FINAL_RUN, AttemptState, RunState, TaskState
 from grampus.domain.scalars.duration import format_duration
@@ -41,6 +41,7 @@ from grampus.ledger.runs.apply.rows.run_rows import (
     set_run_state,
     table_of,
 )
+from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.runs import cancel_oldest, end_unstarted_tasks
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import (
@@ -223,11 +224,8 @@ def _leave_sub_run(tx: RunTransaction, run: str, element: int) -> None:
 
 def _leave_sub_runs(tx: RunTransaction, run: str, left: list[int]) -> None:
     """Removes the link from these tasks to their sub-runs, so that they start new ones."""
-    tx.db.executemany(
-        "DELETE FROM sub_run WHERE run = ? AND (idx = ? OR (idx >= ? AND idx < ?))",
-        [(run, i, element_index(i, 0), element_index(i + 1, 0)) for i in left],
-    )
     for index in left:
+        tx.db.executemany(f"DELETE FROM sub_run WHERE {IN_RANGE}", ranges_of(run, index))
         unlink_children(tx, run, index)
 
 

@@ -58,4 +58,7 @@ def _skipped(rerun: Rerun, branch: int, names: list[str]) -> list[int]:
         task = graph.tasks[down]
         if task.name not in rerun.before.index and down not in graph.rules.cleaners:
             skipped.add(task.name)
-    return sorted(down for down in graph.all_downstream([branch]) if graph.label(down) in skipped)
+    found = {graph.index[name] for name in skipped if name in graph.index}
+    if not found.issubset(graph.downstream[branch]):  # Most branches need no walk of the graph.
+        found.intersection_update(graph.all_downstream([branch]))
+    return sorted(found)

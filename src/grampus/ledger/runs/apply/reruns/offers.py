@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from functools import cache
 from typing import NamedTuple
 
 import msgspec
@@ -145,17 +146,19 @@ class Offers:
                     return self._refuse(new, offer, "its result is no longer stored")
             elif new.call.task not in (NOW, TIMER):
                 unmatched.append((number, new, digest))
+        # These may read many offers, and the calls of one batch mostly ask the same.
+        is_downstream, find_dropped = cache(self._is_downstream), cache(self._find_dropped)
         for number, new, digest in unmatched:
             offer = self._first("task", "task = ?", new.call.task)
             if offer is not None and offer.action != "reuse":
                 self._take(number, offer._replace(action="run"))
-            elif new.call.task in self._selection.names or new.call.made_after > cut:
+            elif self._selection.has(new.call.task) or new.call.made_after > cut:
                 continue
-            elif self._is_downstream(new):
+            elif is_downstream(new.call.made_after):
                 continue
             elif offer is not None:
                 return self._refuse(new, offer, "its arguments differ")
-            elif offer := self._first("call", "arguments = ? AND action = 'drop'", digest):
+            elif offer := find_dropped(digest):
                 return self._refuse(new, offer, "it may be the same task with another name")
         return None
 
@@ -183,6 +186,9 @@ class Offers:
         )
         return None if row is None else Offer(*row)
 
+    def _find_dropped(self, digest: str) -> Offer | None:
+        return self._first("call", "arguments = ? AND action = 'drop'", digest)
+
     def _take(self, number: int, offer: Offer) -> None:
         self._taken[number] = offer
         sql = "UPDATE rerun_offer SET taken = ? WHERE run = ? AND position = ?"
@@ -195,14 +201,14 @@ class Offers:
             or self._db.value(sql, (offer.source, offer.element)) == offer.state
         )
 
-    def _is_downstream(self, new: NewCall) -> bool:
+    def _is_downstream(self, made_after: int) -> bool:
         """Returns True if the function had seen the end of a call that was meant to run again."""
         rerunning = self._db.one(
             "SELECT 1 FROM rerun_offer o INDEXED BY rerun_offer_rerunning"
             " CROSS JOIN call c ON c.run = o.run AND c.number = o.taken"
             " WHERE o.run = ? AND o.taken IS NOT NULL AND o.action != 'reuse' AND o.idx IS NOT NULL"
             " AND o.state != 'CANCELLED' AND c.end_order < ? LIMIT 1",
-            (self._run, new.call.made_after),
+            (self._run, made_after),
         )
         return rerunning is not None
 

@@ -34,12 +34,13 @@ def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan)
     if rerun.graph.is_airflow:
         keep_timetable(tx.db, run, rerun.source)
         copy_endings(tx.db, run, rerun, kept)
+    selected = set(map(rerun.graph.find, rerun.selection.heads()))
     for index, there in kept.items():
         if index in rerun.graph.maps:
             _copy_elements(tx, (rerun.source, there), run, index)
             if index not in reused:
                 copy_files(tx, (rerun.source, there), run, index)
-                _reopen_elements(tx, run, rerun, index)
+                _reopen_elements(tx, run, rerun, index, selected)
         if index in rerun.graph.starts:
             _link_children(tx, run, rerun, index, there, continues=index not in reused)
         copy_warnings(tx, (rerun.source, there), run, index)
@@ -143,9 +144,10 @@ def _copy_elements(tx: RunTransaction, source: tuple[str, int], run: str, index:
     )
 
 
-def _reopen_elements(tx: RunTransaction, run: str, rerun: Rerun, index: int) -> None:
+def _reopen_elements(
+    tx: RunTransaction, run: str, rerun: Rerun, index: int, selected: set[int | None]
+) -> None:
     """Forgets the elements that were selected, or that didn't succeed."""
-    selected = set(map(rerun.graph.find, rerun.selection.heads()))
     rows = tx.db.query(
         "SELECT idx, state FROM element WHERE run = ? AND idx >= ? AND idx < ? ORDER BY idx",
         (run, element_index(index, 0), element_index(index + 1, 0)),

@@ -54,7 +54,7 @@ def plan_round(tx: RunTransaction, row: RunRow, graph: Graph, names: str) -> Rou
         return refusal
     heads = [index for index in map(graph.find, selection.heads()) if index is not None]
     # A path into a task renews it as well, because its next sub-runs are reruns of the last ones.
-    renewed = {index for index in reset if plan.steps[index].starts_over or index in heads}
+    renewed = {index for index in reset if plan.steps[index].starts_over} | (reset.keys() & heads)
     elements = [index for index in heads if index != task_index(index)]
     return Round(reset, renewed, elements, None, children)
 

@@ -10,10 +10,9 @@ from grampus.domain.resources.booking import BOOKING_VERSION
 from grampus.domain.training.booking import Restart
 from grampus.domain.training.checkpoint_paths import CheckpointPaths
 from grampus.ledger.apply_versions import KEPT_OUTPUT_VERSION
+from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
-
-_WITH_ELEMENTS = "run = ? AND (idx = ? OR idx >= ? AND idx < ?)"
 
 
 def read_restart(db: Database, run: str, index: int) -> Restart | None:
@@ -51,12 +50,12 @@ def reset_restarts(
     """Prepares booked tasks for a new round, in which they are the youngest in the queue. They keep
     their checkpoints and their memory, except those that are `renewed`."""
     for index in tasks:
-        key = run, index, element_index(index, 0), element_index(index + 1, 0)
-        if index in renewed:
-            tx.db.execute(f"DELETE FROM restart WHERE {_WITH_ELEMENTS}", key)
-        else:
-            sql = f"UPDATE restart SET since = ?, setbacks = 0 WHERE {_WITH_ELEMENTS}"
-            tx.db.execute(sql, (at, *key))
+        for key in ranges_of(run, index):
+            if index in renewed:
+                tx.db.execute(f"DELETE FROM restart WHERE {IN_RANGE}", key)
+            else:
+                sql = f"UPDATE restart SET since = ?, setbacks = 0 WHERE {IN_RANGE}"
+                tx.db.execute(sql, (at, *key))
 
 
 def delete_outcomes(tx: RunTransaction, run: str, index: int, before: int) -> None:

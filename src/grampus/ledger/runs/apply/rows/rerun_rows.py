@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-from grampus.domain.flow.elements import FIRST_ELEMENT, element_index
 from grampus.domain.reruns.selection import Selection
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.runs.apply.rows.task_ranges import IN_RANGE, ranges_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.storage.sqlite import Database
-
-_OF_TASK = "run = ?1 AND (idx = ?2 OR idx >= ?3 AND idx < ?4)"
-
-
-def _key(run: str, index: int) -> tuple[str, int, int, int]:
-    if index >= FIRST_ELEMENT:
-        return run, index, 0, 0
-    return run, index, element_index(index, 0), element_index(index + 1, 0)
 
 
 def read_children(db: Database, run: str, index: int) -> dict[int, str]:
     """Returns the sub-runs behind a task and its elements, or behind one element, by index."""
-    key = _key(run, index)
-    reused = list(db.query(f"SELECT idx, source FROM rerun_child WHERE {_OF_TASK}", key))
-    own = list(db.query(f"SELECT idx, child FROM sub_run WHERE {_OF_TASK}", key))
-    return dict(sorted({**dict(reused), **dict(own)}.items()))
+    found: dict[int, str] = {}
+    for key in ranges_of(run, index):
+        found.update(db.query(f"SELECT idx, source FROM rerun_child WHERE {IN_RANGE}", key))
+        found.update(db.query(f"SELECT idx, child FROM sub_run WHERE {IN_RANGE}", key))
+    return dict(sorted(found.items()))
 
 
 def link_child(
@@ -37,7 +30,7 @@ def link_child(
 def unlink_children(tx: RunTransaction, run: str, index: int) -> None:
     """Makes the sub-runs of a task or element start over."""
     if tx.version >= RERUN_VERSION:
-        tx.db.execute(f"DELETE FROM rerun_child WHERE {_OF_TASK}", _key(run, index))
+        tx.db.executemany(f"DELETE FROM rerun_child WHERE {IN_RANGE}", ranges_of(run, index))
 
 
 def path_of(tx: RunTransaction, run: str) -> str:

@@ -1,0 +1,44 @@
+"""Planning a rerun takes a linear number of steps, and gives the plans of the last release."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from benchmarks.rerun_plans import SHAPES
+from tests.examples import examples
+from tests.promises.releases import NEWEST, unpack_program
+from tests.properties import rerun_cases
+
+
+def test_the_plans_are_those_of_the_last_release(tmp_path):
+    program, count = unpack_program(NEWEST, tmp_path), examples(1_500)
+    command = [sys.executable, rerun_cases.__file__, str(count)]
+    env = os.environ | {"PYTHONPATH": str(program)}
+    source, *released = subprocess.check_output(command, env=env, text=True).splitlines()
+    assert source.startswith(str(program))
+    for seed in range(count):
+        assert rerun_cases.plans(seed) == released[seed], seed
+
+
+def count_lines(function):
+    lines, before = 0, sys.gettrace()
+
+    def trace(*_):
+        nonlocal lines
+        lines += 1
+        return trace
+
+    function()  # This fills the caches.
+    sys.settrace(trace)
+    try:
+        function()
+    finally:
+        sys.settrace(before)
+    return lines
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_ten_times_the_calls_take_ten_times_the_steps(shape):
+    assert count_lines(shape(400)) < 11 * count_lines(shape(40))
