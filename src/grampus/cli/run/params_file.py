@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
+from grampus.cli.output import note
 from grampus.errors import InvalidInput, Problem, UsageError
 
 if TYPE_CHECKING:
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 
 #: Well above the limit for the params themselves, which leaves room for comments and indentation.
 _SIZE_LIMIT = 1024 * 1024
+_MAX_WARNINGS = 10
 
 ParamsFiles = Annotated[
     list[str] | None,
@@ -29,20 +31,32 @@ ParamsFiles = Annotated[
 class FileValue(NamedTuple):
     """The value of one param in a file."""
 
+    #: From YAML or JSON, it has a `Word` for each unquoted value.
     value: Any
     file: str
     line: int | None = None
-    #: The text of an unquoted number or boolean: for a string param, `1.10` must not become "1.1".
+    #: The text of a float in TOML: for a string param, `1.10` must not become "1.1".
     written: str | None = None
 
     def for_param(self, param: Param) -> Any:
-        """Raises ValueError."""
+        """Prints warnings about words that may mean something else. Raises ValueError."""
+        from grampus.cli.run.file_words import resolve_words
         from grampus.domain.schedules.schedule_params import convert_value
 
         is_text = param.type in ("str", "decimal") and not param.any_of
-        if is_text and self.written is not None and self.value is not None:
+        if is_text and self.written is not None:
             return convert_value(param, self.written)
-        return convert_value(param, self.value)
+        warnings: list[Problem] = []
+
+        def warn(text: str, line: int) -> None:
+            warnings.append(Problem(text, self.file, line, param.name))
+
+        value = convert_value(param, resolve_words(param, self.value, warn))
+        for warning in warnings[:_MAX_WARNINGS]:
+            note(f"warning: {warning}")
+        if more := len(warnings[_MAX_WARNINGS:]):
+            note(f"warning: {self.file}: {param.name} has {more:,} more such words")
+        return value
 
 
 def read_params_files(files: list[str]) -> dict[str, FileValue]:
@@ -71,9 +85,10 @@ def _text_of(file: str) -> str:
 
 
 def _read_yaml(text: str, file: str) -> dict[str, FileValue]:
+    from grampus.cli.run.file_words import WordDocument
     from grampus.sdk.loading.yaml.nodes import read_documents
 
-    documents, problems = read_documents(text, file)
+    documents, problems = read_documents(text, file, WordDocument)
     if problems := [*problems, *(each for document in documents for each in document.problems)]:
         raise InvalidInput(problems)
     if len(documents) != 1 or not isinstance(documents[0].value, dict):
@@ -83,7 +98,7 @@ def _read_yaml(text: str, file: str) -> dict[str, FileValue]:
     values = {}
     for name, value in document.value.items():
         _, line = document.places.get(name, (file, None))
-        values[name] = FileValue(value, file, line, document.written.get(name))
+        values[name] = FileValue(value, file, line)
     return values
 
 

@@ -233,7 +233,9 @@ def parse_scalar(text: str) -> Any:
     return text
 
 
-def read_documents(text: str, file: str) -> tuple[list[Document], list[Problem]]:
+def read_documents(
+    text: str, file: str, kind: type[Document] = Document
+) -> tuple[list[Document], list[Problem]]:
     """Returns the documents of a file that are not empty, and the problem that ends the parsing, if
     there is one."""
     if text.lstrip().startswith("{"):  # JSON may write one character as a pair of surrogates.
@@ -243,7 +245,7 @@ def read_documents(text: str, file: str) -> tuple[list[Document], list[Problem]]
         trees, problems = _parse(text, file)
         lines = lines_of(text)
         for tree in trees:
-            document = Document(file, lines)
+            document = kind(file, lines)
             document.value = document.read(tree)
             if document.value is not None or document.problems:
                 documents.append(document)

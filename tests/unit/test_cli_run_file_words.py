@@ -1,0 +1,87 @@
+"""A params file means what it does to PyYAML and `json`, or you get a warning."""
+
+import json
+
+import pytest
+import yaml
+
+from grampus.cli.run.arguments import given_params, values_for
+from grampus.domain.workflow import Param, Schema, Workflow
+from grampus.errors import InvalidInput
+
+WORDS = (
+    "no No NO yes on OFF y n true False null ~ 10_000 1_0.5 0x1F 0b11 010 08 0 -3 1:30 1:30.5 .inf"
+    " -.inf .nan NaN Infinity 1.5 1. 1.0e+3 1.0e+999 01.5 'no' text _ 1.2.3"
+).split()
+WORDS += ["!!str 5", "!!str no"]
+INT = Schema("int")
+
+
+@pytest.fixture
+def read(tmp_path, capsys):
+    def read(text, type="json", name="p.yaml", **declared):
+        (tmp_path / name).write_text(text)
+        workflow = Workflow("w", (), (Param("p", type, **declared),))
+        value = values_for(workflow, given_params([], [str(tmp_path / name)]))["p"]
+        return repr(value), capsys.readouterr().err
+
+    return read
+
+
+@pytest.mark.parametrize(
+    "form", ["p: %s", "p: {a: [%s ]}", "p: {%s : 1}", "p: {a: &a {b: %s }, <<: *a}"]
+)
+def test_it_warns_exactly_if_pyyaml_reads_something_else(read, form):
+    for word in WORDS:
+        text = f"\n{form % word}"
+        value, warnings = read(text)
+        assert ("p.yaml:2: p: " in warnings) == (value != repr(yaml.safe_load(text)["p"])), word
+
+
+def test_it_warns_exactly_if_json_reads_something_else(read):
+    for word in ("NaN", "Infinity", "-Infinity", "1e999", "1e-3", "1200.0", '"NaN"', '{"0": null}'):
+        text = f'{{"p": [{word}]}}'
+        value, warnings = read(text, name="p.json")
+        assert ("call float()" in warnings) == (value != repr(json.loads(text)["p"])), word
+
+
+@pytest.mark.parametrize(
+    ("text", "declared", "expected"),
+    [
+        ("no", {"type": "str"}, "no"),
+        ("no", {"choices": ("no", 1)}, "no"),
+        ("off", {"type": "bool"}, False),
+        ("10_000", {"type": "int"}, 10_000),
+        ("1200.0", {"type": "int"}, 1200),
+        ("1200.0", {}, 1200.0),
+        ("[1e3, 0x10, 1_000.0]", {"type": "list", "items": INT}, [1000, 16, 1000]),
+        ("[1.10, on]", {"type": "list", "items": (Schema("str"), Schema("bool"))}, ["1.10", True]),
+        ("{on: no}", {"type": "dict", "fields": (Param("on", "bool"),)}, {"on": False}),
+        ("[1_0]", {"any_of": (INT, Schema("list", items=INT))}, [10]),
+        ("[2026-01-02, 1e-3]", {}, ["2026-01-02", 0.001]),
+    ],
+)
+def test_a_declared_type_decides_quietly(read, text, declared, expected):
+    assert read(f"p: {text}", **declared) == (repr(expected), "")
+
+
+def test_whole_floats_in_toml_are_ints_too(read):
+    assert read("p = [1200.0]", "list", "p.toml", items=INT) == ("[1200]", "")
+
+
+def test_a_doubtful_word_keeps_its_value(read):
+    value, warning = read("p: 010", "int")
+    assert value == "10"
+    assert warning.endswith("Write either 8 or 10\n")
+    value, warnings = read(f"p: [{'no, ' * 12}]")
+    assert value == repr(["no"] * 12)
+    assert warnings.count('Write either false or "no"') == 10
+    assert "2 more" in warnings
+
+
+@pytest.mark.parametrize(
+    ("text", "type"), [("1.5", "int"), ("1e17", "int"), (".inf", "float"), ("1:30", "duration")]
+)
+def test_nothing_is_rounded_or_guessed(read, text, type):
+    with pytest.raises(InvalidInput):
+        read(f"p: {text}", type)
