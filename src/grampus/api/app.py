@@ -19,7 +19,7 @@ from starlette.responses import Response
 
 from grampus.api import problems
 from grampus.api.backend import Backend
-from grampus.api.dependencies import AppState, check_query_parameters
+from grampus.api.dependencies import AppState
 from grampus.api.directory import Directory
 from grampus.api.experiments import artifact_pages
 from grampus.api.experiments.curves import read_log_or_blob
@@ -39,6 +39,7 @@ from grampus.api.identity.on_behalf import OnBehalf
 from grampus.api.metrics.metrics import Metrics
 from grampus.api.requests import ledger_tag
 from grampus.api.requests.alert_chains import RequestSenders, with_chains
+from grampus.api.requests.query_parameters import check_query_parameters
 from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,

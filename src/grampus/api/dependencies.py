@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Annotated, Any, cast, get_args, get_origin
+from typing import Annotated, cast
 
 from fastapi import Depends, Query, Request
 
@@ -17,8 +17,9 @@ from grampus.api.directory import Directory
 from grampus.api.logins.password_checks import PasswordChecks
 from grampus.api.logins.single_sign_on import SingleSignOn
 from grampus.api.metrics.metrics import Metrics
-from grampus.api.problems import MAX_INPUT_SHOWN, unknown_name
 from grampus.api.refused_deliveries import RefusedDeliveries
+from grampus.api.requests.misplaced_options import OptionsRoute
+from grampus.api.requests.query_parameters import check_query_parameters
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
 from grampus.api.run_notifier import RunNotifier
@@ -28,8 +29,6 @@ from grampus.auth.login import LoginChecker
 from grampus.auth.node_token import NodeToken
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.visible import Visible
-from grampus.domain.scalars.suggestions import few_suggestions
-from grampus.errors import InvalidInput, Problem
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,59 +83,10 @@ async def get_caller(request: Request) -> Caller:
     return caller_of(request)
 
 
-def open_prefixes(openapi_extra: dict[str, Any] | None) -> tuple[str, ...]:
-    """Returns the beginnings of those query parameters of a route whose names clients complete.
-
-    The route documents such a parameter in `openapi_extra` with NAME at its end: `param.NAME`."""
-    extra = (openapi_extra or {}).get("parameters", ())
-    names = [each["name"] for each in extra if each["in"] == "query"]
-    return tuple(name.removesuffix("NAME") for name in names if name.endswith(".NAME"))
-
-
-async def check_query_parameters(request: Request) -> None:
-    """Raises InvalidInput if a query parameter is unknown, or has several values and is no list.
-    A filter would otherwise be ignored, and the answer would contain too much or too little."""
-    route = request.scope["route"]
-    prefixes = open_prefixes(route.openapi_extra)
-    fields = sorted(route.dependant.query_params, key=lambda field: field.alias)
-    for dependant in route.dependant.dependencies:
-        fields += dependant.query_params
-    known = [field.alias for field in fields]
-    if not route.include_in_schema:
-        known += [each["name"] for each in (route.openapi_extra or {}).get("parameters", ())]
-    unknown = [
-        name for name in request.query_params if name not in known and not name.startswith(prefixes)
-    ]
-    if unknown:
-        known += [f"{prefix}NAME" for prefix in prefixes]
-        with few_suggestions():
-            raise InvalidInput(
-                [
-                    unknown_name(name, known, "query parameter", f"query.{name[:100]}")
-                    for name in unknown
-                ]
-            )
-    repeated = {
-        field.alias: ", ".join(map(repr, values))[:MAX_INPUT_SHOWN]
-        for field in fields
-        if len(set(values := request.query_params.getlist(field.alias))) > 1
-        and not _is_list(field.field_info.annotation)
-    }
-    if repeated:
-        text = "is given several times, but takes a single value"
-        raise InvalidInput(
-            [Problem(text, field=f"query.{name}", found=found) for name, found in repeated.items()]
-        )
-
-
 async def check_request(request: Request) -> None:
     """Checks the caller's rights, and then the query. Each further dependency would cost time."""
     check_route(request)
     await check_query_parameters(request)
-
-
-def _is_list(annotation: object) -> bool:
-    return get_origin(annotation) is list or any(map(_is_list, get_args(annotation)))
 
 
 def new_router(
@@ -148,7 +98,7 @@ def new_router(
     application, each application would build all routes again, which takes its first request 0.4
     seconds."""
     needed = [Depends(each) for each in (check_request, *dependencies)]
-    return Router(prefix=prefix, dependencies=needed, tags=[*tags])
+    return Router(OptionsRoute, prefix=prefix, dependencies=needed, tags=[*tags])
 
 
 async def wait_until_current(

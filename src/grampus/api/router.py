@@ -32,8 +32,8 @@ class Body(NamedTuple):
 
 
 class Router(APIRouter):
-    def __init__(self, **options: Any) -> None:
-        super().__init__(route_class=LazyRoute, **options)
+    def __init__(self, route_class: type[LazyRoute] = LazyRoute, **options: Any) -> None:
+        super().__init__(route_class=route_class, **options)
         #: The models of the routes' bodies, which FastAPI does not know.
         self.bodies: list[type[BaseModel]] = []
 
@@ -48,6 +48,7 @@ class Router(APIRouter):
             options["response_model"] = returned
         handler = _responding(endpoint, options.get("status_code") or 200)
         vars(handler)["__signature__"] = inspect.Signature(parameters, return_annotation=Response)
+        vars(handler)["body_model"] = options.pop("body_model", None)
         super().add_api_route(path, handler, **options)
 
     def _with_body(self, parameter: inspect.Parameter, route: dict[str, Any]) -> inspect.Parameter:
@@ -58,6 +59,7 @@ class Router(APIRouter):
                     self.bodies.append(model)
                 route["openapi_extra"] = document_of(model) | (route["openapi_extra"] or {})
                 route["responses"] = dict(sorted((_BODY_PROBLEMS | route["responses"]).items()))
+                route["body_model"] = model
                 reader = Depends(reader_of(model))
                 return parameter.replace(annotation=Annotated[model, reader])
         return parameter

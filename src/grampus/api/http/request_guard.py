@@ -20,6 +20,7 @@ from grampus.api.identity.basic_tokens import USE_A_TOKEN, password_in, with_bea
 from grampus.api.problems import address, kind_of, problem
 from grampus.api.refused_deliveries import RefusedDeliveries
 from grampus.api.stale_header import stale_header
+from grampus.api.warning_header import warning_headers
 from grampus.auth.tokens import read_secret
 from grampus.domain.access.caller import Caller
 from grampus.domain.airflow.rest_paths import TOKEN_PATH
@@ -124,7 +125,8 @@ class RequestGuard:
                 own = dict(message.get("headers", ()))
                 added = [header for header in more if header[0] not in own]
                 message["headers"] = [
-                    *message.get("headers", ()), *added, *stale_header(scope)
+                    *message.get("headers", ()), *added, *stale_header(scope),
+                    *warning_headers(scope),
                 ]  # fmt: skip
             await send(message)
 

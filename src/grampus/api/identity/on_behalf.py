@@ -31,6 +31,8 @@ from grampus.ledger.commands import Refusal
 MAX_ROUNDS = 3
 #: Key in the ASGI scope under which a route can name the target for the audit log.
 TARGET = "grampus.target"
+#: Key under which a body is kept, so that reading it doesn't rule out another round.
+SPARE_BODY = "grampus.spare_body"
 _CHANGED = "your rights changed during this request, so nothing was done: send it again"
 _MAY_BE_TASKS = (CallerKind.TASK, CallerKind.NODE)
 _ENCODER = msgspec.msgpack.Encoder()
@@ -108,7 +110,8 @@ class _Request:
     # answers
 
     async def _note_receive(self) -> Message:
-        self._has_acted = self._has_acted or not self._is_read
+        if not self._is_read and SPARE_BODY not in self._scope:
+            self._has_acted = True
         return await self._receive()
 
     async def _check_and_send(self, message: Message) -> None:
