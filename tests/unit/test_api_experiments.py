@@ -4,14 +4,17 @@ import io
 import json
 from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
+from urllib.parse import urlencode
 
 import pytest
+from fastapi import Request
 
 from grampus.api.experiments import artifacts, curves, journal, registration
 from grampus.api.experiments.artifacts import Artifact
 from grampus.api.experiments.source_tags import with_source_tags
 from grampus.api.lineage_recording import measure_versions
 from grampus.api.routes import mlflow
+from grampus.api.warning_header import warning_headers
 from grampus.domain.access.caller import Caller, CallerKind, node_caller
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.model import ModelFile, ModelOrigin
@@ -280,9 +283,10 @@ async def test_the_registry_follows_mlflow(backend, kind, expected):
     assert await registration.registry_command(backend, asked, None, None, "ada") == expected
 
 
-def request(name="ada", key="k", method="POST"):
+def request(name="ada", key="k", method="POST", query=""):
     headers = {"Idempotency-Key": key}
-    return Mock(scope={"caller": node_caller(name)}, headers=headers, method=method)
+    scope = {"caller": node_caller(name)}
+    return Mock(scope=scope, headers=headers, method=method, url=Mock(query=query))
 
 
 @pytest.fixture
@@ -295,6 +299,66 @@ def call(book, monkeypatch):
         return await mlflow._call(book, request(**options), path)
 
     return call
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "/console/table", "/runs/search", "/experiments/search", "/logged-models/search",
+        "/registered-models/search", "/model-versions/search",
+    ],
+)  # fmt: skip
+@looped
+async def test_a_large_search_is_refused_before_it_waits(book, backend, call, path):
+    for fields in (
+        *({"filter": f"tags.a{term} and " * 61} for term in (">0", " iLike 'a'", " IS NULL")),
+        {"filter": "metrics.a>0 " * 60, "order_by": ["name"]},
+        {"filter": f"tags.a = '{'x' * 128_000}'"},
+        {"order_by": ["(" * 12_001]},
+        {"orderBy": ["name"] * 61},
+        {"experiment_ids": ["1"] * 10_001},
+    ):
+        text = json.dumps(fields)
+        for options in (
+            {"body": text.encode()},
+            {"body": json.dumps(text).encode()},
+            {"method": "GET", "query": urlencode(fields, doseq=True)},
+        ):
+            with pytest.raises(UsageError, match="search"):
+                await call(path, **options)
+    with pytest.raises(UsageError, match="bytes"):
+        await call(path, b" " * 2_000_000)
+    assert not backend.barrier.called
+    assert not book.process.ask.called
+
+
+@looped
+async def test_quoted_texts_and_lists_of_ids_are_no_conditions(call):
+    ids = ", ".join([f"'{'a' * 32}'"] * 3_300)
+    text = "tags.`a = b` != 'in > is' and params.in >= \"=\" and " * 29 + f"run_id IN ({ids})"
+    body = json.dumps({"filter": text, "order_by": ["name"]}).encode()
+    assert (await call("/logged-models/search", body)).status == 200
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "query", "passed", "ignored"),
+    [
+        ("POST", "/x", "", b"[1]", []),
+        ("POST", "/x", "a=1", b"[1]", [b"query"]),
+        ("GET", "/x", "", b"[1]", []),
+        ("GET", "/x", "a=1", b"", [b"body"]),
+        ("GET", "/console/x", "", b"", [b"body"]),
+    ],
+)
+@looped
+async def test_what_mlflow_would_ignore_gets_a_warning(method, path, query, passed, ignored):
+    scope = {
+        "type": "http", "method": method, "path": path, "query_string": query.encode(),
+        "headers": [(b"content-length", b"3")], "caller": node_caller(),
+    }  # fmt: skip
+    receive = AsyncMock(return_value={"type": "http.request", "body": b"[1]"})
+    assert await mlflow._read_fields(Request(scope, receive), path) == passed
+    assert [text.split()[1] for _, text in warning_headers(scope)] == ignored
 
 
 @looped

@@ -15,15 +15,18 @@ from grampus.api.experiments.artifact_pages import list_files
 from grampus.api.experiments.artifacts import Artifact, read_file
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command, with_original
+from grampus.api.experiments.search_limits import check_search
 from grampus.api.experiments.source_tags import with_source_tags
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
 from grampus.api.lineage_recording import measure_versions, trace_new_versions
 from grampus.api.problems import problem, unwrap_answer
 from grampus.api.requests.bodies import read_body
+from grampus.api.requests.misplaced_options import read_spare_body
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
 from grampus.api.routes.services.models import actor_name, read_actor
+from grampus.api.warning_header import add_warning
 from grampus.domain.model import MAX_MODEL_BYTES, Manifest, ModelOrigin
 from grampus.domain.tracking.mlflow_address import (
     ARTIFACT_ROUTE,
@@ -159,9 +162,9 @@ async def _use_artifact(journal: Journal, request: Request, path: str) -> Respon
 
 async def _call(journal: Journal, request: Request, path: str) -> Reply:
     backend, caller = journal.backend, caller_of(request)
-    body = b""
-    if request.method != "GET":
-        body = b"".join([piece async for piece in read_body(request, MAX_BODY_BYTES)])
+    body = await _read_fields(request, path)
+    if path.endswith("/search") or path.startswith(VIEW_ROUTE):
+        check_search(request.url.query, body)
     given = request.headers.get(KEY_HEADER) or backend.entropy(16).hex()
     key = content_hash(msgspec.json.encode([caller.name, given, request.method, path]) + body)[:32]
     if path.endswith("/runs/create"):
@@ -188,6 +191,19 @@ async def _call(journal: Journal, request: Request, path: str) -> Reply:
         else:
             manifests[source] = await describe_model(journal, caller, source)
     raise Overloaded("other servers are writing to experiments all the time: try again")
+
+
+async def _read_fields(request: Request, path: str) -> bytes:
+    """Returns the body. MLflow reads the query of a GET that has one, and otherwise the body."""
+    if request.method != "GET":
+        if request.url.query:
+            add_warning(request.scope, "the query is ignored: send its fields in the JSON body")
+        return b"".join([piece async for piece in read_body(request, MAX_BODY_BYTES)])
+    body = await read_spare_body(request)
+    if body and (request.url.query or path.startswith(VIEW_ROUTE)):
+        add_warning(request.scope, "the body is ignored: send its fields in the query")
+        return b""
+    return body
 
 
 async def _actor(request: Request) -> ModelOrigin | str:
