@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 import httpx
 import pytest
 
+from grampus.api.experiments.search_limits import MAX_TERMS
 from grampus.sdk.http.discovery import running_nodes
 from tests.acceptance.node import Ground, until
 
@@ -306,6 +307,96 @@ def test_the_runs_of_a_sweep_have_the_params_of_their_elements(ground):
         {"lr": "2", "layers": "[8,[4]]"},
         {"lr": "0", "item": "plain"},
     ]
+
+
+TRIALS = """
+from dataclasses import dataclass
+from grampus import log_metric, task, workflow
+
+@dataclass
+class Settings:
+    lr: float
+    layers: tuple
+
+@task
+def grid():
+    return [Settings(0.1, (8, 4)), {"clip": float("inf")}]
+
+@task
+def large():
+    return [{"n": 1, "prompt": "x" * 20_000}, {"n": 2}]
+
+@task
+def fit(settings):
+    log_metric("loss", 1)
+
+@task(mlflow=True)
+def logs(settings):
+    import mlflow
+
+    with mlflow.start_run(run_name=f"own {settings['seed']}"):
+        if settings["seed"] == 1:
+            mlflow.log_param("lr", "1e-3")
+
+@workflow
+def trials():
+    fit.map(grid())
+    fit.map(large())
+    logs.map([{"lr": 0.001, "seed": 1}, {"lr": 0.002, "seed": 2}])
+"""
+
+
+def test_every_kind_of_element_reaches_its_experiment(ground, laptop):
+    with ground.client() as client:
+        run = client.start(ground.write("trials.py", TRIALS), wait=True)
+        assert (run.state, list(run.warnings)) == ("SUCCEEDED", [])
+        own = client.experiments.runs("Default", filter=f"tags.grampus.run = '{run.id}'")
+        rows = [*client.experiments.runs("trials"), *own]
+    found = {each.name.rpartition("/")[2]: each for each in rows}
+    assert "[8,4]" in cli(ground, "run", "metrics", run.id)
+    assert len(found["fit_2.0"].params.pop("prompt")) == 200
+    assert {name: each.params for name, each in found.items()} == {
+        "fit.0": {"lr": "0.1", "layers": "[8,4]"},
+        "fit.1": {"clip": "inf"},
+        "fit_2.0": {"n": "1"},
+        "fit_2.1": {"n": "2"},
+        "own 1": {"lr": "1e-3", "seed": "1"},
+        "own 2": {"lr": "0.002", "seed": "2"},
+    }
+    id = found["own 2"].id
+    laptop.log_param(id, "lr", "2e-3")
+    post(ground, "runs/log-batch", run_id=id, params=[{"key": "seed", "value": "02"}])
+    assert post(ground, "runs/log-parameter", run_id=id, key="lr", value="3").status_code == 400
+    assert laptop.get_run(id).data.params == {"lr": "2e-3", "seed": "02"}
+
+
+CALLS = """
+from grampus import log_metric, task, workflow
+
+@task
+def fit(lr):
+    log_metric("loss", lr)
+
+@workflow(dynamic=True)
+def calls():
+    fit(lr=0.25)
+"""
+
+
+def test_a_dynamic_call_has_its_arguments_as_a_param(ground):
+    with ground.client() as client:
+        client.start(ground.write("calls.py", CALLS), wait=True)
+        assert [run.params for run in client.experiments.runs("calls")] == [
+            {"arguments": "lr=0.25"}
+        ]
+
+
+def test_the_largest_allowed_search_works(ground, laptop):
+    id = laptop.create_experiment("limits")
+    laptop.log_metric(laptop.create_run(id).info.run_id, "auc", 1)
+    terms = " and ".join(["metrics.auc > 0"] * (MAX_TERMS - 1))
+    assert len(laptop.search_runs([id], terms, order_by=["metrics.auc"])) == 1
+    assert post(ground, "runs/search", filter=f"{terms} and {terms}").status_code == 400
 
 
 def test_tasks_can_be_searched_by_any_name_after_their_runs_are_deleted(ground):

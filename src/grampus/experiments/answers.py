@@ -17,7 +17,7 @@ from mlflow.store.tracking.sqlalchemy_store import SqlAlchemyStore as TrackingSt
 from grampus.domain.access.caller import node_caller
 from grampus.domain.access.roles import Role
 from grampus.domain.tracking.mlflow_address import VIEW_ROUTE
-from grampus.experiments import access, registry
+from grampus.experiments import access, registry, sweep_params
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS, Call, Reply
 from grampus.experiments.views.answer import answer_view
@@ -82,6 +82,8 @@ class Answers:
         if call.registry is not None:
             registry.prepare(db, call.registry, call.caller, message)
             db.sql.commit()
+        if request in ("LogParam", "LogBatch"):
+            sweep_params.give_way(db, message)
         response = handlers.get_handler(kind)(**in_path)
         reply = Reply(response.status_code, response.get_data(), target=", ".join(names))
         if request in access.WRITES:

@@ -21,12 +21,16 @@ from grampus.domain.tracking.mlflow_address import (
     RESUMED_TAG,
     attempt_name,
 )
+from grampus.domain.tracking.summary import param_text
 from grampus.domain.training.outcome import Summary
 from grampus.experiments.database import Database
 from grampus.experiments.messages import ARTIFACTS
+from grampus.experiments.sweep_params import add_sweep_params
 from grampus.ledger.experiments.queries import Curves
 
 _STATUS = {"SUCCEEDED": "FINISHED", "CANCELLED": "KILLED"}
+#: A longer field of an element is data, and only its beginning becomes a param.
+_MAX_FIELD = 16 * 1024
 _POINT = "(run_uuid, key, step, timestamp, value, is_nan) VALUES (?, ?, ?, ?, ?, ?)"
 #: The open runs that an attempt has started and nobody has resumed, or that it has resumed last.
 _OPEN_RUNS = f"""
@@ -47,6 +51,9 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
     """Adds an attempt to the run of its task. `store` is MLflow's."""
     if attempt.state != "SUCCEEDED":  # A task may start a run for later tasks to finish.
         _end_open_runs(db, attempt)
+    of_run, of_trial = _given_params(attempt)
+    if of_trial:
+        add_sweep_params(db, attempt.run, attempt.task, of_trial)
     if not attempt.summary:
         return
     id = hashlib.sha256(f"{attempt.run}/{attempt.task}".encode()).hexdigest()[:32]
@@ -70,7 +77,7 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
         "mlflow.runName": name, "grampus.run": attempt.run, "grampus.task": attempt.task,
         "grampus.workflow": attempt.workflow,
     }  # fmt: skip
-    params = _given_params(attempt) | reader.params
+    params = of_run | of_trial | reader.params
     for table, values in (("tags", reader.tags | tags), ("params", params)):
         db.sql.executemany(
             f"INSERT INTO {table} (run_uuid, key, value) VALUES (?, ?, ?)"
@@ -92,14 +99,20 @@ def add_attempt(db: Database, store: Any, attempt: Curves, stream: bytes) -> Non
     db.sql.commit()
 
 
-def _given_params(attempt: Curves) -> dict[str, Any]:
+def _given_params(attempt: Curves) -> tuple[dict[str, Any], dict[str, str]]:
     """Returns the params of the run and the fields of the element, as `run metrics` names them."""
     try:
         given = hide_passwords(msgspec.json.decode(attempt.params))
     except (ValueError, RecursionError):  # One odd element must not hold up all later tasks.
-        return {}
+        return {}, {}
     params, item = given if isinstance(given, list) else (given, {})
-    return {**params, **(item if isinstance(item, dict) else {"item": item})}
+    fields = item if isinstance(item, dict) else {"item": item}
+    return params, {name: _short_text(value) for name, value in fields.items()}
+
+
+def _short_text(value: object) -> str:
+    text = _text(value)
+    return text if len(text) <= _MAX_FIELD else param_text(text)
 
 
 def _end_open_runs(db: Database, attempt: Curves) -> None:

@@ -12,7 +12,9 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.flow.elements import ITEM_INPUT, MAX_ELEMENTS, PARAM_INPUT
+from grampus.domain.flow.item_params import describe_items
 from grampus.domain.flow.outline import Opaque, OutlineReader
+from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.database_values import TYPES, read_tags
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.templates.ended_task import EndedTask
@@ -88,12 +90,14 @@ class Condition(Struct, frozen=True):
     #: `fail`: the condition cannot be computed, or its result is neither true nor false.
     outcome: Literal["go", "skip", "fail"]
     reason: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 def evaluate_condition(when: str, scope: Scope) -> Condition:
     """Evaluates the expression `when`, and returns its result."""
+    warnings: list[str] = []
     try:
-        values = scope.values()
+        values = {**scope.values(), WARN: warnings.append}
         if scope.strict:
             values[STRICT] = "whole"
         with strict_types():
@@ -103,10 +107,13 @@ def evaluate_condition(when: str, scope: Scope) -> Condition:
     if not isinstance(holds, bool):
         text = f"when gives {_describe(holds)}, and has to give true or false{_advise(holds)}"
         return Condition("fail", storable_reason(text))
+    warned = within_limits(f"when: {each}" for each in warnings)
     if holds:
-        return Condition("go")
+        return Condition("go", warnings=warned)
     shown = _read_values(when, values)
-    return Condition("skip", storable_reason(f"when is false{f': {shown}' if shown else ''}"))
+    return Condition(
+        "skip", storable_reason(f"when is false{f': {shown}' if shown else ''}"), warned
+    )
 
 
 #: Maximum size in bytes of values that are read and compared without a separate process.
@@ -145,6 +152,8 @@ class ItemList(Struct, frozen=True):
     reason: str = ""
     #: True if `items` are the pickles of the elements, because some have types that JSON lacks.
     pickled: bool = False
+    #: For pickled elements: the result of `describe_items`.
+    params: list[Any] = []
 
 
 def evaluate_list(
@@ -183,7 +192,7 @@ def _list_of(found: Any, scope: Scope, reader: OutlineReader | None) -> ItemList
         return ItemList([item if type(item) in TYPES else to_plain(item) for item in found])
     if reader is None or all(map(reader.is_json, found)):
         return ItemList(json.loads(json_of(list(found), strict=True)))
-    return ItemList([reader.pickle_of(item) for item in found], pickled=True)
+    return ItemList([reader.pickle_of(item) for item in found], "", True, describe_items(found))
 
 
 def _read_values(when: str, values: Mapping[str, Any]) -> str:

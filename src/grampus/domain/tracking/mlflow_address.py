@@ -1,5 +1,7 @@
 """Where a server has its MLflow address, and the routes below it that Grampus answers itself."""
 
+import json
+
 MLFLOW_PATH = "/api/v1/mlflow"
 #: Answers 200 if the server has MLflow, without starting it.
 STATUS_ROUTE = "/health"
@@ -23,6 +25,15 @@ LEFT_OPEN_TAG = "grampus.left_open"
 RESUMED_TAG = "grampus.resumed_by"
 #: In the stream of a task, this and the ID of another task's run name the prefix of its values.
 JOINED_TAG = "grampus.joined/"
+#: A JSON list of the params that a run has from its sweep, and not from its code.
+SWEEP_TAG = "grampus.sweep_params"
+
+
+def read_sweep_tag(text: str | None) -> set[str]:
+    try:
+        return set(map(str, json.loads(text or "[]")))
+    except (ValueError, TypeError, RecursionError):  # Anybody who logs can set a tag.
+        return set()
 
 
 def attempt_name(run: str, task: str, attempt: int) -> str:

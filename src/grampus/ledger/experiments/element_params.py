@@ -1,46 +1,34 @@
-"""Adds the value of an element, such as a part of a sweep, to the params of its run.
-
-Rule: this runs in `apply`, so it decodes no JSON. A decoder fails at a depth that differs from
-server to server.
-"""
+"""Finds the values that set a trial of a sweep apart from the others."""
 
 from __future__ import annotations
 
-import re
+import msgspec
 
-from grampus.domain.flow.elements import element_number, task_index
-from grampus.storage.sqlite import Database
+from grampus.domain.flow.elements import FIRST_ELEMENT
+from grampus.ledger.apply_versions import ELEMENT_PARAMS_VERSION, SWEEP_PARAMS_VERSION
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.map_pieces import nth_item, read_item_json, read_piece
 
-#: A larger element is data rather than params.
-MAX_BYTES = 16 * 1024
-_TOKEN = re.compile(rb'"(?:[^"\\]++|\\.)*+"|[][{},]')
-
-
-def add_element(db: Database, run: str, index: int, params: bytes) -> bytes:
-    """Returns the JSON `[params, element]`, or `params` if there is no small JSON element."""
-    number = element_number(index)
-    if number is None:
-        return params
-    row = db.one(
-        "SELECT first, items FROM map_items WHERE run = ? AND idx = ? AND first <= ?"
-        " ORDER BY first DESC LIMIT 1",
-        (run, task_index(index), number),
-    )
-    item = _nth_item(row[1], number - row[0]) if row else b""
-    return b"[%b,%b]" % (params, item) if item else params
+#: Apply version 10 leaves out larger elements.
+_OLD_MAX_BYTES = 16 * 1024
+_NO_PARAMS = (
+    "some trials have no params in their experiment, because their elements hold too much data."
+    " Pass only the settings in each element, and the data as another argument"
+)
 
 
-def _nth_item(array: bytes, number: int) -> bytes:
-    """Returns an item of a JSON array, or nothing once it meets a large one."""
-    if not array.startswith(b"["):  # The elements are pickled.
-        return b""
-    depth, start = 0, 1
-    for token in _TOKEN.finditer(array):
-        if token.start() - start > MAX_BYTES:
-            break
-        if depth == 1 and token[0] in (b",", b"]"):
-            if number == 0:
-                return array[start : token.start()]
-            number, start = number - 1, token.end()
-        depth += (token[0] in (b"[", b"{")) - (token[0] in (b"]", b"}"))
-    return b""
+def trial_values(tx: RunTransaction, run: str, index: int, params: bytes) -> bytes:
+    """Returns JSON, or nothing if the task is no trial. `params` are those of its run."""
+    db = tx.db
+    if tx.version < SWEEP_PARAMS_VERSION:
+        piece = read_piece(db, run, index) if tx.version >= ELEMENT_PARAMS_VERSION else None
+        return nth_item(*piece, _OLD_MAX_BYTES) if piece else b""
+    if (item := read_item_json(db, run, index)) is not None:
+        if not item:
+            add_warning(tx, run, _NO_PARAMS, index=index, counts=False)
+        return item
+    if preview := db.value("SELECT preview FROM call WHERE run = ? AND idx = ?", (run, index)):
+        return msgspec.json.encode({"arguments": preview})
+    sql = "SELECT 1 FROM origin WHERE run = ? AND idx >= ?"
+    return params if db.one(sql, (run, FIRST_ELEMENT)) else b""  # An element has started the run.

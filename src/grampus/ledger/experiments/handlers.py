@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 import msgspec
 
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import ELEMENT_PARAMS_VERSION, EXPERIMENT_VERSION
+from grampus.ledger.apply_versions import EXPERIMENT_VERSION, SWEEP_PARAMS_VERSION
 from grampus.ledger.bookings.commands import ReportAttempt2
 from grampus.ledger.commands import Refusal
 from grampus.ledger.experiments.commands import (
@@ -25,7 +25,7 @@ from grampus.ledger.experiments.commands import (
     PutArtifact,
     Stage,
 )
-from grampus.ledger.experiments.element_params import add_element
+from grampus.ledger.experiments.element_params import trial_values
 from grampus.ledger.models.commands import AddModelVersion
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import AttemptFinished
@@ -112,12 +112,24 @@ def note_curves(tx: RunTransaction, command: ReportAttempt2, answer: object) -> 
     """Copies what describes an attempt with metrics, because its run will be deleted first."""
     summary, key = command.summary, (command.session, command.n)
     if summary is None or not (summary.metrics or summary.params):
+        # A trial whose MLflow run has only files or tags still needs its params.
+        if tx.version >= SWEEP_PARAMS_VERSION and _has_succeeded_with_mlflow(tx, key):
+            _add_attempt(tx, key, b"", Stage.KEPT)
         return
     # A lost attempt can still report.
     tx.db.execute(
         "DELETE FROM experiment_curve WHERE session = ? AND n = ? AND length(summary) = 0", key
     )
     _add_attempt(tx, key, msgspec.msgpack.encode(summary), Stage.REPORTED)
+
+
+def _has_succeeded_with_mlflow(tx: RunTransaction, key: AttemptKey) -> bool:
+    row = tx.db.one(
+        "SELECT r.workflow, r.version, a.task FROM attempt a JOIN run r ON r.id = a.run"
+        " WHERE a.session = ? AND a.n = ? AND a.state = 'SUCCEEDED'",
+        key,
+    )
+    return row is not None and tx.graph(row[0], row[1]).task(row[2]).mlflow
 
 
 def note_interruptions(tx: RunTransaction, events: list[object]) -> None:
@@ -137,14 +149,16 @@ def _add_attempt(tx: RunTransaction, key: AttemptKey, summary: bytes, stage: Sta
         key,
     )
     if found is not None:
-        run, index, attempt, workflow, version, *rest, params = found
-        if tx.version >= ELEMENT_PARAMS_VERSION:
-            params = add_element(tx.db, run, index, params)
+        run, index, attempt, workflow, version, state, *times, params = found
+        if values := trial_values(tx, run, index, params):
+            params = b"[%b,%b]" % (params, values)
+        elif not summary and state == AttemptState.SUCCEEDED and tx.version >= SWEEP_PARAMS_VERSION:
+            return
         task = tx.graph(workflow, version).label(index)
         tx.db.execute(
             "INSERT OR IGNORE INTO experiment_curve"
             " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', ?)",
-            (*key, run, task, attempt, workflow, *rest, params, summary, stage.value),
+            (*key, run, task, attempt, workflow, state, *times, params, summary, stage.value),
         )
 
 

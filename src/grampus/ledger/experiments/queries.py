@@ -33,7 +33,7 @@ class Curves(Struct, frozen=True):
     ended: int
     #: JSON: the params of the run, or a list of them and the value of the element.
     params: bytes
-    #: Empty for an interrupted attempt with `mlflow` that has reported no values.
+    #: Empty for an attempt with `mlflow` that has reported no values.
     summary: bytes
     hash: str
     stage: int

@@ -66,9 +66,10 @@ async def add_items(
     work: OpenWork,
     items: Sequence[msgspec.Raw],
     pickled: bool = False,
+    params: Sequence[msgspec.Raw] = (),
 ) -> bool:
     """Stores the list of a task in the ledger. Returns False if another command has already decided
-    about the task. `pickled`: see `ItemList`.
+    about the task. `pickled` and `params`: see `ItemList`.
 
     Raises ItemTooLarge, and what `Proposer.propose` does."""
     is_outlined = pickled and isinstance(work.task.action, StartWorkflow)
@@ -79,7 +80,7 @@ async def add_items(
             size = format_size(length)
             text = f"element {number} has {size} (allowed: {limit >> 10} KiB): pass paths instead"
             raise ItemTooLarge(text)
-    for first, pieces in _commands(items, pickled):
+    for first, pieces in _commands(items, pickled, params):
         command = AddItems(
             clock.now(), epoch, work.run, work.index, work.opened, first, tuple(pieces)
         )
@@ -90,7 +91,7 @@ async def add_items(
 
 
 def _commands(
-    items: Sequence[msgspec.Raw], pickled: bool
+    items: Sequence[msgspec.Raw], pickled: bool, params: Sequence[msgspec.Raw]
 ) -> Iterator[tuple[int, list[tuple[int, bytes]]]]:
     """Yields the first number and the pieces of each command."""
     first, pieces, size = 0, list[tuple[int, bytes]](), 0
@@ -98,12 +99,14 @@ def _commands(
     while start < len(items):
         end, length = start, 0
         while end < len(items) and end - start < PIECE_ITEMS and length < PIECE_BYTES:
-            length += len(bytes(items[end]))
+            length += len(items[end]) + (len(params[end]) if end < len(params) else 0)
             end += 1
         if pieces and size + length > COMMAND_LIMIT - PIECE_BYTES:
             yield first, pieces
             first, pieces, size = start, [], 0
-        piece = {"pickles": items[start:end]} if pickled else items[start:end]
+        piece: object = items[start:end]
+        if pickled:
+            piece = {"params": params[start:end], "pickles": piece}
         pieces.append((end - start, _ENCODER.encode(piece)))
         size, start = size + length, end
         if size >= COMMAND_BYTES:

@@ -32,8 +32,13 @@ from grampus.domain.templates.template import is_template
 from grampus.domain.values.references import Reference
 from grampus.domain.workflow import Approve, Python, StartWorkflow
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import BOUND_CALL_VERSION, LARGE_VALUE_VERSION
+from grampus.ledger.apply_versions import (
+    BOUND_CALL_VERSION,
+    LARGE_VALUE_VERSION,
+    TEMPLATE_WARNING_VERSION,
+)
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.commands import Command, Refusal
 from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.flow_commands import MAX_DECISIONS, DecideTasks, Decision
@@ -83,6 +88,7 @@ class _Items(Struct):
     items: list[msgspec.Raw] | None
     reason: str = ""
     pickled: bool = False
+    params: list[msgspec.Raw] = []
 
 
 class InputFailed(Exception):
@@ -288,6 +294,7 @@ class WorkDriver:
                 if condition is None:
                     question = ConditionQuestion(task.when, scope)
                     condition = await self._evaluator.ask(question, Condition)
+                await self._warn(work, condition)
                 if condition.outcome != "go":
                     return Decision(*key, condition.outcome, condition.reason)
             if starts is not None and not has_list:
@@ -301,6 +308,7 @@ class WorkDriver:
                     asked = await self._evaluator.ask(
                         TextQuestion(task.action.text, scope), Condition
                     )
+                await self._warn(work, asked)
                 return Decision(*key, asked.outcome, asked.reason)
             if not has_list:
                 return Decision(*key, "go")
@@ -324,6 +332,11 @@ class WorkDriver:
             why = "a value is nested too deeply" if is_deep else error
             return Decision(*key, "fail", f"{where}: {why}{advice_on_json(work)}")
 
+    async def _warn(self, work: OpenWork, result: Condition) -> None:
+        if result.warnings and self._queries.has_version(TEMPLATE_WARNING_VERSION):
+            command = WarnRun(self._clock.now(), work.run, work.index, result.warnings)
+            await self._proposer.propose(command)
+
     async def _decide_list(self, epoch: int, work: OpenWork, scope: Scope) -> Decision:
         """Stores the elements of a `map`. Raises ItemTooLarge before it stores any."""
         key, task = (work.run, work.index, work.opened), work.task
@@ -336,7 +349,9 @@ class WorkDriver:
         if isinstance(task.action, StartWorkflow) and len(found.items) > MAX_STARTS:
             text = f"map: {len(found.items)} elements (allowed: at most {MAX_STARTS})"
             return Decision(*key, "fail", f"{text}: pass them in batches")
-        await add_items(self._proposer, self._clock, epoch, work, found.items, found.pickled)
+        await add_items(
+            self._proposer, self._clock, epoch, work, found.items, found.pickled, found.params
+        )
         return Decision(*key, "go", found.reason, len(found.items))
 
     async def _scope(self, work: OpenWork, limit: int) -> Scope:

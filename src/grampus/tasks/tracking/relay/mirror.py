@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import islice
 from pathlib import Path
 
-from grampus.domain.tracking.mlflow_address import JOINED_TAG
+from grampus.domain.tracking.mlflow_address import JOINED_TAG, SWEEP_TAG, read_sweep_tag
 from grampus.tasks.tracking.metric_writer import MetricWriter
 from grampus.tasks.tracking.mlflow_routes import MlflowRoutes
 from grampus.tasks.tracking.mlflow_runs import Fields, MlflowError, read_pairs
@@ -16,6 +16,13 @@ PREFIX_TAG = "grampus.prefix"
 #: Copying only this many params of nested runs leaves room for the first run's own.
 _MAX_NESTED_PARAMS = 200
 _COPIED = ("runs/update", "runs/delete-tag", "runs/log-inputs", "experiments/set-experiment-tag")
+
+
+def _logged_params(data: Fields) -> dict[str, str]:
+    """Leaves out the params that come from a sweep, which the code may still replace."""
+    added = read_sweep_tag(read_pairs(data.get("tags", ())).get(SWEEP_TAG))
+    params = read_pairs(data.get("params", ()))
+    return {key: value for key, value in params.items() if key not in added}
 
 
 class Mirror(MlflowRoutes):
@@ -69,7 +76,7 @@ class Mirror(MlflowRoutes):
         with self._lock:
             if not self.knows(id) and self._own_tags.items() <= tags.items():
                 added = self._add_run(id, {}, prefix=tags.get(PREFIX_TAG, ""))
-                added.params = read_pairs(data.get("params", ()))
+                added.params = _logged_params(data)
                 self._log({"run_id": id, "tags": fields.get("tags", ())})
 
     def join(self, run: Fields) -> None:
@@ -79,7 +86,7 @@ class Mirror(MlflowRoutes):
             if not self.knows(info["run_id"]):
                 prefix = self._name_and_prefix({"run_name": info.get("run_name")})[1]
                 added = self._add_run(info["run_id"], {}, prefix=prefix)
-                added.params = read_pairs(run.get("data", {}).get("params", ()))
+                added.params = _logged_params(run.get("data", {}))
                 self._writer.add_fields("tags", {JOINED_TAG + info["run_id"]: prefix})
 
     def note_read(self, run: str, key: str) -> None:

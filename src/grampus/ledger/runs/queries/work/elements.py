@@ -7,9 +7,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from grampus.domain.flow.elements import element_index, element_number, task_index
+from grampus.domain.flow.elements import element_index, element_number
 from grampus.domain.run import Encoding, TaskState, Value
 from grampus.ledger.apply_versions import MAP_VERSION
+from grampus.ledger.runs.map_pieces import read_piece
 from grampus.ledger.runs.queries.attempt_outcomes import explain_cache
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.tasks import implicit_output
@@ -87,22 +88,14 @@ def map_item(queries: RunQueries, run: str, index: int) -> bytes | None:
 
 
 def encoded_item(queries: RunQueries, run: str, index: int) -> tuple[Encoding, bytes] | None:
-    """Returns the value of an element, or None if the run was deleted. A piece of a list is a JSON
-    array of elements, or `{"pickles": [...]}` with their pickles in base64."""
-    number = element_number(index)
-    assert number is not None
-    row = queries.database.one(
-        "SELECT first, items FROM map_items WHERE run = ? AND idx = ? AND first <= ?"
-        " ORDER BY first DESC LIMIT 1",
-        (run, task_index(index), number),
-    )
-    if row is None:
+    """Returns the value of an element, or None if the run was deleted."""
+    if (found := read_piece(queries.database, run, index)) is None:
         return None
-    first, items = row
+    items, position = found
     if items.startswith(b"{"):
         pickles = msgspec.json.decode(items, type=dict[str, list[msgspec.Raw]])["pickles"]
-        return "pickle", msgspec.json.decode(pickles[number - first], type=bytes)
-    return "json", bytes(msgspec.json.decode(items, type=list[msgspec.Raw])[number - first])
+        return "pickle", msgspec.json.decode(pickles[position], type=bytes)
+    return "json", bytes(msgspec.json.decode(items, type=list[msgspec.Raw])[position])
 
 
 def map_results(queries: RunQueries, run: str, index: int) -> list[Value | None]:

@@ -11,9 +11,9 @@ from grampus.domain.tracking.summary import join_summaries
 from grampus.domain.training.checkpoint_paths import owner_of
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.ledger.runs.graph import Graph
+from grampus.ledger.runs.map_pieces import read_item_json
 from grampus.ledger.runs.queries.attempt_outcomes import decode_part, read_outcomes
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.work.elements import encoded_item
 
 #: Attempts in these states have no summary, although they may have logged metrics.
 _UNREPORTED = "state IN ('STARTING', 'RUNNING', 'UNREACHABLE', 'LOST')"
@@ -35,7 +35,7 @@ class MetricRowView(NamedTuple):
     state: TaskState
     #: The number of its latest attempt.
     attempts: int
-    #: The JSON of an element; None for a task, and for a pickled element.
+    #: The JSON of an element, or its description if it is pickled; None for a task.
     item: bytes | None
     summary: Summary
     #: False if the summary lacks attempts that run or were lost.
@@ -88,11 +88,11 @@ def _row(queries: RunQueries, graph: Graph, run: str, index: int) -> MetricRowVi
     if row is None:
         return None
     state, attempts, sub_run, is_unreported = row
-    item = encoded_item(queries, run, index) if is_element else None
+    item = read_item_json(queries.database, run, index) if is_element else None
     outcomes = read_outcomes(queries.database, run, index, index + 1).values()
     return MetricRowView(
         index, graph.label(index), TaskState(state), attempts,
-        item[1] if item is not None and item[0] == "json" else None,
+        item or None,
         join_summaries(each.summary for each in outcomes if each.summary is not None),
         not is_unreported, sub_run,
     )  # fmt: skip

@@ -1,0 +1,83 @@
+"""How the values of a trial get from its element to its experiment."""
+
+import json
+from collections import namedtuple
+from datetime import date
+from unittest.mock import Mock
+
+import pytest
+
+from grampus.domain.flow import item_params
+from grampus.domain.flow.elements import element_index
+from grampus.domain.flow.item_params import describe_items
+from grampus.domain.flow.outline import Opaque
+from grampus.domain.tracking.mlflow_address import SWEEP_TAG
+from grampus.domain.workflow import Workflow
+from grampus.ledger.experiments import element_params
+from grampus.ledger.experiments.element_params import trial_values
+from grampus.tasks.tracking.mlflow_runs import as_pairs
+from grampus.tasks.tracking.relay.mirror import _logged_params
+from tests.family import CLEAN, Family, start
+from tests.unit.runs_book import Book
+
+LARGE = json.dumps("x" * 20_000).encode()
+PICKLED = b'{"params":[{"a":[1,2]},null],"pickles":["A","B","C","D"]}'
+
+
+def test_settings_are_described_and_data_is_only_named():
+    items = [
+        {"day": date(2026, 1, 2), 0: (True, None, 1, 0.5), "frame": Opaque("DataFrame")},
+        namedtuple("Trial", "rows text")([0] * 501, "x" * 2_001),
+        float("nan"),
+        ["x" * 2_000] * 9,
+    ]
+    assert repr(describe_items(items)) == repr(
+        [
+            {"day": "2026-01-02", "0": [True, None, 1, 0.5], "frame": "<DataFrame>"},
+            {"rows": "<501 values>", "text": "<2,001 characters>"},
+            {"item": "nan"},
+            None,
+        ]
+    )
+
+
+def test_the_descriptions_of_a_list_have_a_limit(monkeypatch):
+    monkeypatch.setattr(item_params, "MAX_TOTAL", 200)
+    assert describe_items(["x" * 90] * 5) == [{"item": "x" * 90}] * 2
+
+
+@pytest.mark.parametrize(
+    ("version", "piece", "values"),
+    [
+        (9, b"[1]", [b""]),
+        (10, b"[1,%b,2]" % LARGE, [b"1", b"", b""]),
+        (10, PICKLED, [b""]),
+        (11, b"[null,%b,2]" % LARGE, [b"null", LARGE, b"2"]),
+        (11, PICKLED, [b'{"a":[1,2]}', b"", b"", b""]),
+        (11, b'{"pickles":["A"]}', [b""]),
+    ],
+    ids=range(6),
+)
+def test_a_trial_has_its_values_or_a_warning(monkeypatch, version, piece, values):
+    monkeypatch.setattr(element_params, "add_warning", warn := Mock())
+    tx = Mock(db=Book().ledger.database, version=version)
+    tx.db.execute("INSERT INTO map_items VALUES ('r', 0, 5, ?)", (piece,))
+    for number, expected in enumerate(values, 5):
+        assert trial_values(tx, "r", element_index(0, number), b"{}") == expected
+    assert warn.call_count == (values.count(b"") if version == 11 else 0)
+
+
+@pytest.mark.parametrize(("items", "values"), [([1], b'{"lr":1}'), (None, b"")])
+def test_a_mapped_sub_workflow_is_a_trial(items, values):
+    world = Family(CLEAN, Workflow("sweep", (start("clean", map=items),)))
+    world.submit("sweep")
+    while world.decide():
+        pass
+    tx = Mock(db=world.ledger.database, version=11)
+    assert trial_values(tx, world.value("SELECT child FROM sub_run"), 0, b'{"lr":1}') == values
+
+
+@pytest.mark.parametrize(("tag", "fixed"), [('["lr"]', ["seed"]), ("7", ["lr", "seed"])])
+def test_a_resumed_run_can_replace_the_params_from_its_sweep(tag, fixed):
+    data = {"params": as_pairs({"lr": "1", "seed": "2"}), "tags": as_pairs({SWEEP_TAG: tag})}
+    assert list(_logged_params(data)) == fixed
