@@ -10,6 +10,7 @@ from grampus.errors import Refused
 from grampus.sdk.loading.load import load
 from tests.acceptance import called_workflows
 from tests.acceptance.node import Ground
+from tests.waiting import until
 
 
 @pytest.fixture(scope="module")
@@ -275,6 +276,30 @@ def test_a_list_warns_when_it_invents_a_zero(client, tmp_path):
     )
     [warning] = succeeded(client, client.start(path)).warnings
     assert warning.text.startswith("map: `| int` replaced a value")
+
+
+PAYING = """
+workflow: paying
+params: {amount: 1, fee: 1, text: '1,200'}
+schedule:
+  event: invoices
+  params: {amount: "{{ event.amount | int }}", fee: "{{ event.amount | int(0) }}"}
+tasks:
+  ask: {approve: {text: "Pay {{ params.text | float }}?", expires: 1h}}
+"""
+
+
+def test_an_event_and_a_question_warn_when_they_invent_a_zero(client, tmp_path):
+    (tmp_path / "paying.yaml").write_text(PAYING)
+    client.apply_all(load(tmp_path / "paying.yaml"))
+    client.send_event("invoices", {"amount": "1,200"})
+    [run] = until(lambda: list(client.runs(workflow="paying")))
+    until(lambda: len(client.run(run.id).warnings) > 1)
+    assert sorted(each.text.partition(" replaced")[0] for each in client.run(run.id).warnings) == [
+        "approve.text: `| float`",
+        "schedule: params.amount: `| int`",
+    ]
+    client.cancel(run.id)
 
 
 HABITS = """

@@ -8,7 +8,7 @@ from grampus.domain.run_warnings import (
     within_limits,
 )
 from grampus.domain.workflow import Shell, Task
-from grampus.ledger.run_warnings.commands import AnnotateAttempt
+from grampus.ledger.run_warnings.commands import AnnotateAttempt, WarnRun
 from grampus.ledger.runs.commands import DeleteRun
 from tests.unit.runs_book import Book
 
@@ -40,6 +40,14 @@ def warn(book, n, *texts):
 def listed(book, run):
     sql = "SELECT task, text, count FROM run_warning WHERE run = ? ORDER BY number"
     return book.ledger.database.query(sql, (run,))
+
+
+def test_the_leader_can_repeat_its_warnings():
+    book = Book()
+    book.submit("r1")
+    for run, index in ("r1", None), ("r1", 0), ("r1", 0), ("gone", 0):
+        book.do(WarnRun(2, run, index, ("zero",)))
+    assert listed(book, "r1") == [(-1, "zero", 1), (0, "zero", 1)]
 
 
 def test_a_report_has_each_warning_once_and_within_the_limits():

@@ -15,11 +15,12 @@ from typing import Any, Literal
 
 from msgspec import Struct
 
+from grampus.domain.run_warnings import within_limits
 from grampus.domain.scalars.stored_reason import storable_reason
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.missing_fields import explain_error
 from grampus.domain.schedules.schedule_params import check_start_template, start_params
-from grampus.domain.templates.references import STRICT, TemplateError
+from grampus.domain.templates.references import STRICT, WARN, TemplateError
 from grampus.domain.templates.template import evaluate, tick_scope
 from grampus.domain.workflow import Param, Schedule
 from grampus.errors import InvalidInput, Problem
@@ -41,6 +42,7 @@ class EventStart(Struct, frozen=True):
     #: All params of the run; None if no run starts.
     params: dict[str, Any] | None = None
     reason: str = ""
+    warnings: tuple[str, ...] = ()
 
 
 def is_topic(text: str) -> bool:
@@ -85,12 +87,15 @@ def decide_start(
     of the run."""
     scope = {"event": event, "tick": tick_scope(at, schedule.tz)}
     scope |= (request or EventRequest()).scope()
+    warnings: list[str] = []
+    scope[WARN] = warnings.append
     if schedule.strict:
         scope[STRICT] = "parts"
     try:
         if schedule.where is not None and not _holds(schedule.where, scope):
             return EventStart("skipped", reason="`where` is false")
-        return EventStart("run", start_params(schedule, params, scope))
+        values = start_params(schedule, params, scope)
+        return EventStart("run", values, "", within_limits(f"schedule: {w}" for w in warnings))
     except (InvalidInput, ValueError) as error:
         return EventStart("failed", reason=storable_reason(str(error)))
 

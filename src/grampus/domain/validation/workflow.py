@@ -158,7 +158,7 @@ def _check_default(param: Param, field: str) -> Iterator[Problem]:
     except TemplateError as error:
         yield Problem(error.message, field=field, found=shown)
         return
-    for tick in _ticks(param.default):
+    for tick in sample_ticks(param.default):
         day = f" on {tick['date']}" if tick["ms"] else ""
         try:
             value = default_value(param, tick)
@@ -176,7 +176,7 @@ def _check_default(param: Param, field: str) -> Iterator[Problem]:
             return
 
 
-def _ticks(default: object) -> Iterator[dict[str, Any]]:
+def sample_ticks(default: object) -> Iterator[dict[str, Any]]:
     """Yields the times for which a default is evaluated. If it may depend on the date, these are
     each day of a month and each month, weekday and hour; otherwise one time is enough."""
     yield tick_scope(0, "UTC")

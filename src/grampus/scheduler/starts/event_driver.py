@@ -16,8 +16,11 @@ from grampus.clock import Clock
 from grampus.domain.schedules.event_request import EventRequest
 from grampus.domain.schedules.event_schedule import EventStart
 from grampus.ids import run_id_of_key
+from grampus.ledger.apply_versions import TEMPLATE_WARNING_VERSION
 from grampus.ledger.proposer import Proposer
+from grampus.ledger.run_warnings.commands import WarnRun
 from grampus.ledger.runs.events import SchedulePlanned, WorkflowApplied
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.topics.commands import FireEvent
 from grampus.ledger.topics.events import TopicEventPublished
@@ -95,10 +98,10 @@ class EventDriver:
         TURN_MS. All events are of one schedule. Returns False if some have to wait."""
         if not has_time_zone(events[0].schedule.tz):
             return False
-        commands, end = list[FireEvent](), self._clock.ticks() + TURN_MS
+        commands, end = list[FireEvent | WarnRun](), self._clock.ticks() + TURN_MS
         try:
             for event in events:
-                commands.append(await self._command(epoch, event))
+                commands += await self._commands(epoch, event)
                 if self._clock.ticks() >= end:
                     break
         except EvaluationFailed as error:
@@ -108,7 +111,7 @@ class EventDriver:
             return False
         return not await propose_as_leader(self._proposer, commands, RETRY_S)
 
-    async def _command(self, epoch: int, event: WaitingEvent) -> FireEvent:
+    async def _commands(self, epoch: int, event: WaitingEvent) -> list[FireEvent | WarnRun]:
         question = EventQuestion(
             event.schedule,
             event.params,
@@ -121,7 +124,12 @@ class EventDriver:
         except ExpressionFailed as error:
             start = EventStart("failed", reason=f"`where` or `params`: {error}")
         params = None if start.params is None else msgspec.json.encode(start.params)
-        return FireEvent(
+        fire = FireEvent(
             self._clock.now(), epoch, event.name, event.version, event.event,
             run_id_of_key(f"event:{event.name}:{event.event}"), params, start.outcome, start.reason,
         )  # fmt: skip
+        if start.warnings and await self._reads.query_with_retries(
+            RunQueries.has_version, TEMPLATE_WARNING_VERSION
+        ):
+            return [fire, WarnRun(fire.at, fire.run, None, start.warnings)]
+        return [fire]
