@@ -7,6 +7,7 @@ here, and never a model's name, a path or a URL.
 from __future__ import annotations
 
 import json
+import secrets
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct
@@ -188,4 +189,5 @@ def write_for_engine(asked: ChatRequest, max_tokens: int) -> dict[str, Any]:
         "chat_template_kwargs": asked.template_options,
     }
     body |= {name: value for name, value in options.items() if value}
-    return body if asked.seed is None else {**body, "seed": asked.seed}
+    # The engine would otherwise continue with the random numbers of the previous caller's seed.
+    return {**body, "seed": secrets.randbits(63) if asked.seed is None else asked.seed}
