@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 import numpy as np
 
 from grampus.serving.waiting import Query, Result
+from grampus.tasks.models.objects import is_close
 from grampus.tasks.models.tensors import Array
 
 #: Number of batches with different requests that are checked.
@@ -56,7 +57,7 @@ def is_same(found: Result, wanted: Result) -> bool:
 def _is_close(found: Array, wanted: Array) -> bool:
     """Allows for rounding, which depends on the size of a matrix."""
     if found.dtype.kind != "f" or wanted.dtype.kind != "f":
-        return bool(found.tolist() == wanted.tolist())
+        return is_close(found.tolist(), wanted.tolist(), 1e-6)
     error = 100 * float(np.finfo(found.dtype).eps) if found.itemsize == 2 else 1e-4
     largest = float(np.abs(wanted[np.isfinite(wanted)]).max(initial=0))
     return np.allclose(found, wanted, error, error * largest, equal_nan=True)

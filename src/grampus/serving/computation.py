@@ -19,6 +19,7 @@ import numpy as np
 
 from grampus.serving.batch_check import BatchCheck
 from grampus.serving.blame import blame
+from grampus.serving.pieces import compute_in_pieces
 from grampus.serving.refusal import Refusal
 from grampus.serving.tensors import as_output
 from grampus.serving.waiting import MAX_WAITING, Query, Result, WaitingQueries
@@ -123,6 +124,11 @@ class Computation:
             self._call({name: each.copy() for name, each in self._example.items()})
             self._quick_rows = int(time.perf_counter() - start < MAX_INLINE_S)
 
+    def stop_batching(self, reason: str) -> None:
+        """From now on, the model gets each request alone and whole."""
+        log.info("requests are computed one by one: %s", reason)
+        self.waiting.most, self.may_split = 1, False
+
     @property
     def is_hanging(self) -> bool:
         """True if requests should be sent to other replicas. See `MAX_UNWANTED_S`."""
@@ -166,9 +172,17 @@ class Computation:
         most = self.waiting.most_rows
         rows = max((len(each) for each in query.inputs.values() if each.ndim), default=0)
         if rows > most and (query.is_alone or not self.may_split):
-            raise Refusal(413, f"the model gets at most {most} rows at once: split the request")
+            raise self._refuse_rows()
         self._last_rows = max(rows, 1)
         self._update_concurrency()
+
+    def _refuse_rows(self) -> Refusal:
+        return Refusal(
+            413,
+            f"the model gets at most {self.waiting.most_rows} rows at once, and computing this"
+            " request in pieces could change its answer: send fewer rows, or raise `rows` in the"
+            " service's `batch`",
+        )
 
     def _next(self) -> None:
         batch, late = self.waiting.take(self._loop.time())
@@ -209,7 +223,7 @@ class Computation:
             elif not rows and batch[0].kind is not None and self._example:
                 result = self._call_without_rows()
             elif 0 < self.waiting.most_rows < rows:
-                result = self._call_in_pieces(batch[0].inputs, rows)
+                result = self._call_in_pieces(batch[0].inputs)
             elif len(batch) == 1:
                 result = self._call(batch[0].inputs)
             else:
@@ -223,8 +237,7 @@ class Computation:
                     self.waiting.most = 1
                     result = ValueError("the results have another number of rows than the inputs")
                 elif self._batch_check is not None and not self._batch_check.passes(batch, result):
-                    log.info("requests are computed one by one: batching changed a prediction")
-                    self.waiting.most = 1
+                    self.stop_batching("batching changed a prediction")
                     result = ValueError("the rows influence each other")
         except Exception as error:
             result = blame(error, batch[0].inputs, self._is_library) if len(batch) == 1 else error
@@ -240,14 +253,14 @@ class Computation:
         self.has_predicted = True
         return {name: as_output(value) for name, value in outputs.items()}
 
-    def _call_in_pieces(self, inputs: dict[str, Array], rows: int) -> Result:
-        most, pieces = self.waiting.most_rows, []
-        for at in range(0, rows, most):
-            piece = self._call({name: each[at : at + most] for name, each in inputs.items()})
-            if any(not each.ndim or len(each) != min(most, rows - at) for each in piece.values()):
-                raise Refusal(413, f"the model gets at most {most} rows at once: split the request")
-            pieces.append(piece)
-        return {name: np.concatenate([each[name] for each in pieces]) for name in pieces[0]}
+    def _call_in_pieces(self, inputs: dict[str, Array]) -> Result:
+        if self.may_split:  # That can have changed while the request waited.
+            most = self.waiting.most_rows
+            result = compute_in_pieces(self._call, inputs, most, is_row_wise=self._is_library)
+            if result is not None:
+                return result
+            self.stop_batching("splitting a request changed a prediction")
+        raise self._refuse_rows()
 
     def _call_without_rows(self) -> Result:
         """Returns a result without rows. It is made from the result for the example, which has the

@@ -158,9 +158,7 @@ class Replica:
             log.warning("the model was not tried: it fails for empty texts; add it with an example")
         self._computation.waiting.most_rows = settings.batch_rows
         if (settings.batch > 1 or settings.batch_rows) and not _may_merge(model, example, settings):
-            log.info("requests are computed one by one: the model's rows may influence each other")
-            self._computation.waiting.most = 1
-            self._computation.may_split = False
+            self._computation.stop_batching("the model's rows may influence each other")
         mlflow = None
         if manifest.format == ModelFormat.MLFLOW:
             from grampus.serving.mlflow_requests import for_mlflow

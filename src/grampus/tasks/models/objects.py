@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -89,3 +90,15 @@ def simplest(objects: NDArray[Any]) -> NDArray[Any]:
 def json_texts(array: NDArray[Any]) -> list[str]:
     """Returns the JSON of each value of an array with plain values."""
     return [msgspec.json.encode(each).decode() for each in array.flat]
+
+
+def is_close(one: Any, other: Any, tolerance: float) -> bool:
+    """Returns True if two answers differ only by rounding."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return is_close([*map(list, one.items())], [*map(list, other.items())], tolerance)
+    if isinstance(one, list) and isinstance(other, list):
+        pairs = zip(one, other, strict=False)
+        return len(one) == len(other) and all(is_close(a, b, tolerance) for a, b in pairs)
+    if isinstance(one, float) and isinstance(other, float):
+        return math.isclose(one, other, rel_tol=tolerance, abs_tol=tolerance)
+    return bool(one == other)
