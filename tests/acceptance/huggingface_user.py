@@ -7,6 +7,7 @@ import base64
 import io
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -37,11 +38,11 @@ def grampus(*arguments):
 
 
 class Served:
-    def __init__(self, source, *options):
-        grampus("model", "add", "m", source, "--alias", "prod", *options)
-        Path("m.yaml").write_text("service: m\nmodel: m@prod\n")
+    def __init__(self, source, *options, name="m"):
+        grampus("model", "add", name, source, "--alias", "prod", *options)
+        Path("m.yaml").write_text(f"service: {name}\nmodel: {name}@prod\n")
         grampus("service", "apply", "m.yaml", "--wait")
-        self.service = client.service("m")
+        self.service = client.service(name)
         url, token = self.service.url.rstrip("/"), self.service.token()
         headers = {"Authorization": f"Bearer {token}"}
         self.http = httpx.Client(base_url=url, headers=headers, timeout=300)
@@ -183,16 +184,15 @@ def images():
 
 
 def speech():
-    import soxr
-
     repo = "openai/whisper-tiny"
     served, own = Served(f"hf://{repo}"), pipeline("automatic-speech-recognition", repo)
     samples, file = as_wav(2)
     assert_same(served.invoke([as_base64(file)]), [own(samples)])
     wanted = own(samples, return_timestamps=True, generate_kwargs={"language": "de"})
     assert_same(served.invoke([as_base64(file)], return_timestamps=True, language="de"), [wanted])
-    stereo, other = as_wav(2, 44_100, channels=2)
-    assert_same(served.invoke([as_base64(other)]), [own(soxr.resample(stereo, 44_100, 16_000))])
+    if shutil.which("ffmpeg"):  # The pipeline decodes files with it.
+        _, other = as_wav(2, 44_100, channels=2)
+        assert_same(served.invoke([as_base64(other)]), [own(other)])
     long, longer_file = as_wav(31)
     wanted = own(long, return_timestamps=True)["text"]
     assert served.invoke([as_base64(longer_file)]) == [{"text": wanted}]
@@ -344,6 +344,15 @@ def other_tasks():
     predict = check("audio-classification", model, [extractor], [*files], sounds)
     with raises(ValueError, "longer than 120 seconds"):
         predict(as_wav(121, 8000)[1])
+    config_ast = transformers.ASTConfig(**small, max_length=100)
+    model, ast = (
+        transformers.ASTForAudioClassification(config_ast),
+        transformers.ASTFeatureExtractor(max_length=100),
+    )
+    predict = check("audio-classification", model, [ast], [*files], sounds)
+    with raises(ValueError, "takes at most 1.1"):
+        predict(as_wav(2)[1])
+    assert predict(as_wav(2)[1], truncate=True)
     Path("vocab.json").write_text(json.dumps({"<pad>": 0, "<unk>": 1, "|": 2, "a": 3}))
     parts = [extractor, transformers.Wav2Vec2CTCTokenizer("vocab.json")]
     model = transformers.Wav2Vec2ForCTC(config)
@@ -361,6 +370,76 @@ def other_tasks():
     assert served.invoke(["a film"], max_new_tokens=5, temperature=0) == wanted
     assert served.invoke(["word " * 29])
     served.refuses(["word " * 29], "lower max_new_tokens", max_new_tokens=5)
+
+
+def save_with_adapter(model, folder, **options):
+    """Saves a model, and then an adapter that changes its answers. Returns both together."""
+    import peft
+
+    model.save_pretrained(folder)
+    model.name_or_path = "where/it-was-trained"
+    config = peft.LoraConfig(init_lora_weights=False, target_modules="all-linear", **options)
+    tuned = peft.get_peft_model(model, config)
+    tuned.save_pretrained(folder, save_embedding_layers=False)
+    return tuned.eval()
+
+
+def fine_tuned():
+    """Adapters, pairs, long texts and seeds, on tiny models whose tokenizer records no limit."""
+    torch.manual_seed(0)
+    words = "[CLS] [PAD] [UNK] [SEP] [MASK] a fine film dull word".split()
+    words += map(str, range(200))
+    tokenizer = transformers.BertTokenizer(vocab={word: n for n, word in enumerate(words)})
+    small = {"hidden_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    small |= {"vocab_size": len(words), "max_position_embeddings": 34, "initializer_range": 0.2}
+    config = transformers.RobertaConfig(**small)
+    for folder in ("tuned", "vectors"):
+        tokenizer.save_pretrained(folder)
+    model = transformers.RobertaForSequenceClassification(config)
+    tuned = save_with_adapter(model, "tuned", task_type="SEQ_CLS")
+    served = Served("tuned")
+    own = pipeline("text-classification", tuned.merge_and_unload(), tokenizer=tokenizer)
+    assert_same(served.invoke(TEXTS), own(TEXTS))
+    assert_same(client.models.predict("m", TEXTS)["score"], [each["score"] for each in own(TEXTS)])
+    pairs = [{"text": "a film", "text_pair": each} for each in TEXTS]
+    wanted, table = own(pairs), pyarrow.Table.from_pylist(pairs)
+    assert_same(at_once(lambda row: served.invoke([row])[0], pairs + TEXTS), wanted + own(TEXTS))
+    scores = [each["score"] for each in wanted]
+    assert_same(client.models.predict("m", table.to_pydict())["score"], scores)
+    assert_same(client.models.load("m").predict(table.to_pydict())["score"], scores)
+    pyarrow.parquet.write_table(table, "in.parquet")
+    grampus("model", "score", "m", "--in", "in.parquet", "--out", "out", "--wait")
+    assert_same(pyarrow.parquet.read_table("out")["score"].to_pylist(), scores)
+    for rows in ([LONG], [{"text": "a film", "text_pair": LONG}]):
+        served.refuses(rows, "at most 32")
+        assert_same(served.invoke(rows, truncate=True), own(rows, truncation=True, max_length=32))
+
+    tuned = save_with_adapter(transformers.RobertaModel(config), "vectors")
+    client.models.add("vectors", "vectors", task="embeddings")
+    found = client.models.load("vectors").predict({"text": [LONG]}, params={"truncate": True})
+    tokens = tokenizer(LONG, truncation=True, max_length=32, return_tensors="pt")
+    assert_same(found["embedding"], tuned(**tokens).last_hidden_state.mean(1).tolist())
+
+    tokenizer.chat_template = "{{ messages[0].content }}"
+    tokenizer.save_pretrained("chat")
+    config = transformers.LlamaConfig(**small, intermediate_size=16, eos_token_id=None)
+    model = transformers.LlamaForCausalLM(config)
+    model.generation_config.suppress_tokens = [*range(5)]
+    tuned = save_with_adapter(model, "chat", task_type="CAUSAL_LM", lora_alpha=64)
+    prompt = tokenizer("a film", add_special_tokens=False, return_tensors="pt").input_ids
+    wanted = tokenizer.decode(tuned.generate(input_ids=prompt, max_new_tokens=12)[0, 2:])
+    with tuned.disable_adapter():
+        assert (
+            tokenizer.decode(tuned.generate(input_ids=prompt, max_new_tokens=12)[0, 2:]) != wanted
+        )
+    served = Served("chat", name="chat")
+    (answer,) = served.invoke(["a film"], max_new_tokens=12, temperature=0)
+    assert_same(answer["generated_text"].strip(), wanted)
+
+    chat = {"model": "chat", "messages": [{"role": "user", "content": "a film"}], "temperature": 2}
+    answers = [served.openai.chat.completions.create(**chat, seed=n) for n in (7, None) * 3]
+    texts = [each.choices[0].message.content for each in answers]
+    assert (len(set(texts[::2])), len(set(texts[1::2]))) == (1, 3)
 
 
 if __name__ == "__main__":

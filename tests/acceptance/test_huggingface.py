@@ -19,7 +19,7 @@ pytestmark = [
 
 
 @pytest.mark.parametrize(
-    "check", ["embeddings", "sentiment", "images", "speech", "chat", "other_tasks"]
+    "check", ["embeddings", "sentiment", "images", "speech", "chat", "other_tasks", "fine_tuned"]
 )
 def test_a_model_answers_as_its_library_does(tmp_path, check):
     ground = Ground(tmp_path, python=PYTHON)

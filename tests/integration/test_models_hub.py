@@ -4,19 +4,30 @@ import hashlib
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 from urllib.parse import unquote
 
 import pytest
+from msgspec.structs import replace
 
+from grampus.domain.huggingface import with_audio_library
+from grampus.domain.model import Manifest, ModelFormat
+from grampus.domain.model_warning import find_warning
 from grampus.errors import InvalidInput, Refused, ServerUnreachable
 from grampus.sdk.models.hub.download import download_model
 from grampus.sdk.models.prepare import LibraryOptions, prepare
+from grampus.sdk.models.registry import Models
+from grampus.sdk.models.upload import hash_files
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.loaders.huggingface import adapters
+from grampus.tasks.models.opening import open_model
 from tests.onnx_models import linear_onnx
 
 COMMIT = "ab" * 20
 WEIGHTS = bytes(range(256)) * 400
 CONFIG = json.dumps({"architectures": ["BertForSequenceClassification"]}).encode()
 BERT = {"config.json": CONFIG, "model.safetensors": WEIGHTS, "vocab.txt": b"a\nb\n"}
+ADAPTER = {"adapter_config.json": b'{"r": 8}', "adapter_model.safetensors": b"w"}
 
 
 def save(folder, files):
@@ -115,6 +126,7 @@ def test_a_models_code_is_stored_only_if_it_is_trusted(tmp_path):
             {},
             "weights that are missing",
         ),
+        ({"adapter_config.json": {}}, {}, "adapter_model.safetensors is missing"),
         ({"config.json": b"{"}, {}, "cannot be read as JSON"),
         ({}, {"task": "text-clasification"}, "text-classification"),
     ],
@@ -281,3 +293,64 @@ def test_one_variant_of_a_model_for_llama_cpp_is_chosen_with_all_its_shards(hub)
 def test_wrong_addresses(hub, source, text):
     with pytest.raises(InvalidInput, match=text):
         fetch(source)
+
+
+@pytest.mark.parametrize("is_on_hub", [False, True])
+def test_only_known_copies_are_left_out_and_each_is_named(hub, tmp_path, monkeypatch, is_on_hub):
+    unique = (
+        "sparse_linear.pt head.safetensors model.head.bin adapter.fra.bin crf/model.h5 lm/5.bin"
+    )
+    copies = "tf_model.h5 flax_model.msgpack rust_model.ot pytorch_model.bin optimizer.pt q4.gguf"
+    hub.files |= ADAPTER | dict.fromkeys(f"{unique} {copies} onnx/a onnx/b".split(), b"x")
+    monkeypatch.setattr(Models, "add_prepared", lambda self, name, prepared, **_: prepared)
+    model = Models(None).add("m", "hf://o/r" if is_on_hub else save(tmp_path / "m", hub.files))
+    assert stored(model) - {"grampus/source"} == {*BERT, *ADAPTER, *unique.split()}
+    assert model.notes[-1].partition(": ")[2].split(", ") == sorted([*copies.split(), "onnx/"])
+    assert "peft" in model.requires
+
+
+def test_an_adapter_that_will_not_be_applied_gets_a_note(tmp_path):
+    named = prepare(save(tmp_path / "a", BERT | {f"fr/{n}": each for n, each in ADAPTER.items()}))
+    assert ("subfolders (fr/)" in named.notes[0], "peft" in named.requires) == (True, False)
+    assert "without its base model" in prepare(save(tmp_path / "b", ADAPTER)).notes[0]
+    with pytest.raises(InvalidInput, match="without its base model"):
+        prepare(save(tmp_path / "b", {"modules.json": [], "2_Dense/model.safetensors": b"w"}))
+
+
+def test_a_model_is_never_opened_without_its_adapter(tmp_path, monkeypatch):
+    monkeypatch.setattr(adapters, "find_spec", lambda name: None)
+    model = prepare(save(tmp_path / "files", BERT | ADAPTER))
+    whole, _ = hash_files(model, lambda progress: None)
+    released = replace(whole, files=[f for f in whole.files if "adapter_model" not in f.path])
+    assert (find_warning(whole), "only the base model" in find_warning(released)) == ("", True)
+    for manifest, cause in [(whole, "package 'peft'"), (released, "Add it again")]:
+        save(
+            tmp_path,
+            {"manifest.json": manifest.content(), f"files/{model.entry}": described(model)},
+        )
+        with pytest.raises(TaskFailure, match=cause):
+            open_model(tmp_path)
+
+
+def test_the_base_of_an_adapter_is_the_model_that_was_stored_with_it(tmp_path):
+    manifest, _ = hash_files(prepare(save(tmp_path, BERT | ADAPTER)), lambda progress: None)
+    with adapters.with_own_base(SimpleNamespace(files=tmp_path, manifest=manifest)) as folder:
+        config = json.loads((folder / "adapter_config.json").read_bytes())
+        assert config == {"r": 8, "base_model_name_or_path": str(tmp_path)}
+        assert (folder / "model.safetensors").read_bytes() == WEIGHTS
+    assert (tmp_path / "adapter_config.json").read_bytes() == ADAPTER["adapter_config.json"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "requires", "added"),
+    [
+        ("huggingface", ("soundfile==0.13", "torch"), ("av>=14",)),
+        ("huggingface", ("av==15", "soundfile"), ()),
+        ("huggingface", ("soundfile==0.13 --hash=sha256:ab",), ()),
+        ("huggingface", (), ()),
+        ("callable", ("soundfile",), ()),
+    ],
+)
+def test_an_audio_model_of_an_earlier_release_gets_the_decoder(kind, requires, added):
+    manifest = Manifest(ModelFormat(kind), (), "", requires=requires)
+    assert with_audio_library(manifest) == requires + added

@@ -3,14 +3,12 @@
 import asyncio
 import base64
 import sys
-from types import SimpleNamespace
 
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from grampus.domain.huggingface import HuggingFaceModel
 from grampus.domain.model import Signature, Tensor
 from grampus.errors import InvalidInput
 from grampus.sdk.models.prediction import JSON_LENGTH, encode_request
@@ -18,7 +16,6 @@ from grampus.sdk.models.prepare import prepare
 from grampus.sdk.models.upload import hash_files
 from grampus.serving.waiting import WaitingQueries
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
-from grampus.tasks.models.loaders.huggingface.pipelines import open_pipeline
 from grampus.tasks.models.objects import object_array
 from grampus.tasks.models.opening import open_model
 from tests.integration.replica_ground import INFER, THREE, FunctionModel, Gate, replica, rows, sums
@@ -192,38 +189,6 @@ async def test_params_for_a_library_are_used_or_refused_wherever_they_stand():
             assert (got.status_code, text in got.text) == (400, True), got.text
 
 
-class Words:
-    """A tokenizer whose tokens are words."""
-
-    model_max_length = 20
-
-    def __call__(self, texts, **_):
-        return {"input_ids": [text.split() for text in texts]}
-
-
-class FirstWords:
-    """Stands in for a pipeline of transformers, and labels a text with its first word."""
-
-    tokenizer, device = Words(), SimpleNamespace(type="cpu")
-    model = SimpleNamespace(dtype=np.dtype("f4"), config=SimpleNamespace(get_text_config=object))
-
-    def __call__(self, texts, **_):
-        return [{"label": text.split()[0]} for text in texts]
-
-
-@looped
-async def test_each_text_gets_its_own_answer_from_a_pipeline(monkeypatch):
-    library = SimpleNamespace(pipeline=lambda *_, **__: FirstWords())
-    monkeypatch.setitem(sys.modules, "transformers", library)
-    model = open_pipeline(SimpleNamespace(files="."), HuggingFaceModel("text-classification"))
-    async with replica(model) as client:
-        texts = ["long " * 21, "short", "middle " * 5]
-        got = await client.post(INVOKE, json={"inputs": texts})
-        assert (got.status_code, "text 1 of 3 has 21 tokens" in got.text) == (400, True)
-        got = await client.post(INVOKE, json={"inputs": texts, "params": {"truncate": True}})
-        assert [each["label"] for each in answered(got)] == ["long", "short", "middle"]
-
-
 def test_a_callable_without_a_signature_takes_uploads_and_keeps_its_strings(add):
     @looped
     async def test():
@@ -275,6 +240,61 @@ async def test_a_request_whose_rows_depend_on_each_other_is_not_split():
     model = FunctionModel(THREE, lambda inputs: {"sum": np.cumsum(inputs["X"][:, 0])})
     async with replica(model, rows=2) as client:
         assert (await client.post(INFER, json=rows(*[[1, 2, 3]] * 3))).status_code == 413
+
+
+def users_code(function):
+    model = FunctionModel(THREE, lambda inputs: {"sum": np.asarray(function(inputs["X"][:, 0]))})
+    model.is_row_wise = None
+    return model
+
+
+WHOLE_REQUEST = {
+    "count": lambda x: [len(x)] * len(x),
+    "position": lambda x: range(len(x)),
+    "share": lambda x: x / (1 + x.sum()),
+    "top": lambda x: x == x.max(),
+    "running maximum": np.maximum.accumulate,
+    "total": lambda x: [x.sum()],
+    "padding": lambda x: np.zeros((len(x), 1 + int(x.max()))),
+    "needs neighbors": lambda x: np.gradient(x) if x.any() else x,
+}
+
+
+@pytest.mark.parametrize("function", WHOLE_REQUEST.values(), ids=WHOLE_REQUEST)
+def test_code_that_looks_at_the_whole_request_never_answers_in_pieces(function, monkeypatch):
+    monkeypatch.setattr("grampus.serving.main.QUIET_S", 0.01)
+    request = rows(*[[n, 0, 0] for n in range(1, 9)])
+
+    @looped
+    async def test():
+        async with replica(model := users_code(function), rows=4) as client:
+            got = await client.post(INFER, json=request)
+            assert (got.status_code, "raise `rows`" in got.text) == (413, True), got.text
+            model.calls.clear()
+            assert (await client.post(INFER, json=request)).status_code == 413
+            assert answered(await client.post(INFER, json=rows(*[[1, 2, 3]] * 4)))
+            assert model.calls == [4]
+
+    test()
+
+
+@pytest.mark.parametrize(("most", "computed"), [(1, 9), (2, 18), (4, 18)])
+def test_row_wise_code_is_split_even_if_it_reuses_its_arrays(most, computed):
+    buffer = np.zeros(most)
+
+    def double(x):
+        x *= 2
+        buffer[: len(x)] = x
+        return buffer[: len(x)]
+
+    @looped
+    async def test():
+        async with replica(model := users_code(double), rows=most) as client:
+            got = await client.post(INFER, json=rows(*[[n, 0, 0] for n in range(9)]))
+        assert answered(got) == [*range(0, 18, 2)]
+        assert (max(model.calls), sum(model.calls)) == (most, computed)
+
+    test()
 
 
 @pytest.mark.parametrize(

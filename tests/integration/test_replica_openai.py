@@ -16,12 +16,13 @@ import numpy as np
 import pytest
 
 from grampus.domain.huggingface import HuggingFaceModel
-from grampus.domain.model import ModelFormat
+from grampus.domain.model import Manifest, ModelFormat
 from grampus.serving.openai.chat_answer import StopFilter
 from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_prompt import ChatPrompt
 from grampus.serving.openai.engine import Engine
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
+from grampus.tasks.models.model import ModelFolder
 from tests.integration.replica_ground import replica
 from tests.looped import looped
 from tests.waiting import PATIENCE
@@ -101,6 +102,9 @@ class Lengths:
     def __init__(self, *_, **__):
         self.prompts = {}
 
+    def named_modules(self):
+        return []
+
     def encode(self, texts, **_):
         return np.array([[3, 4, len(text.split()[:5])] for text in texts], np.float32)
 
@@ -109,7 +113,10 @@ class Lengths:
 def embedder(monkeypatch):
     library = SimpleNamespace(SentenceTransformer=Lengths)
     monkeypatch.setitem(sys.modules, "sentence_transformers", library)
-    return EmbeddingModel(SimpleNamespace(files=Path()), HuggingFaceModel("embeddings"))
+    return EmbeddingModel(
+        ModelFolder(Path(), Manifest(ModelFormat.HUGGINGFACE, (), "")),
+        HuggingFaceModel("embeddings"),
+    )
 
 
 @asynccontextmanager
@@ -282,3 +289,11 @@ def test_a_stop_sequence_is_found_across_pieces(size):
         stop = StopFilter(["abac", "\n\n"])
         pieces = [stop.feed(text[at : at + size], False) for at in range(0, len(text), size)]
         assert "".join(pieces) + stop.feed("", True) == wanted
+
+
+@looped
+async def test_a_chat_without_a_seed_does_not_continue_from_another_callers(tmp_path):
+    async with chatting(tmp_path) as client:
+        answers = [await client.post(CHAT, json=saying("hi", seed=n)) for n in (7, None) * 2]
+    seeds = [each.json()["asked"]["seed"] for each in answers]
+    assert (seeds[::2], len(set(seeds))) == ([7, 7], 3)

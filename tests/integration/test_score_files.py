@@ -190,3 +190,11 @@ def test_renaming_an_output_renames_its_numbered_columns() -> None:
 
     found = result_names([], ["p_0", "p_1", "p_2"], [], {"p": "chance", "p_1": "late"})
     assert found == ["chance_0", "late", "chance_2"]
+
+
+def test_a_second_text_that_the_model_does_not_read_gets_a_warning(folder, sizes, capsys) -> None:
+    sizes.misplaced_columns = frozenset({"text_pair"})
+    parquet(folder, "a.parquet", image=[b"a"], text_pair=["b"], id=[1])
+    score(folder, "in/a.parquet")
+    (warning,) = [line for line in capsys.readouterr().out.splitlines() if "warning" in line]
+    assert warning.endswith("the model doesn't read the column 'text_pair'")

@@ -5,12 +5,13 @@ Released clients and workers refuse a manifest with a new field, so this is a fi
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import Literal, NamedTuple
 
 from msgspec import Struct
 
-from grampus.domain.model import Signature, Tensor
+from grampus.domain.model import Manifest, ModelFormat, Signature, Tensor
 
 #: Path of the `HuggingFaceModel` among the files of a version, as JSON. It is the version's entry.
 DESCRIPTION_PATH = "grampus/huggingface.json"
@@ -21,6 +22,11 @@ GENERATION = "text-generation"
 #: The oldest version of `transformers serve` that replicas are known to work with.
 CHAT_SINCE = "5.27"
 CHAT_LIBRARY = f"transformers[serving]>={CHAT_SINCE}"
+#: The optional second input of a text classifier.
+TEXT_PAIR = "text_pair"
+ADAPTER_CONFIG = "adapter_config.json"
+_ADAPTER_WEIGHTS = ("adapter_model.safetensors", "adapter_model.bin")
+_AUDIO_LIBRARY = "av>=14"
 
 
 class HuggingFaceModel(Struct, frozen=True, omit_defaults=True):
@@ -55,7 +61,8 @@ _PACKAGES = {
     "text": (),
     # Many models take their backbone from timm.
     "image": ("pillow", "timm", "torchvision"),
-    "audio": ("soundfile", "soxr"),
+    # Workers of 0.3.0 decode with the other two.
+    "audio": (_AUDIO_LIBRARY, "soundfile", "soxr"),
 }
 
 
@@ -73,6 +80,49 @@ def packages_for(task: str, paths: Collection[str] = ()) -> tuple[str, ...]:
         return ()
     libraries = {EMBEDDINGS: "sentence-transformers>=5", GENERATION: CHAT_LIBRARY}
     found = (libraries.get(task, "transformers>=5"), "torch", *_PACKAGES[TASKS[task].takes])
+    if applied_adapters(paths):
+        found = (*found, "peft")
     if "tokenizer.json" not in paths and any(path.endswith(".model") for path in paths):
         return (*found, "protobuf", "sentencepiece")  # They convert the tokenizer.
     return found
+
+
+def with_audio_library(manifest: Manifest) -> tuple[str, ...]:
+    """Returns the requirements of a version. Audio models that 0.3.0 added lack the decoder."""
+    lines = manifest.requires
+    names = {re.split(r"[^\w.-]", line, maxsplit=1)[0] for line in lines}
+    is_old = manifest.format is ModelFormat.HUGGINGFACE and "soundfile" in names
+    is_closed = any("--hash" in line or line == "--no-index" for line in lines)
+    return (*lines, _AUDIO_LIBRARY) if is_old and "av" not in names and not is_closed else lines
+
+
+def find_adapters(paths: Collection[str]) -> list[str]:
+    """Returns the folders that have an adapter, as the prefixes of their paths."""
+    configs = (path for path in paths if path.rpartition("/")[2] == ADAPTER_CONFIG)
+    return sorted(path.removesuffix(ADAPTER_CONFIG) for path in configs)
+
+
+def applied_adapters(paths: Collection[str]) -> list[str]:
+    """Returns the adapters that the libraries apply by themselves: those in the model's folder, and
+    in that of a module of sentence-transformers."""
+    return [
+        folder
+        for folder in find_adapters(paths)
+        if not folder or ("modules.json" in paths and f"{folder}config.json" in paths)
+    ]
+
+
+def has_adapter_weights(folder: str, paths: Collection[str]) -> bool:
+    return any(folder + name in paths for name in _ADAPTER_WEIGHTS)
+
+
+def describe_lost_adapter(manifest: Manifest) -> str:
+    """Returns the end of a sentence about a version whose adapter 0.3.0 left out, or ""."""
+    paths = {file.path for file in manifest.files}
+    for folder in find_adapters(paths) if manifest.format is ModelFormat.HUGGINGFACE else ():
+        if not has_adapter_weights(folder, paths):
+            return (
+                f"was stored without the weights of its adapter ({folder}{ADAPTER_CONFIG}), so it"
+                " has only the base model. Add it again from its original folder or address"
+            )
+    return ""

@@ -54,11 +54,29 @@ def read_invocation(body: Body, model: Model) -> dict[str, Array]:
         if not any(each.columns and each.name not in given for each in tensors):
             return _read_named(_as_rows(body, tensors, model), tensors)
     elif body.columns is None:
-        return _read_named(_single(body, tensors), tensors)
+        listed = model.listed_signature
+        return _read_named(_single(body, listed.inputs if listed else tensors), tensors)
     inputs = _read_named(_read_table(body, tensors, model), tensors)
     for name, each in inputs.items() if body.is_csv else ():
         inputs[name] = model.read_cells(name, each) if each.dtype.kind == "O" else each
     return inputs
+
+
+def find_ignored(body: Body, model: Model, inputs: Mapping[str, Array]) -> list[str]:
+    """Returns the columns of a request that aren't among the `inputs`. Raises Refusal for one that
+    is meant for the model. A table may have any columns."""
+    ignored = [name for name in body.columns or () if name not in inputs]
+    for name in ignored if body.form in ("inputs", "instances") else ():
+        if name in model.param_names:
+            raise Refusal(400, f"{name!r} can't be set for each row: send it in `params`")
+        if name in model.misplaced_columns:
+            raise Refusal(400, f"there is no input {name!r}: {describe(model.signature)}")
+    return ignored
+
+
+def write_with_ignored(ignored: list[str], result: Result) -> bytes:
+    """Returns the body of an answer that names the columns that the model didn't get."""
+    return b'%b,"ignored":%b}' % (write_predictions(result)[:-1], msgspec.json.encode(ignored))
 
 
 def _find_tensors(model: Model, body: Body) -> Sequence[Tensor]:

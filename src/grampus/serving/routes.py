@@ -21,7 +21,14 @@ from grampus.serving.computation import Computation
 from grampus.serving.http_connection import Request
 from grampus.serving.inference import Wish, check_outputs, find_params, read_request, write_answer
 from grampus.serving.input_check import InputCheck
-from grampus.serving.invocations import find_writer, read_invocation, take_params, write_predictions
+from grampus.serving.invocations import (
+    find_ignored,
+    find_writer,
+    read_invocation,
+    take_params,
+    write_predictions,
+    write_with_ignored,
+)
 from grampus.serving.metrics import write_metrics
 from grampus.serving.refusal import Refusal
 from grampus.serving.request_body import read_body
@@ -75,8 +82,9 @@ class Routes:
         #: be checked.
         self._advice = "" if check.tensors else _NO_SIGNATURE
         self._check = check
+        listed = model.listed_signature or Signature(())
         #: Inputs that take only texts.
-        self._texts = [each.name for each in check.tensors if each.datatype == "BYTES"]
+        self._texts = [each.name for each in listed.inputs if each.datatype == "BYTES"]
         #: Handlers by method and path. HEAD is answered like GET.
         self._handlers: dict[tuple[bytes, bytes], Handler] = {}
         for prefix in dict.fromkeys(("", path)):
@@ -117,7 +125,7 @@ class Routes:
             self._add("POST", f"{path}/infer", self._infer)
 
     def _metadata(self) -> object:
-        signature = self._signature or Signature(())
+        signature = self._model.listed_signature or Signature(())
         files = self._model.upload_inputs
         as_json, params = self._model.json_inputs, sorted(self._model.param_names)
         inputs = (
@@ -218,6 +226,10 @@ class Routes:
             body.given = [body.given]  # One text or file is one row.
         inputs = read_invocation(body, self._model)
         write = find_writer(body, self._model)
+        # A pipeline reads every key of a row, so its callers don't expect any to be left out.
+        if isinstance(self._model, LibraryModel):
+            if ignored := find_ignored(body, self._model, inputs):
+                write = partial(write_with_ignored, ignored)
         self._submit(request, inputs, partial(self._send_predictions, request, write), params)
 
     def _read_upload(self, request: Request) -> Upload | None:

@@ -28,7 +28,8 @@ def sample_request(model: Model) -> dict[str, Any]:
             value = _value_of(column)
             inputs.append(_input(name, _DATATYPES[type(value)], [1], value))
         return {"inputs": inputs}
-    for tensor in () if model.signature is None else model.signature.inputs:
+    signature = model.listed_signature
+    for tensor in () if signature is None else signature.inputs:
         shape = [abs(size) for size in tensor.shape] or [1]
         value = _PLACEHOLDERS.get(tensor.datatype, 0)
         inputs.append(_input(tensor.name, tensor.datatype, shape, value))

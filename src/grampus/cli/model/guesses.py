@@ -1,4 +1,4 @@
-"""Warns of model versions that are not strict, and whose columns Grampus may have to guess.
+"""Warns of model versions whose columns Grampus may have to guess, or that lack their adapter.
 
 Only the manifest is read, because opening a pickle runs code. Replicas and `score` tasks know more,
 and write their own warnings into their logs.
@@ -22,13 +22,13 @@ MAX_EXAMINED = 100
 
 
 def warn_of_guesses(version: ModelVersion) -> None:
-    """Prints a warning if the columns of a version, which has its manifest, may be guessed."""
+    """Prints the warning of a version that was fetched with its manifest, if there is one."""
     import msgspec
 
-    from grampus.domain.column_types import describe_guess
     from grampus.domain.model import Manifest
+    from grampus.domain.model_warning import find_warning
 
-    if version.manifest and (text := describe_guess(msgspec.convert(version.manifest, Manifest))):
+    if version.manifest and (text := find_warning(msgspec.convert(version.manifest, Manifest))):
         note(f"warning: {escape(str(version))} {text}")
 
 

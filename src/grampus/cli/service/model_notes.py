@@ -17,8 +17,8 @@ def note_model(client: Client, workflow: Workflow) -> None:
     before the first requests. Prints another one if workers may lack the packages of replicas."""
     from msgspec import convert
 
-    from grampus.domain.column_types import describe_guess
     from grampus.domain.model import NEEDS_PROGRAM, Manifest, ModelFormat, ModelReference
+    from grampus.domain.model_warning import find_warning
     from grampus.domain.workflow import Serve
     from grampus.tasks.extras import install_extra
 
@@ -31,8 +31,8 @@ def note_model(client: Client, workflow: Workflow) -> None:
     if manifest.format is ModelFormat.FILES:
         note(f"warning: {found}: {NEEDS_PROGRAM}")
         return
-    if guess := describe_guess(manifest):
-        note(f"warning: {found} {guess}")
+    if warning := find_warning(manifest):
+        note(f"warning: {found} {warning}")
     if not manifest.says_inputs:
         note(
             f"note: {found} has no signature or example, so it is first tested by real requests."

@@ -19,7 +19,7 @@ class LoadedModel:
 
     def __init__(self, model: Model) -> None:
         self._model = model
-        self.signature = model.signature
+        self.signature = model.listed_signature
         self.has_own_types = getattr(model, "has_own_types", False)
         self.param_names = model.param_names
         tensors = model.signature.inputs if model.signature is not None else ()

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from grampus.domain.column_types import Kind
 from grampus.domain.definition.canonical_forms import index_first
 from grampus.domain.definition.requirements import canonical_lines
+from grampus.domain.huggingface import ADAPTER_CONFIG
 from grampus.domain.model import NEEDS_PROGRAM, NEW_FORMATS, ModelFormat, Signature, Tensor
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem, UsageError
@@ -27,7 +28,7 @@ from grampus.sdk.models.formats.file_example import (
     read_media_file,
     with_file_inputs,
 )
-from grampus.sdk.models.formats.huggingface_folder import from_huggingface
+from grampus.sdk.models.formats.huggingface_folder import NEEDS_BASE, from_huggingface
 from grampus.sdk.models.formats.mlflow_folder import MLMODEL
 from grampus.sdk.models.formats.reader import (
     from_callable,
@@ -67,6 +68,8 @@ class LibraryOptions(NamedTuple):
     task: str | None = None
     hub_task: str = ""
     trust_remote_code: bool = False
+    #: For a model from the hub: the files that weren't downloaded.
+    left_out: tuple[str, ...] | None = None
 
 
 def prepare(
@@ -247,7 +250,8 @@ def _read_folder(path: Path, folder: Path, library: LibraryOptions) -> PreparedM
         text = f"it has several models ({', '.join(models[:5])}). To serve one as it is, add that"
         return _as_files(files, f"{text} file instead")
     if not models:
-        return _as_files(files)
+        is_adapter = (path / ADAPTER_CONFIG).is_file()
+        return _as_files(files, NEEDS_BASE) if is_adapter else _as_files(files)
     if is_onnx(Path(models[0])):
         return from_onnx(path, models[0], files)
     return from_pickle(path, models[0], folder, files)

@@ -7,7 +7,7 @@ from typing import Any
 
 from grampus.serving.openai.chat_request import ChatRequest, write_messages
 from grampus.serving.openai.errors import BadParam, unsupported
-from grampus.tasks.models.loaders.huggingface.token_limit import UNLIMITED, TokenLimit
+from grampus.tasks.models.loaders.huggingface.token_limit import UNLIMITED, TokenLimit, read_context
 from grampus.tasks.wrong_input import WrongInput
 
 #: The most tokens of an answer without `max_tokens`, if the model doesn't record its context.
@@ -20,8 +20,7 @@ class ChatPrompt:
         self._tokenizer = tokenizer
         self._config = config
         self._vocabulary = len(tokenizer)
-        positions = getattr(config.get_text_config(), "max_position_embeddings", None)
-        self._context: int = positions or UNLIMITED
+        self._context = read_context(config)
         self._limit = TokenLimit(self._tokenize, self._context - 1, "shorten the messages")
 
     def find_room(self, asked: ChatRequest) -> int:

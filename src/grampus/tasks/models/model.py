@@ -27,6 +27,8 @@ class Model(ABC):
     checks_shapes: bool = False
     #: Inputs that may be left out.
     optional_inputs: frozenset[str] = frozenset()
+    #: Columns that the model doesn't take, although their names suggest that they are meant for it.
+    misplaced_columns: frozenset[str] = frozenset()
     #: Inputs whose values are lists, dicts or other values of JSON, and may be given as its texts.
     json_inputs: frozenset[str] = frozenset()
     #: Inputs whose values are files. They arrive as `bytes`, however they were sent.
@@ -51,6 +53,11 @@ class Model(ABC):
     tests_itself: bool = False
     #: `Manifest.strict` of the version. `open_model` sets it.
     strict: bool = False
+
+    @property
+    def listed_signature(self) -> Signature | None:
+        """The signature that clients are shown. They may send a bare list if it has one input."""
+        return self.signature
 
     @property
     def upload_inputs(self) -> Sequence[str]:

@@ -135,6 +135,9 @@ class Scorer:
                 inputs = [file_input(self._model)]
             else:
                 inputs = match_columns(self._model, rows.columns, self._action.columns)
+                unused = self._model.misplaced_columns.intersection(rows.columns)
+                for name in sorted(unused) if not piece.number else ():
+                    notice(f"{path}: the model doesn't read the column {name!r}", "warning: ")
             kept = self._kept(rows)
         except TaskFailure as error:
             advice = f". {FILES_AS_ROWS}" if self._lacks_files(rows) else ""

@@ -45,8 +45,8 @@ from grampus.api.schemas.services.models import (
 from grampus.domain import model
 from grampus.domain.access.caller import CallerKind
 from grampus.domain.access.visible import Visible
-from grampus.domain.column_types import describe_guess
 from grampus.domain.model import Manifest, ModelOrigin, ModelReference, manifest_hash
+from grampus.domain.model_warning import find_warning
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.service import describe_rejection
 from grampus.domain.validation.model import check_alias, check_manifest, check_model_name
@@ -364,14 +364,14 @@ async def get_version(
         raise NotFound(f"model {name} has no {what} {which}")
     content = b"".join([piece async for piece in backend.blobs.open(found.manifest)])
     alias = ModelReference(name, which)
-    guess = describe_guess(model.read_manifest(content))
+    warning = find_warning(model.read_manifest(content))
     rejected = why and describe_rejection(alias, found.version, why)
     caller = rights.caller
     if not (rejected or caller.is_admin) and caller.kind is CallerKind.TASK:
         rejected = await backend.reads.query(explain_rejection, str(alias), caller.workflow)
     await note_version_read(backend, caller, name, found.version)
     answer = ModelVersionDetailAnswer(
-        warning=guess and f"{name}@{found.version} {guess}",
+        warning=warning and f"{name}@{found.version} {warning}",
         rejected=rejected,
         **_version_fields(found, view.aliases),
         manifest=msgspec.json.decode(content),

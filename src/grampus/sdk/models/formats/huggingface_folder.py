@@ -14,23 +14,31 @@ import msgspec
 
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.huggingface import (
+    ADAPTER_CONFIG,
     DESCRIPTION_PATH,
     EMBEDDINGS,
     TASKS,
     HuggingFaceModel,
+    applied_adapters,
+    find_adapters,
+    has_adapter_weights,
     packages_for,
     signature_for,
 )
 from grampus.domain.model import ModelFormat
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.errors import InvalidInput, Problem
-from grampus.sdk.models.formats.weight_files import choose_files
+from grampus.sdk.models.formats.weight_files import choose_files, note_left_out
 from grampus.sdk.models.model_files import SourceFile, display
 from grampus.sdk.models.prepared import PreparedModel
 
 _MAX_NAMES_SHOWN = 5
 #: The files whose `auto_map` can name classes of the model's own code.
 _CONFIGS = ("config.json", "tokenizer_config.json", "preprocessor_config.json")
+NEEDS_BASE = (
+    "this is an adapter without its base model. To have Grampus serve it, save the base model and"
+    " its tokenizer into the same folder"
+)
 _TRUST = "If you trust it, add the model with --trust-remote-code"
 
 
@@ -41,13 +49,14 @@ def from_huggingface(
     task: str | None = None,
     hub_task: str = "",
     trust_remote_code: bool = False,
+    left_out: Sequence[str] | None = None,
 ) -> PreparedModel:
     """Returns the model that has these files. `task` is the user's choice, and `hub_task` what the
-    hub says of the model."""
+    hub says of the model. `left_out` are its files that weren't downloaded."""
     chosen = set(choose_files([each.path for each in files]))
-    notes = []
-    if others := [each.path for each in files if each.path not in chosen]:
-        notes.append(f"left out other weights and checkpoints: {_listed(others)}")
+    others = [each.path for each in files if each.path not in chosen]
+    notes = [*note_left_out([*others, *(left_out or ())])]
+    notes += _check_adapters(folder, chosen)
     if trust_remote_code:
         _check_code_is_here(folder)
     else:
@@ -119,6 +128,27 @@ def _check_code_is_here(folder: Path) -> None:
                 f" the model's folder, remove `{repository}--` from `auto_map`, and add the folder"
             )
             raise InvalidInput([Problem(text, display(folder))])
+
+
+def _check_adapters(folder: Path, chosen: set[str]) -> list[str]:
+    """Refuses an adapter that can't be applied. Returns a note for those that won't be."""
+    applied = applied_adapters(chosen)
+    for each in applied:
+        place = display(folder / each / ADAPTER_CONFIG)
+        if not has_adapter_weights(each, chosen):
+            text = (
+                "describes an adapter, but adapter_model.safetensors is missing: save the adapter"
+                " again. If it is already merged into the model, add a folder without this file"
+            )
+            raise InvalidInput([Problem(text, place)])
+        if f"{each}config.json" not in chosen:
+            raise InvalidInput([Problem(NEEDS_BASE, place)])
+    if others := [each for each in find_adapters(chosen) if each not in applied]:
+        return [
+            f"transformers doesn't apply adapters in subfolders ({_listed(others)}). To serve one,"
+            " move its files next to config.json"
+        ]
+    return []
 
 
 def _check_shards(folder: Path, chosen: set[str]) -> None:

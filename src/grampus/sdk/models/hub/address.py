@@ -41,25 +41,27 @@ def read_address(text: str) -> HubAddress:
     return HubAddress(found[1], unquote(found[2] or "main"), found[3] or "")
 
 
-def select_files(address: HubAddress, listed: Collection[str]) -> list[str]:
-    """Returns which files of the repository make up the model. Raises InvalidInput."""
+def select_files(address: HubAddress, listed: Collection[str]) -> tuple[list[str], list[str]]:
+    """Returns which files of the repository make up the model, and which are left out as copies of
+    its weights. Raises InvalidInput."""
     paths = [each for each in listed if not _SKIPPED.search(each)]
     if address.path in paths:
-        return _with_its_parts(address.path, paths)
+        return _with_its_parts(address.path, paths), []
     prefix = f"{address.path}/" if address.path else ""
     inside = [each.removeprefix(prefix) for each in paths if each.startswith(prefix)]
     if not inside:
         text = f"the repository has no such file or folder{did_you_mean(address.path, paths)}"
         raise InvalidInput([Problem(text, str(address))])
     if is_huggingface(inside):
-        return [prefix + each for each in choose_files(inside)]
+        chosen = choose_files(inside)
+        return [prefix + each for each in chosen], sorted({*inside} - {*chosen})
     models = {_SHARD.sub("", each): each for each in sorted(inside, reverse=True)}
     variants = sorted(each for each in models.values() if each.endswith((".gguf", ".onnx")))
     if len(variants) > 1:
         text = f"has several variants of the model: name one, such as {address}/{variants[0]}"
         allowed = ", ".join(variants[:_MAX_NAMES_SHOWN])
         raise InvalidInput([Problem(text, str(address), allowed=allowed)])
-    return [prefix + each for each in inside]
+    return [prefix + each for each in inside], []
 
 
 def _with_its_parts(path: str, paths: Collection[str]) -> list[str]:

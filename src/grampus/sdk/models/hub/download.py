@@ -25,6 +25,8 @@ class Downloaded(NamedTuple):
     address: HubAddress
     #: What the hub says that the model does, or "".
     task: str
+    #: The copies of the weights that weren't downloaded.
+    left_out: tuple[str, ...]
 
 
 @contextlib.contextmanager
@@ -33,7 +35,7 @@ def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]
     that the same command resumes. Raises InvalidInput, Refused and ServerUnreachable."""
     with Hub(os.environ) as hub, contextlib.ExitStack() as held:
         commit = hub.resolve(read_address(source))
-        paths = select_files(commit.address, commit.files)
+        paths, left_out = select_files(commit.address, commit.files)
         name = hashlib.sha256(str(commit.address).encode()).hexdigest()[:16]
         folder = cache_folder(os.environ) / "grampus" / "hub" / name
         try:
@@ -48,7 +50,9 @@ def download_model(source: str, on_progress: OnProgress) -> Iterator[Downloaded]
         path = folder / commit.address.path
         # A file with parts beside it is added as a folder.
         is_split = path.suffix == ".gguf" and len(paths) > 1
-        yield Downloaded(path.parent if is_split else path, commit.address, commit.task)
+        yield Downloaded(
+            path.parent if is_split else path, commit.address, commit.task, tuple(left_out)
+        )
         shutil.rmtree(folder, ignore_errors=True)
 
 

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from grampus.clock import Clock
 from grampus.domain.definition.requirements import environment_key, merged
+from grampus.domain.huggingface import with_audio_library
 from grampus.domain.model import Manifest
 from grampus.domain.training.images import image_key
 from grampus.domain.workflow import Notebook, Score, Serve, Task
@@ -368,7 +369,7 @@ def _requirements(requires: Sequence[str], manifest: Manifest | None) -> Sequenc
     if manifest is None:
         return requires
     try:
-        return merged(requires, manifest.requires)
+        return merged(requires, with_audio_library(manifest))
     except ValueError as error:
         raise EnvironmentFailed(f"requires: {error}") from None
 

@@ -23,7 +23,7 @@ import grampus
 _ROOTS = {
     "": ("grampus",),
     "kernel": ("grampus", "ipykernel"),
-    "model": ("grampus", "numpy", "onnxruntime", "pyarrow", "uvloop"),
+    "model": ("grampus", "av", "numpy", "onnxruntime", "pyarrow", "uvloop"),
 }
 _REQUIREMENT = re.compile(r"\s*([A-Za-z0-9][A-Za-z0-9._-]*)\s*(?:\[([^\]]*)\])?([^;]*);?(.*)", re.S)
 _EXTRA = re.compile(r"""extra\s*==\s*["']([^"']+)["']""")

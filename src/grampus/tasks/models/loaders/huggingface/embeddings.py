@@ -8,10 +8,11 @@ from typing import Any
 import numpy as np
 
 from grampus.domain.huggingface import EMBEDDING_OUTPUT, EMBEDDINGS, HuggingFaceModel
+from grampus.tasks.models.loaders.huggingface.adapters import with_own_base
 from grampus.tasks.models.loaders.huggingface.cells import read_text
 from grampus.tasks.models.loaders.huggingface.library_model import LibraryModel
 from grampus.tasks.models.loaders.huggingface.params import TRUNCATE, truncates_by_default
-from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit
+from grampus.tasks.models.loaders.huggingface.token_limit import TokenLimit, count_positions
 from grampus.tasks.models.model import ModelFolder
 from grampus.tasks.models.tensors import Array
 from grampus.tasks.wrong_input import WrongInput
@@ -24,11 +25,13 @@ class EmbeddingModel(LibraryModel):
         from sentence_transformers import SentenceTransformer
 
         super().__init__(EMBEDDINGS)
-        self._model = SentenceTransformer(
-            str(version.files),
-            trust_remote_code=description.trust_remote_code,
-            local_files_only=True,
-        )
+        with with_own_base(version) as folder:
+            self._model = SentenceTransformer(
+                str(folder), trust_remote_code=description.trust_remote_code, local_files_only=True
+            )
+        positions = count_positions(self._model)
+        if positions < (_find_limit(self._model) or 0):
+            self._model.max_seq_length = positions
         self.gpus_used = int(self._model.device.type != "cpu")
         self._limit = TokenLimit(_as_callable(self._model.tokenizer), _find_limit(self._model))
         self.dimensions: int = self._model.encode(["A first text."]).shape[1]

@@ -1,4 +1,4 @@
-"""What all Hugging Face models share: one input column, and params that depend on the task."""
+"""What all Hugging Face models share: inputs and params that depend on the task."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from abc import abstractmethod
 from collections.abc import Mapping
 from typing import Any
 
-from grampus.domain.huggingface import TASKS, signature_for
+from grampus.domain.huggingface import TASKS, TEXT_PAIR, signature_for
+from grampus.domain.model import Signature, Tensor
+from grampus.tasks.models.loaders.huggingface.cells import Pair
 from grampus.tasks.models.loaders.huggingface.params import PARAMS, read_params
 from grampus.tasks.models.model import Model
 from grampus.tasks.models.tensors import Array, check_inputs
@@ -25,6 +27,15 @@ class LibraryModel(Model):
         self.param_names = frozenset(PARAMS[task])
         self._input = TASKS[task].takes
         self.file_inputs = frozenset({self._input} - {"text"})
+        if task == "text-classification":
+            names = (self._input, TEXT_PAIR)
+            self.signature = Signature(tuple(Tensor(name, "BYTES", (-1,)) for name in names))
+            self.optional_inputs = frozenset({TEXT_PAIR})
+        self.misplaced_columns = frozenset({TEXT_PAIR}) - self.optional_inputs
+
+    @property
+    def listed_signature(self) -> Signature | None:
+        return signature_for(self.task)
 
     def predict(self, inputs: Mapping[str, Array]) -> dict[str, Array]:
         return self.predict_with(inputs, self.params)
@@ -33,8 +44,11 @@ class LibraryModel(Model):
         self, inputs: Mapping[str, Array], params: Mapping[str, object] | None
     ) -> dict[str, Array]:
         self.check_params(params or ())
-        check_inputs(self.signature, inputs)
-        return self._predict(inputs[self._input].ravel().tolist(), read_params(self.task, params))
+        check_inputs(self.signature, inputs, self.optional_inputs)
+        cells = inputs[self._input].ravel().tolist()
+        if TEXT_PAIR in inputs:
+            cells = [*map(Pair, cells, inputs[TEXT_PAIR].ravel().tolist())]
+        return self._predict(cells, read_params(self.task, params))
 
     @abstractmethod
     def _predict(self, cells: list[object], params: dict[str, Any]) -> dict[str, Array]:

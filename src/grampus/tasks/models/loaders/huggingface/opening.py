@@ -11,14 +11,21 @@ import msgspec
 from grampus.domain.huggingface import EMBEDDINGS, TASKS, HuggingFaceModel
 from grampus.domain.model import NEEDS_PROGRAM
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.models.loaders.huggingface.adapters import check_adapters
+from grampus.tasks.models.loaders.huggingface.pipelines import (
+    GenerationModel,
+    ImageModel,
+    TextModel,
+)
 from grampus.tasks.models.model import Model, ModelFolder
 
 
 def read_description(version: ModelFolder) -> HuggingFaceModel:
-    """Raises TaskFailure if Grampus can't serve the model's task."""
+    """Raises TaskFailure if Grampus can't serve the model's task, or apply its adapter."""
     description = msgspec.json.decode(version.entry.read_bytes(), type=HuggingFaceModel)
     if description.task not in TASKS:
         raise TaskFailure(NEEDS_PROGRAM)
+    check_adapters(version.manifest)
     return description
 
 
@@ -29,9 +36,32 @@ def open_huggingface(version: ModelFolder) -> Model:
             from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 
             return EmbeddingModel(version, description)
-        from grampus.tasks.models.loaders.huggingface.pipelines import open_pipeline
-
         return open_pipeline(version, description)
+
+
+def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
+    import transformers
+
+    task = description.task
+    pipeline = transformers.pipeline(
+        task, str(version.files), trust_remote_code=description.trust_remote_code
+    )
+    if task == "text-generation":
+        return GenerationModel(task, pipeline)
+    match TASKS[task].takes:
+        case "text":
+            return TextModel(task, pipeline)
+        case "image":
+            return ImageModel(task, pipeline)
+        case "audio":
+            # Only these models have PyAV.
+            from grampus.tasks.models.loaders.huggingface.audio_pipelines import (
+                SoundModel,
+                SpeechModel,
+            )
+
+            kind = SoundModel if task == "audio-classification" else SpeechModel
+            return kind(task, pipeline)
 
 
 @contextmanager

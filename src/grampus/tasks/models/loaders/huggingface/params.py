@@ -13,7 +13,7 @@ from msgspec import Meta
 from grampus.domain.huggingface import EMBEDDINGS
 from grampus.tasks.wrong_input import WrongInput
 
-#: Whether a text that is too long is cut, and the variable that sets this for all requests.
+#: Whether an input that is too long is cut, and the variable that sets this for all requests.
 TRUNCATE, TRUNCATE_VARIABLE = "truncate", "AUTO_TRUNCATE"
 _Count = Annotated[int, Meta(ge=1, le=1_000_000)]
 _Share = Annotated[float, Meta(ge=0, le=1)]
@@ -42,7 +42,7 @@ PARAMS: dict[str, dict[str, Any]] = {
     "image-classification": _SCORES,
     "object-detection": {"threshold": _Share},
     "automatic-speech-recognition": {"return_timestamps": bool, "language": str},
-    "audio-classification": _SCORES,
+    "audio-classification": {TRUNCATE: bool, **_SCORES},
 }
 
 

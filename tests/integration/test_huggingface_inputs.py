@@ -1,0 +1,246 @@
+"""What a pipeline gets for texts, images and audio. The files and their decoders are real, and
+the pipelines are stand-ins: `tests/acceptance/test_huggingface.py` has the real ones."""
+
+import io
+import sys
+from types import SimpleNamespace
+
+import numpy as np
+import pandas as pd
+import pytest
+
+from grampus.domain.huggingface import HuggingFaceModel
+from grampus.sdk.models.loaded import LoadedModel
+from grampus.tasks.models.loaders.huggingface.cells import IMAGE_FORMATS, read_image
+from grampus.tasks.models.loaders.huggingface.opening import open_pipeline
+from grampus.tasks.scoring.columns import match_columns
+from grampus.tasks.wrong_input import WrongInput
+from tests.integration.replica_ground import replica
+from tests.looped import looped
+
+av = pytest.importorskip("av")
+Image = pytest.importorskip("PIL.Image")
+audio = pytest.importorskip("grampus.tasks.models.loaders.huggingface.audio")
+read_audio = audio.read_audio
+pytestmark = pytest.mark.serving
+INVOKE = "/services/delay/invocations"
+RATE = 16_000
+
+
+class Words:
+    """A tokenizer whose tokens are words, and that records no limit."""
+
+    model_max_length = 10**30
+
+    def __call__(self, texts, text_pair=None, **_):
+        pairs = zip(texts, text_pair or [""] * len(texts), strict=True)
+        return {"input_ids": [" ".join(pair).split() for pair in pairs]}
+
+
+class Window:
+    """A feature extractor that keeps the first samples."""
+
+    sampling_rate, model_input_names = 1000, ("values",)
+
+    def __init__(self, samples):
+        self.n_samples = samples
+
+    def __call__(self, samples, **_):
+        return {"values": samples[: self.n_samples]}
+
+
+class Echo:
+    """A pipeline that answers with what it gets. Its model takes 20 tokens, in RoBERTa's way."""
+
+    device = SimpleNamespace(type="cpu")
+
+    def __init__(self, window):
+        self.tokenizer, self.feature_extractor = Words(), Window(window)
+        config = SimpleNamespace(max_position_embeddings=22, model_type="whisper")
+        config.get_text_config = lambda: config
+        modules = {
+            "embeddings.word_embeddings": SimpleNamespace(weight=range(9), padding_idx=1),
+            "embeddings.position_embeddings": SimpleNamespace(weight=range(22), padding_idx=1),
+        }
+        self.model = SimpleNamespace(
+            dtype=np.dtype("f4"), config=config, named_modules=modules.items
+        )
+
+    def __call__(self, rows, **options):
+        return rows if isinstance(rows, list) else {"text": f"{len(rows)} {options}"}
+
+
+@pytest.fixture
+def opened(monkeypatch):
+    def opened(task, window=None):
+        library = SimpleNamespace(pipeline=lambda *_, **__: Echo(window))
+        monkeypatch.setitem(sys.modules, "transformers", library)
+        return open_pipeline(SimpleNamespace(files="."), HuggingFaceModel(task))
+
+    return opened
+
+
+@looped
+async def test_texts_and_pairs_are_limited_to_the_positions_that_the_model_can_use(opened):
+    async with replica(opened("text-classification")) as client:
+        for inputs, cause in [
+            (["long " * 21, "short", "middle " * 5], "text 1 of 3 has 21 tokens"),
+            ([{"text": "a " * 11, "text_pair": "b " * 10}], "the pair has 21 tokens"),
+            ([{"text": "a", "text_pair": " " * 5000 + "b " * 20}], "the pair has 21 tokens"),
+        ]:
+            got = await client.post(INVOKE, json={"inputs": inputs})
+            assert (got.status_code, cause in got.text) == (400, True), got.text
+            got = await client.post(INVOKE, json={"inputs": inputs, "params": {"truncate": True}})
+            assert got.json() == {"predictions": inputs}
+        assert (await client.post(INVOKE, json={"inputs": "a " * 20})).is_success
+
+
+@looped
+async def test_a_classifier_gets_both_texts_of_a_pair_however_they_are_sent(opened):
+    model = opened("text-classification")
+    pairs = [{"text": "q", "text_pair": "a b"}, {"text": "q", "text_pair": "c"}]
+    table = pd.DataFrame(pairs)
+    async with replica(model) as client:
+        for how in (
+            *({"json": {form: pairs}} for form in ("inputs", "instances", "dataframe_records")),
+            {"json": {"inputs": {"text": "q", "text_pair": ["a b", "c"]}}},
+            {"content": table.to_csv(index=False), "headers": {"Content-Type": "text/csv"}},
+        ):
+            assert (await client.post(INVOKE, **how)).json() == {"predictions": pairs}
+        got = await client.post(INVOKE, json={"inputs": [*pairs, {"text": "alone"}]})
+        assert got.json() == {"predictions": [*pairs, "alone"]}
+        # `models.predict` takes a bare list only for a model that lists one input.
+        assert len((await client.get("/v2/models/delay")).json()["inputs"]) == 1
+    assert [*LoadedModel(model).predict(table.assign(id=1))["predict"]] == pairs
+    for columns, taken in [(["text_pair", "id", "text"], [(2,), (0,)]), (["text"], [(0,)])]:
+        assert [each.columns for each in match_columns(model, columns, ())] == taken
+
+
+@looped
+async def test_no_field_of_a_row_is_dropped_in_silence(opened):
+    async with replica(opened("token-classification")) as client:
+        for name, cause in {"text_pair": "there is no input", "truncate": "in `params`"}.items():
+            rows = [{"text": "a", name: "b"}]
+            got = await client.post(INVOKE, json={"inputs": rows})
+            assert (got.status_code, cause in got.text) == (400, True), got.text
+            got = await client.post(INVOKE, json={"dataframe_records": rows})
+            assert got.json() == {"predictions": ["a"], "ignored": [name]}
+        got = await client.post(INVOKE, json={"inputs": [{"text": "a", "context": "b"}]})
+        assert got.json() == {"predictions": ["a"], "ignored": ["context"]}
+
+
+def as_file(image, kind, **options):
+    image.save(file := io.BytesIO(), kind, **options)
+    return file.getvalue()
+
+
+@pytest.mark.parametrize("kind", IMAGE_FORMATS)
+def test_an_image_is_decoded_whole_or_refused(kind):
+    image = Image.radial_gradient("L").resize((60, 40))
+    file = as_file(image, kind)
+    assert np.abs(np.asarray(read_image(file), int) - np.asarray(image.convert("RGB"))).mean() < 2
+    with pytest.raises(WrongInput, match="damaged"):
+        read_image(file[: len(file) // 2])
+
+
+def test_a_photo_is_turned_upright_and_odd_images_are_refused():
+    exif = Image.Exif()
+    exif[0x0112] = 6  # The orientation.
+    assert read_image(as_file(Image.new("RGB", (6, 4)), "JPEG", exif=exif)).size == (4, 6)
+    for size, kind, cause in [((1, 101), "PNG", "1 x 101"), ((4, 4), "PPM", "none of the formats")]:
+        with pytest.raises(WrongInput, match=cause):
+            read_image(as_file(Image.new("L", size), kind))
+
+
+def tone(seconds, rate=RATE):
+    return np.sin(np.arange(int(seconds * rate)) * 2 * np.pi * 440 / rate).astype("f4") / 2
+
+
+def encode(samples, kind="wav", codec="pcm_f32le", rate=RATE, *, piped=False, tracks=1, **options):
+    """Returns a file. If it is `piped`, the encoder can't go back to record the length."""
+    content = io.BytesIO()
+    with av.open(SimpleNamespace(write=content.write) if piped else content, "w", kind) as file:
+        for stream in [file.add_stream(codec, rate, options, layout="mono") for _ in range(tracks)]:
+            frame = av.AudioFrame.from_ndarray(samples[None], "flt", "mono")
+            frame.sample_rate, frame.pts = rate, 0
+            file.mux(stream.encode(frame) + stream.encode())
+    return content.getvalue()
+
+
+def assert_is_tone(samples, seconds):
+    assert len(samples) / RATE == pytest.approx(seconds, abs=0.2)
+    pitch = np.abs(np.fft.rfft(samples[-RATE:])).argmax()
+    assert (pitch, samples[-RATE:].std()) == pytest.approx((440, 0.35), abs=0.03)
+
+
+@pytest.mark.parametrize(
+    ("kind", "codec", "piped"),
+    [
+        ("wav", "pcm_s16le", True), ("flac", "flac", True), ("ogg", "libopus", True),
+        ("webm", "libopus", True), ("ipod", "aac", False), ("aiff", "pcm_s16be", False),
+    ],
+)  # fmt: skip
+def test_audio_is_decoded_whole_and_resampled(kind, codec, piped):
+    file = encode(tone(2, 48_000), kind, codec, 48_000, piped=piped)
+    assert_is_tone(read_audio(file, RATE, 2), 2)
+
+
+def test_every_sample_arrives():
+    assert np.array_equal(read_audio(encode(tone(1)), RATE, 1), tone(1))
+    assert len(read_audio(encode(tone(1, 8000), rate=8000), RATE, 1)) == RATE
+    assert np.abs(read_audio(encode(tone(9), "mp3", "mp3"), RATE, 9) - tone(9))[99:-99].max() < 0.1
+
+
+def test_an_mp3_is_longer_than_its_first_frames_suggest():
+    noise = np.random.default_rng(0).uniform(-1, 1, RATE).astype("f4")
+    variable = {"flags": "+qscale", "global_quality": "472"}
+    file = encode(np.r_[noise, tone(9)], "mp3", "mp3", piped=True, **variable)
+    assert_is_tone(read_audio(file, RATE, 60), 10)
+
+
+@pytest.mark.parametrize(
+    ("kind", "codec", "rate"),
+    [("mp3", "mp3", RATE), ("mp3", "mp3", 44_100), ("ogg", "libopus", RATE)],
+)
+def test_joined_recordings_are_decoded_to_their_end(kind, codec, rate):
+    file = encode(tone(1) * 0, kind, codec) + encode(tone(2, rate), kind, codec, rate)
+    assert_is_tone(read_audio(file, RATE, 60), 3)
+
+
+def test_audio_that_cannot_be_decoded_whole_is_refused(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(audio, "MAX_CHANGES", 1)
+    monkeypatch.setattr(audio, "MAX_SAMPLES", 100_000)
+    (tmp_path / "a.wav").write_bytes(wav := encode(tone(1)))
+    changing = (encode(tone(1, rate), "mp3", "mp3", rate) for rate in (8000, RATE, 8000))
+    for file, cause in [
+        (b"", "damaged"),
+        (b"ffconcat version 1.0\nfile a.wav\n", "isn't WAV"),
+        (encode(tone(1), "flac", "flac")[:-100], "damaged"),
+        (encode(tone(1) * np.nan), "aren't numbers"),
+        (wav + wav, "several WAV files"),
+        (encode(tone(1), "matroska", tracks=2), "2 audio tracks"),
+        (encode(tone(0.05)), "shorter than 0.1"),
+        (encode(tone(1), rate=10), "longer than 5 seconds"),
+        (encode(tone(3, 48_000), rate=48_000), "longer than 2 seconds"),
+        (encode(tone(1), rate=800_000), "sample rate"),
+        (b"".join(changing), "too often"),
+    ]:
+        with pytest.raises(WrongInput, match=cause):
+            read_audio(file, RATE, 5)
+
+
+def test_audio_beyond_the_models_window_is_not_cut_in_silence(opened):
+    def ask(task, window, seconds, **params):
+        model = LoadedModel(opened(task, window))
+        return model.predict({"audio": [encode(tone(seconds))]}, params=params)["predict"][0][
+            "text"
+        ]
+
+    assert ask("audio-classification", 1500, 1.55) == "1550 {}"
+    with pytest.raises(WrongInput, match=r"is 2\.0 seconds long, .* at most 1\.5: .*truncate"):
+        ask("audio-classification", 1500, 2)
+    assert ask("audio-classification", 1500, 2, truncate=True) == "2000 {}"
+    assert ask("audio-classification", None, 2) == "2000 {}"
+    assert ask("automatic-speech-recognition", 2000, 2) == "2000 {}"
+    assert ask("automatic-speech-recognition", 1500, 2) == "2000 {'return_timestamps': True}"
