@@ -181,6 +181,7 @@ def test_the_command_skips_a_poisoned_update(ground: Ground) -> None:
     found = json.loads(printed(ground, *words, code=1))
     assert (found["model"], found["changed"]) == ("slope@2", False)
     assert found["reason"].startswith("r2 would go from 0.9")
+    assert json.loads(printed(ground, *words, "--accept"))["model"] == "slope@3"
 
 
 def test_a_workflow_scores_in_this_process(

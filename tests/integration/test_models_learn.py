@@ -16,6 +16,7 @@ import numpy as np
 import pytest
 
 from grampus.domain.model import ModelFormat
+from grampus.sdk.models.best_score import find_objection
 from grampus.sdk.models.updating import as_data
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.judging import score_answers
@@ -52,6 +53,10 @@ def classifier(tmp_path: Path) -> Path:
     return version(tmp_path / "model", ModelFormat.SKLEARN, "model.pkl", holdout="holdout.npz")
 
 
+def objection(found: Learned) -> str:
+    return found.failure or find_objection(found.before, found.after, found.before.value, 0.02)
+
+
 def digest(folder: Path) -> str:
     files = sorted(path for path in folder.rglob("*") if path.is_file())
     return hashlib.sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
@@ -60,20 +65,20 @@ def digest(folder: Path) -> str:
 def test_a_classifier_learns_the_same_from_the_same_data(classifier: Path, tmp_path: Path) -> None:
     data = rows(300, 2)
     np.random.seed(5)
-    found = learn(classifier, tmp_path / "new", data, 0.02, seed=7)
-    assert (found.reason, found.before.metric) == ("", "balanced_accuracy")
+    found = learn(classifier, tmp_path / "new", data, seed=7)
+    assert (objection(found), found.before.metric) == ("", "balanced_accuracy")
     assert found.after.value > found.before.value
     assert np.random.random() == np.random.RandomState(5).random()  # That of the task is the same.
-    learn(classifier, tmp_path / "again", data, 0.02, seed=7)
+    learn(classifier, tmp_path / "again", data, seed=7)
     assert digest(tmp_path / "new") == digest(tmp_path / "again") != digest(classifier / "files")
 
 
 def test_poisoned_data_makes_no_new_model(classifier: Path, tmp_path: Path) -> None:
     data = rows(300, 2)
-    found = learn(classifier, tmp_path / "a", {**data, "y": 1 - data["y"]}, 0.02, seed=1)
-    assert found.reason.startswith("balanced_accuracy would go from 0.")
+    found = learn(classifier, tmp_path / "a", {**data, "y": 1 - data["y"]}, seed=1)
+    assert objection(found).startswith("balanced_accuracy would go from 0.")
     huge = {**data, "x": data["x"] * 1e300}
-    assert learn(classifier, tmp_path / "b", huge, 0.02, seed=1).reason
+    assert objection(learn(classifier, tmp_path / "b", huge, seed=1))
 
 
 def test_data_that_does_not_fit_is_named(classifier: Path, tmp_path: Path) -> None:
@@ -82,7 +87,7 @@ def test_data_that_does_not_fit_is_named(classifier: Path, tmp_path: Path) -> No
         ({"rows": np.zeros(2)}, "has to have the arrays x and y, not rows"),
     ):
         with pytest.raises(TaskFailure, match=message):
-            learn(classifier, tmp_path / "new", data, 0.02, seed=1)
+            learn(classifier, tmp_path / "new", data, seed=1)
 
 
 @pytest.mark.parametrize("format_", ["skops", "cloudpickle"])
@@ -97,8 +102,8 @@ def test_a_model_of_mlflow_learns(classifier: Path, tmp_path: Path, format_: str
     )
     version(folder, ModelFormat.MLFLOW, "MLmodel")
     data = rows(300, 2)
-    assert learn(folder, tmp_path / "new/files", data, 0.02, seed=7) == Learned(None, None)
-    learn(folder, tmp_path / "again", data, 0.02, seed=7)
+    assert learn(folder, tmp_path / "new/files", data, seed=7) == Learned(None, None)
+    learn(folder, tmp_path / "again", data, seed=7)
     assert digest(tmp_path / "new/files") == digest(tmp_path / "again") != digest(folder / "files")
     version(tmp_path / "new", ModelFormat.MLFLOW, "MLmodel")
     answers = open_model(tmp_path / "new").predict({"input-0": data["x"]})["predict"]
@@ -111,16 +116,16 @@ def test_weights_of_onnx_are_replaced_if_the_manifest_allows_it(tmp_path: Path) 
     x = np.array([[1, 2], [3, 4], [5, 7]], np.float32)
     add_holdout(folder, x=x, y=x @ [2.0, 10.0])
     with pytest.raises(TaskFailure, match="--replaceable WEIGHT"):
-        learn(version(folder, ModelFormat.ONNX, "model.onnx"), tmp_path / "no", {}, 0, seed=1)
+        learn(version(folder, ModelFormat.ONNX, "model.onnx"), tmp_path / "no", {}, seed=1)
     named = {"replaceable": ("W",), "holdout": "holdout.npz"}
     version(folder, ModelFormat.ONNX, "model.onnx", **named)
     better = {"W": np.array([[2.0]]), "W.rows": np.array([0])}
-    found = learn(folder, tmp_path / "new/files", better, 0.02, seed=1)
-    assert (found.reason, found.after.value) == ("", 1)
+    found = learn(folder, tmp_path / "new/files", better, seed=1)
+    assert (objection(found), found.after.value) == ("", 1)
     version(tmp_path / "new", ModelFormat.ONNX, "model.onnx")
     assert open_model(tmp_path / "new").predict({"X": x[:1]})["Y"].tolist() == [[22]]
-    worse = learn(folder, tmp_path / "worse", {"W": np.array([[100.0], [0.0]])}, 0.02, seed=1)
-    assert worse.reason.startswith("r2 would go from")
+    worse = learn(folder, tmp_path / "worse", {"W": np.array([[100.0], [0.0]])}, seed=1)
+    assert objection(worse).startswith("r2 would go from")
     for data, message in (
         ({"B": np.zeros(1)}, "only these may be replaced: W"),
         ({"W": np.zeros((3, 1))}, r"W has to be numbers of the shape \[2, 1\]"),
@@ -128,7 +133,7 @@ def test_weights_of_onnx_are_replaced_if_the_manifest_allows_it(tmp_path: Path) 
         ({"W": np.zeros((1, 1)), "W.rows": np.array([2])}, "a number outside of 0 to 1"),
     ):
         with pytest.raises(TaskFailure, match=message):
-            learn(folder, tmp_path / "bad", data, 0, seed=1)
+            learn(folder, tmp_path / "bad", data, seed=1)
 
 
 def test_a_class_has_its_own_way_to_learn(tmp_path: Path) -> None:
@@ -147,7 +152,7 @@ def test_a_class_has_its_own_way_to_learn(tmp_path: Path) -> None:
         "        (folder / 'sum.txt').write_text(str(self.sum))\n",
     )
     folder = version(tmp_path / "model", ModelFormat.CALLABLE, "own_sum:Sum")
-    learn(folder, tmp_path / "new", {"more": np.array([2, 3])}, 0, seed=1)
+    learn(folder, tmp_path / "new", {"more": np.array([2, 3])}, seed=1)
     assert (tmp_path / "new/sum.txt").read_text() == "6"
 
 

@@ -84,6 +84,7 @@ def update(
     tolerance: float = 0.02,
     unchecked: bool = False,
     key: str = "",
+    accept: bool = False,
 ) -> dict[str, Any]:
     """Trains a model on new data, and moves the alias to the new version unless it is worse.
 
@@ -94,7 +95,7 @@ def update(
     """
     with _registry() as registry:
         done = registry.update(
-            model, x, y, data=data, tolerance=tolerance, unchecked=unchecked, key=key
+            model, x, y, data=data, tolerance=tolerance, unchecked=unchecked, key=key, accept=accept
         )
     if done.reason:
         print(f"{done.model} stays: {done.reason}")

@@ -27,7 +27,8 @@ def update(
         ),
     ],
     tolerance: Annotated[
-        float, typer.Option(min=0, metavar="N", help="How far the score may drop.")
+        float,
+        typer.Option(min=0, metavar="N", help="How far the score may drop below the best one."),
     ] = 0.02,
     unchecked: Annotated[
         bool, typer.Option("--unchecked", help="Also a model without a hold-out.")
@@ -35,6 +36,10 @@ def update(
     key: Annotated[
         str, typer.Option(metavar="TEXT", help="Learn the same data again, once per key.")
     ] = "",
+    accept: Annotated[
+        bool,
+        typer.Option("--accept", help="Accept a lower score, and compare later updates with it."),
+    ] = False,
     group: Annotated[
         str | None, typer.Option(metavar="GROUP", help="Worker group to run it on.")
     ] = None,
@@ -43,9 +48,10 @@ def update(
 ) -> None:
     """Train a model on new data and print its new version.
 
-    A worker trains the new version incrementally and compares it with the previous one on the
-    model's holdout set. If it is worse, the alias does not move and the exit code is 1. Otherwise,
-    services that follow the alias roll it out. The same data is never learned twice.
+    A worker trains the new version incrementally and scores it on the model's holdout set. If it is
+    worse than the best version since you last added or accepted one, the alias does not move and
+    the exit code is 1. Otherwise, services that follow the alias roll it out. The same data is
+    never learned twice.
 
     \b
     Example:
@@ -71,9 +77,10 @@ def update(
             require_holdout(base, manifest)
         with ProgressLine() as progress:
             parts = client.models.store_file(file, progress)
+        options = {"accept": True} if accept else {}  # Workers of 0.3.0 don't know it.
         workflow = update_workflow(
             model, manifest, file.name, parts, group, tolerance=tolerance, unchecked=unchecked,
-            key=key,
+            key=key, **options,
         )  # fmt: skip
         run = start_own_run(client, workflow).id
         note(f"run {run}: {base} learns {escape(file.name)}")

@@ -127,6 +127,9 @@ class Models:
 
         _check_names(name, alias)
         with _fetched(source, on_progress) as found:
+            library = LibraryOptions(task, trust_remote_code=trust_remote_code)
+            if found is not None:
+                library = library._replace(hub_task=found.task, left_out=found.left_out)
             prepared = prepare(
                 source if found is None else found.path,
                 requires=Path(requires) if isinstance(requires, str) else requires,
@@ -136,7 +139,7 @@ class Models:
                 replaceable=replaceable,
                 columns=columns,
                 types=types,
-                library=LibraryOptions(task, found.task if found else "", trust_remote_code),
+                library=library,
             )
             if found is not None:
                 prepared = prepared.with_source(str(found.address))
@@ -172,6 +175,12 @@ class Models:
             added, format=manifest.format.value, size=manifest.size, notes=prepared.notes,
             hash=added.hash or manifest_hash(manifest.content()),
         )  # fmt: skip
+
+    def _add_metrics(self, version: ModelVersion, metrics: Mapping[str, float]) -> None:
+        """Adding the same manifest again only gives its version these metrics."""
+        body = {"manifest": version.manifest, "metrics": metrics}
+        path = f"{_model_path(version.model)}/versions"
+        self._api.post(path, AddedModel, body, headers=self._by())
 
     def _add(
         self,
@@ -367,15 +376,16 @@ class Models:
         tolerance: float = 0.02,
         unchecked: bool = False,
         key: str = "",
+        accept: bool = False,
     ) -> ModelUpdate:
         """Trains a model on new data, and moves the alias to the new version.
 
             client.models.update("delay@prod", rows, answers)
 
-        The old and new versions are compared on the model's holdout set. If the new one is worse,
-        the alias doesn't move, and the result says why. If someone else moves the alias in the
-        meantime, the update starts over from there. A version never learns from the same data
-        twice.
+        The new version is scored on the model's holdout set, and compared with the best score since
+        you last added or accepted a version. If it is worse, the alias doesn't move, and the result
+        says why. If someone else moves the alias in the meantime, the update starts over from
+        there. A version never learns from the same data twice.
 
         Like `load`, this loads the model into your process. The model must have `partial_fit`, be a
         class with `update(data)` and `save(folder)`, or be an ONNX file with `replaceable` weights.
@@ -383,9 +393,10 @@ class Models:
         `model`: the model and the alias to move. You can omit the alias if there is only one.
         `x`, `y`: rows and labels, for `partial_fit`.
         `data`: a dict of arrays, for other models.
-        `tolerance`: how far the score can drop.
+        `tolerance`: how far the score can drop below the best one.
         `unchecked`: allows an update without a holdout set.
         `key`: pass a new key to learn from identical data again.
+        `accept`: accepts a lower score, and compares later updates with it.
         """
         from grampus.tasks.extras import needs_extra
 
@@ -393,7 +404,9 @@ class Models:
             from grampus.sdk.models.updating import as_data, update_model
 
         arrays = as_data(self, model, x, y, data)
-        return update_model(self, model, arrays, tolerance=tolerance, unchecked=unchecked, key=key)
+        return update_model(
+            self, model, arrays, tolerance=tolerance, unchecked=unchecked, key=key, accept=accept
+        )
 
     def predict(
         self,

@@ -51,7 +51,13 @@ def update_workflow(
 
 
 def run_update(
-    model: str, file: str, parts: list[str], tolerance: float, unchecked: bool, key: str
+    model: str,
+    file: str,
+    parts: list[str],
+    tolerance: float,
+    unchecked: bool,
+    key: str,
+    accept: bool = False,
 ) -> dict[str, Any]:
     """Lets a model learn data that `Models.store_file` has stored. Raises TaskFailure."""
     transport = task_transport()
@@ -73,7 +79,13 @@ def run_update(
             is_table = has_answers(file)
             data = read_rows(path, columns_of(models, model)) if is_table else read_data(path)
             done = update_model(
-                models, model, data, tolerance=tolerance, unchecked=unchecked, key=key
+                models,
+                model,
+                data,
+                tolerance=tolerance,
+                unchecked=unchecked,
+                key=key,
+                accept=accept,
             )
         except GrampusError as error:
             raise TaskFailure(str(error)) from error

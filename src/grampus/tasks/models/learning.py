@@ -1,4 +1,4 @@
-"""Updates a model with new data, and checks that its score does not fall."""
+"""Updates a model with new data, and scores it before and after."""
 
 from __future__ import annotations
 
@@ -23,18 +23,15 @@ class Learned(NamedTuple):
 
     before: Score | None
     after: Score | None
-    #: Why the updated model is rejected; "" if it is accepted.
-    reason: str = ""
+    #: Why the updated model has no score although the old one has, or "".
+    failure: str = ""
 
 
-def learn(
-    folder: Path, target: Path, data: Mapping[str, Array], tolerance: float, seed: int
-) -> Learned:
+def learn(folder: Path, target: Path, data: Mapping[str, Array], seed: int) -> Learned:
     """Updates the model in `folder` with `data`, and writes the files of the result into `target`.
 
-    `tolerance`: by how much the score may fall. `seed`: initializes the random numbers, so that
-    equal data and an equal model give an equal result. Raises TaskFailure if the model cannot learn
-    from the data, or cannot be opened."""
+    `seed`: initializes the random numbers, so that equal data and an equal model give an equal
+    result. Raises TaskFailure if the model cannot learn from the data, or cannot be opened."""
     manifest = read_folder(folder)
     model = open_model(folder)
     holdout = read_data(folder / "files" / manifest.holdout) if manifest.holdout else None
@@ -53,10 +50,13 @@ def learn(
         raise
     except Exception as error:
         return Learned(before, None, f"the new model fails: {one_line(error)}")
-    if after.value >= before.value - tolerance:  # False if one is not a number.
-        return Learned(before, after)
-    reason = f"{after.metric} would go from {before.value:.4g} to {after.value:.4g}"
-    return Learned(before, after, reason)
+    return Learned(before, after)
+
+
+def score_version(folder: Path) -> Score:
+    """Returns the score of the model in `folder` on its holdout set."""
+    holdout = read_data(folder / "files" / read_folder(folder).holdout)
+    return judge(open_model(folder), holdout["x"], holdout["y"])
 
 
 @contextmanager
