@@ -47,7 +47,7 @@ def test_every_route(tmp_path):
         for route in ROUTES:
             path = re.sub(r"\{.*?\}", "2", route.path)
             send = partial(node.client.request, min(route.methods), path)
-            has_body = "requestBody" in (route.openapi_extra or {})
+            has_body = route.body_field or "requestBody" in (route.openapi_extra or {})
             await (with_body if has_body else without_body)(send, route)
 
     play(tmp_path, scenario)

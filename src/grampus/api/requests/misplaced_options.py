@@ -35,7 +35,7 @@ _TRUE = {"true", "1", "yes", "on", "all"}
 class OptionsRoute(LazyRoute):
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         handler = super().get_route_handler()
-        if "requestBody" in (self.openapi_extra or {}):
+        if self.body_field or "requestBody" in (self.openapi_extra or {}):
             return handler
 
         async def with_options(request: Request) -> Response:
