@@ -15,7 +15,7 @@ from grampus.sdk.flow import WorkflowFunction
 
 #: The names of `grampus` by section. Any other public name is listed under the last one.
 _SECTIONS = {
-    "Workflows and tasks": "workflow task Retry Deadline Notify",
+    "Workflows and tasks": "workflow task Retry Deadline Notify at_publish",
     "Task types": "shell http sql notebook score wait sleep approve start",
     "Dependencies": "either failed ended state default",
     "Schedules": "cron every after on_event template",

@@ -45,6 +45,7 @@ def test_the_workflows_load(page, name, block, tmp_path):
     (tmp_path / name).write_text(block)
     (loaded,) = load(tmp_path / name)
     assert loaded.workflow.name == Path(name).stem
+    assert [each for each in loaded.notes if "runs once" in each.message] == []
     if page == "data/dbt.md":
         assert sorted(files_of(loaded.bundle)) == ["dbt/dbt_project.yml", "dbt/models/orders.sql"]
 

@@ -152,7 +152,7 @@ def lambda_free() -> None:
 def test_the_public_surface_can_be_counted() -> None:
     names = (
         "Cancelled Client Context Deadline Future GrampusError InvalidInput NotYet Notify Retry"
-        " TaskFailed after approve"
+        " TaskFailed after approve at_publish"
         " context cron default either ended every failed fetch_folder files http log_metric"
         " log_metrics model_service models notebook now on_event score service shell should_stop"
         " sleep sql start state task template wait workflow"

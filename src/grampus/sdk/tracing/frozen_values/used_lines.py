@@ -108,7 +108,7 @@ class UsedLines:
                 continue
             scope = names
             while attributes and type(scope.get(name)) is ModuleType:
-                scope, name = vars(scope[name]), attributes.pop(0)
+                scope, name = scope[name].__dict__, attributes.pop(0)
             self._follow_name(name, scope, line if scope is names else _END)
 
     def _follow_name(self, name: str, names: Globals, line: int) -> None:

@@ -77,15 +77,15 @@ class GraphEffects(_Recording):
     def __init__(self, function: Callable[..., Any]) -> None:
         self._function, self._import = function, _current_import.get()
         self._place = Place(function.__code__.co_filename, function.__code__.co_firstlineno)
+        self._is_on = _is_published.get()
         if self._import is None:
-            own = OwnFiles(str(function.__module__), [_project_of(Path(self._place.file))])
-            super().__init__(own, GRAPH)
+            folders = [_project_of(Path(self._place.file))] if self._is_on else []
+            super().__init__(OwnFiles(str(function.__module__), folders), GRAPH)
         else:
             super().__init__(self._import.watcher.own, GRAPH)
             self.watcher.generators.seeded |= self._import.watcher.generators.seeded
         #: The line of the user's program that is publishing the workflow.
         self._publisher = self.watcher.own.statement_of(sys._getframe())
-        self._is_on = _is_published.get()
 
     @contextmanager
     def building(self) -> Iterator[None]:
