@@ -222,13 +222,43 @@ def measure_cells(ground: Ground, workbench: Workbench, interpreter: str, rounds
 
 def run_in_turns(raw: RawKernel, page: Page) -> tuple[float, float]:
     """Returns the median times of a cell in ms: directly at the kernel, and through the page."""
+
+    def run_cell(code: str) -> None:
+        list(page.outputs(page.execute(code, "a")))
+
     times: tuple[list[float], list[float]] = ([], [])
     for _ in range(CELLS):
-        for run, taken in zip((raw.run, page.run), times, strict=True):
+        for run, taken in zip((raw.run, run_cell), times, strict=True):
             began = time.perf_counter()
             run("1+1")
             taken.append((time.perf_counter() - began) * 1000)
     return statistics.median(times[0]), statistics.median(times[1])
+
+
+def measure_closed_page(ground: Ground, workbench: Workbench, interpreter: str, path: str) -> None:
+    """Prints what it costs the interpreter to keep and save the output of a cell without a page."""
+    pids, costs = find(ground, "grampus.workbench.interpreter"), []
+    print("a cell that prints and flushes each line, with no page open")
+    for lines in (10_000, 100_000):
+        code = f"for i in range({lines}): print(i, flush=True)"
+        note = {**NOTE, "cells": [{**NOTE["cells"][0], "source": code}]}
+        address = f"api/contents/{path}"
+        first = workbench.ask("PUT", address, json={"type": "notebook", "content": note}).json()
+        expected = "".join(f"{i}\n" for i in range(lines))
+        page, began, before = workbench.connect(interpreter), time.perf_counter(), cpu_seconds(pids)
+        page.execute(code, "a")
+        page.socket.close(status=1001)
+
+        def saved_version(address: str = address, expected: str = expected) -> int:
+            found = workbench.ask("GET", address).json()
+            texts = [each["text"] for each in found["content"]["cells"][0]["outputs"]]
+            return found["version"] if texts == [expected] else 0
+
+        saves = until(saved_version, within=600, every=1) - first["version"]
+        costs.append(cpu_seconds(pids) - before)
+        print(f"  {lines:,} lines: {costs[-1]:.2f} s of the interpreter's processor time,"
+              f" {saves} saves in {time.perf_counter() - began:.0f} s")  # fmt: skip
+    print(f"  ratio {costs[1] / costs[0]:.1f}", flush=True)
 
 
 def measure_kills(
@@ -317,6 +347,7 @@ def main(argv: Sequence[str] = ()) -> None:
         show_memory("a lone node", alone)
         show_memory("with the Workbench and one interpreter", memory(ground))
         measure_cells(ground, workbench, interpreter, options.rounds)
+        measure_closed_page(ground, workbench, interpreter, f"bench-{options.notes - 1}.ipynb")
         node = measure_kills(ground, node, port, workbench, interpreter, options.kills)
         node.stop()
 

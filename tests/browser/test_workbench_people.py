@@ -155,11 +155,11 @@ def test_they_share_variables_and_lose_no_change(tmp_path: Path, browser: Browse
             bob.page.keyboard.press("Control+s")
             ann.wait_for(1, "x is 42")
 
-            # Both change the note. Only one of them can save it, and the other one keeps his text.
+            # Both change the note. The second one gets both texts.
             ann.type(0, "  # hers")
             bob.type(0, "  # his")
             ann.page.keyboard.press("Control+s")
-            bob.page.wait_for_selector("text=has saved a.ipynb", timeout=PATIENCE * 1000)
+            bob.page.wait_for_selector("text=changed the same cell", timeout=PATIENCE * 1000)
             assert "# his" in bob.page.locator(".jp-Notebook .cm-content").first.inner_text()
             with cluster.client() as client:
                 assert "# hers" in client.notes.get("a.ipynb").content.decode()

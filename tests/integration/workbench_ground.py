@@ -106,7 +106,7 @@ class Page:
     def close(self) -> None:
         self.socket.close()
 
-    def execute(self, code: str) -> str:
+    def execute(self, code: str, cell: str = "") -> str:
         """The id of the request."""
         id = uuid.uuid4().hex
         header = {
@@ -117,7 +117,8 @@ class Page:
             "code": code, "silent": False, "store_history": True, "user_expressions": {},
             "allow_stdin": False, "stop_on_error": True,
         }  # fmt: skip
-        parts = [json.dumps(part).encode() for part in (header, {}, {}, content)]
+        metadata = {"cellId": cell} if cell else {}
+        parts = [json.dumps(part).encode() for part in (header, {}, metadata, content)]
         self.socket.send_binary(serialize_msg_to_ws_v1(parts, "shell"))
         return id
 

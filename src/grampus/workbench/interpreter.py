@@ -51,6 +51,7 @@ from grampus.workbench.kernels.kernel_messages import read_published
 from grampus.workbench.kernels.kernel_socket import KernelSocket
 from grampus.workbench.kernels.masked_messages import MaskedMessages
 from grampus.workbench.memory_use import OomKills, used_memory
+from grampus.workbench.outputs.saver import OutputSaver, store_results
 from grampus.workbench.own_setup import own_setup
 from grampus.workbench.packages.interpreter_packages import InterpreterPackages, TerminalFiles
 from grampus.workbench.packages.kernel import KERNEL_MANAGER, serve_packages
@@ -150,6 +151,9 @@ class OneKernel(AsyncMappingKernelManager):
         """Replaces the process of the kernel, and waits until the new one answers."""
         PageConnection.has_published.clear()
         PageConnection.gate.clear()
+        PageConnection.followers.on_kernel_end(
+            "The kernel was restarted while this cell was running"
+        )
         if self.files.status.download is None:
             await self.files.before_cell()  # The note may have been moved a moment ago.
         self.packages.begin()
@@ -178,6 +182,7 @@ class InterpreterServer(ServerApp):
     default_services = ("kernels",)
     files: InterpreterFiles
     packages: InterpreterPackages
+    saver: OutputSaver
 
     def load_config_file(self, suppress_errors: bool = True) -> None:
         """Ignores the configuration that this user has for other Jupyter servers."""
@@ -233,6 +238,7 @@ class InterpreterServer(ServerApp):
         # The port is opened last, because an endpoint counts as ready when its port accepts
         # connections.
         self.init_httpserver()
+        self.io_loop.add_callback(self.saver.run)
         print(f"the kernel {kernel} is ready", flush=True)
         # By the clock of the event loop: neither a wall clock that jumps nor a machine that was
         # suspended may end a kernel, because its variables would be lost.
@@ -292,6 +298,7 @@ def _on_crash(kernel: Any, kills: OomKills) -> None:
         text = "The kernel was restarted because its machine ran out of memory."
         print(text, file=sys.stderr, flush=True)
         NOTICES.show("memory", text, kind="warning")
+    PageConnection.followers.on_kernel_end("The kernel crashed while this cell was running")
     _tell_state("restarting")
 
 
@@ -353,6 +360,8 @@ def _serve(options: argparse.Namespace, port: int, secret: str) -> int:
     # Without this, each interpreter would load extensions such as JupyterLab.
     server.initialize([], find_extensions=False, new_httpserver=False)
     server.files = InterpreterFiles(own_setup())
+    followers = PageConnection.followers
+    server.saver = OutputSaver(followers.unwatched, lambda x: store_results(server.files.copy, x))
     server.kernel_manager.context.rcvhwm = RECEIVE_QUEUE
     # tornado logs a warning at each connection about ping intervals that Jupyter itself sets.
     logging.getLogger("tornado.general").setLevel(logging.ERROR)
@@ -371,6 +380,8 @@ def _serve(options: argparse.Namespace, port: int, secret: str) -> int:
     try:
         server.start()
     finally:
+        followers.executions.end_all("The kernel was shut down while this cell was running")
+        server.saver.save_before_exit()
         server.files.close()
     return code
 

@@ -1,30 +1,12 @@
 // Keeps the documents of this page from undoing other saves, and tells the user about those saves.
-// Every few seconds it checks the open documents. One without changes here is loaded again; for one with
-// changes, the page names who has saved it. This script needs `exposeAppInBrowser` in the configuration.
+// Every few seconds it checks the open documents. Notebooks are merged (`merging/`). Any other document is
+// loaded again, or if it has changes here, the page names who has saved it. This script needs
+// `exposeAppInBrowser` in the configuration.
 (() => {
   const INTERVAL_MS = 5000;
   const RESTORE = 'grampus:restore-version';
   const told = new Map(); // Revision of the last save that was reported to the user, by path.
-  const saved = new WeakMap(); // Cells as they were last loaded or saved, as JSON, by context.
   const own = new Map(); // Version that this page has saved, until another save replaces it, by path.
-
-  const cells = (context) => (context.model.cells ? JSON.stringify(context.model.toJSON().cells) : null);
-
-  // JupyterLab adds metadata to a notebook when its kernel answers, and then marks it as changed. So the
-  // cells are compared too.
-  const isChanged = (context) => context.model.dirty && !(saved.get(context) && saved.get(context) === cells(context));
-
-  const follow = (context) => {
-    // A document that is already loaded may have changes. If it were recorded now, they would be missed.
-    if (!context || saved.has(context) || context.isReady) return;
-    saved.set(context, null);
-    let sent = null;
-    context.ready.then(() => saved.set(context, cells(context)));
-    context.saveState.connect((_, state) => {
-      if (state === 'started') sent = cells(context);
-      else if (state.startsWith('completed')) saved.set(context, sent);
-    });
-  };
 
   // JupyterLab saves in three requests: it compares the hash and asks the user if that differs, it saves,
   // and it reads the new hash. Another save between two of them would be overwritten. So the save names the
@@ -65,7 +47,6 @@
       context.model.fromString('');
       context.model.dirty = false;
     }
-    if (saved.has(context)) saved.set(context, cells(context));
   };
 
   const offerOwnVersion = (app, path, found, version) => {
@@ -91,9 +72,12 @@
     if (known.hash ? found.hash === known.hash : found.last_modified === known.last_modified) return;
     const version = own.get(path);
     if (version === found.version) return;
+    const sync = window.grampusSync(app, context);
+    if (sync && !(await sync.pull())) return;
     own.delete(path);
     if (version && found.by_program) await offerOwnVersion(app, path, found, version);
-    if (!isChanged(context)) {
+    if (sync) return;
+    if (!context.model.dirty) {
       await reload(context, found);
     } else if (told.get(path) !== (found.by_program ? known.last_modified : found.revision)) {
       // A program may save again and again. It is reported once.
@@ -121,7 +105,8 @@
     if (!app) return setTimeout(begin, 50);
     guardSaves(app.serviceManager.contents);
     app.commands.addCommand(RESTORE, { execute: (args) => restore(app, args), describedBy: { args: {} } });
-    app.shell.currentChanged?.connect((_, { newValue }) => follow(newValue?.context));
+    app.docRegistry.addWidgetExtension('Notebook', { createNew: (_, context) => void window.grampusSync(app, context) });
+    for (const { context } of app.shell.widgets('main')) if (context) window.grampusSync(app, context);
     setTimeout(checkAll, INTERVAL_MS);
   };
   begin();

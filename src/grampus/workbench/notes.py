@@ -2,7 +2,7 @@
 
 Rule: a save never replaces a version that its page has not loaded. Each read of a notebook puts a
 tag into its metadata, and JupyterLab sends the tag back with every save. The ledger refuses a save
-if another user has saved meanwhile; the page shows the name of that user, and keeps its text. Other
+if another user has saved meanwhile; the page then merges that save, and tries again. Other
 files have no metadata, so the page sends the revision that it has seen (`note_changes.js`).
 
 Jupyter's checkpoints are the versions of the note. So any earlier version can be restored from the
@@ -43,6 +43,7 @@ from grampus.workbench.contents.models import (
     whole_number,
 )
 from grampus.workbench.contents.uploads import Uploads
+from grampus.workbench.merging.cell_ids import add_cell_ids
 from grampus.workbench.note_client import NoteClient
 from grampus.workbench.visitor import visitor
 
@@ -152,7 +153,26 @@ class NoteContents(AsyncContentsManager):
         if kind != "notebook":
             return {**model, **file_content(note, format)}
         notebook = await asyncio.to_thread(self._read_notebook, note)
+        if info.by_program and b'"signature"' in note.content:
+            await self._keep_trust(path, notebook)
         return self.validate_notebook_model({**model, "content": notebook, "format": "json"})
+
+    async def _keep_trust(self, path: str, notebook: Any) -> None:
+        """An interpreter that saves output can't sign the notebook. The outputs that it hasn't
+        touched stay as trusted as they were in the last version that a person saved."""
+        versions = await self.notes.read(lambda notes: notes.history(path))
+        number = next((each.version for each in versions if not each.by_program), None)
+        if number is None:
+            return
+        with suppress(HTTPError):
+            note = await self.notes.read(lambda notes: notes.get(path, number))
+            cells = (await asyncio.to_thread(self._read_notebook, note)).cells
+            trusted = {
+                x.id: x.outputs for x in cells if "outputs" in x and x.metadata.get("trusted")
+            }
+            for cell in notebook.cells:
+                if cell.id in trusted and cell.get("outputs") == trusted[cell.id]:
+                    cell.metadata["trusted"] = True
 
     async def _folder(self, path: str, saved: datetime, content: bool) -> dict[str, Any]:
         model = base_model(path, "directory", saved)
@@ -171,13 +191,19 @@ class NoteContents(AsyncContentsManager):
         """Returns the notebook as JupyterLab needs it, with its tag. Raises HTTPError."""
         try:
             notebook = nbformat.reads(note.content.decode(), as_version=4)
+            stored = json.loads(note.content)
         except Exception as error:  # nbformat raises errors of many types.
             raise HTTPError(
                 400, f"{note.path} is not a notebook that can be read: {error}"
             ) from error
-        signature = _signature(note.content)
+        signature = _signature(stored)
         trusted = bool(signature) and signature == self._sign(notebook)
         self.notary.mark_cells(notebook, trusted)
+        # nbformat makes up random IDs, but pages and interpreters have to agree on them.
+        stored_ids = (cell.get("id") for cell in stored.get("cells", ()))
+        for cell in notebook.cells:
+            cell["id"] = next(stored_ids, None)
+        add_cell_ids(notebook)
         notebook.metadata[TAG] = note.tag
         return notebook
 
@@ -330,8 +356,8 @@ def _saving(path: str, data: bytes, tag: str) -> Callable[[Notes], SavedNote]:
     return save
 
 
-def _signature(content: bytes) -> str:
+def _signature(stored: dict[str, Any]) -> str:
     """Returns the signature in the metadata of a stored notebook, or ""."""
-    metadata = json.loads(content).get("metadata", {})
+    metadata = stored.get("metadata", {})
     found = metadata.get("signature", "") if isinstance(metadata, dict) else ""
     return found if isinstance(found, str) else ""

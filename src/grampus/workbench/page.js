@@ -60,6 +60,10 @@
     }
     seen.add(header.msg_id);
     if (seen.size > LIMIT) seen.delete(seen.values().next().value);
+    if (header.msg_type === 'grampus_steps') {
+      window.dispatchEvent(new CustomEvent('grampus-steps', { detail: { url: event.target.url, ...content() } }));
+      return false;
+    }
     if (header.msg_type !== 'grampus_notice') return true;
     show(content());
     return false;

@@ -8,6 +8,9 @@ from pathlib import Path
 _SCRIPTS = (
     "page.js",
     "start_wait.js",
+    "merging/merge.js",
+    "merging/notebook_sync.js",
+    "outputs/follow.js",
     "note_changes.js",
     "menus/console.js",
     "menus/interpreter_dialog.js",

@@ -17,11 +17,12 @@ from jupyter_server.services.kernels.connection.channels import ZMQChannelsWebso
 from tornado.iostream import StreamClosedError
 from tornado.websocket import WebSocketClosedError
 
-from grampus.workbench.kernels.cell_gate import CellGate, read_request
+from grampus.workbench.kernels.cell_gate import CellGate, read_fields, read_request
 from grampus.workbench.kernels.delivery import WAITING_LIMIT, Delivery
 from grampus.workbench.kernels.kernel_messages import KERNEL_PROTOCOL, PING, frame_head, page_frame
 from grampus.workbench.kernels.kernel_socket import KernelSocket
 from grampus.workbench.kernels.masked_messages import MaskedMessages
+from grampus.workbench.outputs.followers import FOLLOW, SAVED, Followers
 
 #: Number of disconnected pages for which an interpreter keeps messages. If there are more, it drops
 #: the one that was disconnected first.
@@ -40,6 +41,8 @@ ASK_AGAIN_S = 0.3
 #: Number of requests of pages that wait for a kernel that restarts. Further ones are passed on
 #: immediately.
 MAX_HELD = 1000
+#: Seconds after which a page that confirms nothing counts as gone, although it is connected.
+SILENT_AFTER_S = 10.0
 #: WebSocket status code with which a browser closes the connections of a page that the user leaves.
 GOING_AWAY = 1001
 
@@ -55,6 +58,7 @@ class Page:
         self.connection: PageConnection | None = None
         self.delivery: Delivery[Message] = Delivery(self._left_out)
         self._session = connection.session
+        self._loop = asyncio.get_running_loop()
         self._newest_output: list[bytes] = []
         #: Timer of the next ping for a confirmation. It stays set until the page has answered.
         self._question: asyncio.TimerHandle | None = None
@@ -68,6 +72,12 @@ class Page:
             )
             for name, connect in connection.kernel_channels()
         }
+
+    @property
+    def is_present(self) -> bool:
+        now = self._loop.time()
+        is_silent = self._question is not None and now - self._question.when() > SILENT_AFTER_S
+        return self.connection is not None and not is_silent
 
     def _on_reply(self, channel: str, messages: list[list[bytes]]) -> None:
         if PageConnection.masks is not None:
@@ -84,6 +94,7 @@ class Page:
         self.delivery.begin_connection()
 
     def close(self) -> None:
+        PageConnection.followers.forget(self)
         self._end_question()
         for channel in self.channels.values():
             channel.close()
@@ -97,7 +108,9 @@ class Page:
 
     def notify(self, kind: str, content: dict[str, object]) -> None:
         """Sends a message that does not come from the kernel, after all earlier ones."""
-        self.add("iopub", [self._message(kind, content, [])])
+        parts = self._message(kind, content, [])
+        self.delivery.add(("iopub", parts), sum(map(len, parts)))
+        self.send()
 
     def add(self, channel: str, messages: list[list[bytes]], *, may_wait: bool = False) -> None:
         """Sends messages of the kernel, or keeps them until the page can receive them. With
@@ -172,6 +185,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
     held: ClassVar[list[tuple[PageConnection, str]]] = []
     #: Cells that wait for their files, and the requests behind them.
     gate: ClassVar[CellGate] = CellGate()
+    followers: ClassVar[Followers] = Followers()
 
     @cached_property
     def subprotocol(self) -> str | None:
@@ -200,6 +214,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
             return
         for page in list(cls.pages.values()):
             page.add("iopub", messages, may_wait=may_wait)
+        cls.followers.on_published(messages)
 
     @classmethod
     def pass_held(cls) -> None:
@@ -212,7 +227,11 @@ class PageConnection(ZMQChannelsWebsocketConnection):
 
     def handle_incoming_message(self, incoming_msg: str) -> None:
         channel, kind = read_request(incoming_msg, self.subprotocol == KERNEL_PROTOCOL)
-        self.gate.add(channel, kind, partial(self._pass_on, incoming_msg))
+        page = self.pages.get(self.session_key)
+        if page is not None and kind in ("execute_request", FOLLOW, SAVED):
+            self.followers.on_request(page, kind, read_fields(incoming_msg))
+        if kind not in (FOLLOW, SAVED):
+            self.gate.add(channel, kind, partial(self._pass_on, incoming_msg))
 
     def _pass_on(self, incoming_msg: str) -> None:
         """Passes a request of the page on to the kernel. While the kernel restarts, the request
@@ -313,7 +332,8 @@ class PageConnection(ZMQChannelsWebsocketConnection):
             return
         page.connection = None
         del self.pages[self.session_key]
-        if self.websocket_handler.close_code == GOING_AWAY:
+        # Cells that wait still need the channels of their page.
+        if self.websocket_handler.close_code == GOING_AWAY and self.gate.is_empty and not self.held:
             page.close()
             return
         self.pages[self.session_key] = page

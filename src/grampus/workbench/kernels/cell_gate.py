@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import struct
 from collections.abc import Awaitable, Callable
+from typing import Any
 
 import msgspec
 from msgspec import Struct
@@ -40,6 +42,20 @@ def read_request(request: str | bytes, is_binary_protocol: bool) -> tuple[str, s
     return found.channel or "shell", found.header.msg_type
 
 
+def read_fields(request: str | bytes) -> Any:
+    """Returns header, metadata and content of a request whose type `read_request` has found."""
+    try:
+        if isinstance(request, str):
+            return json.loads(request)
+        offsets = struct.unpack_from("<5Q", request, 16)
+        positions = {"header": 0, "metadata": 2, "content": 3}
+        return {
+            x: json.loads(request[offsets[at] : offsets[at + 1]]) for x, at in positions.items()
+        }
+    except (struct.error, ValueError, RecursionError):
+        return {}
+
+
 class CellGate:
     """The requests that wait in front of a kernel. Use it from one event loop."""
 
@@ -48,6 +64,10 @@ class CellGate:
         self.conditions: list[Callable[[], Awaitable[object]]] = []
         self._waiting: list[Callable[[], None]] = []
         self._releasing: asyncio.Task[None] | None = None
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._waiting
 
     def add(self, channel: str, kind: str, pass_on: Callable[[], None]) -> None:
         """Calls `pass_on` as soon as the request may go to the kernel."""

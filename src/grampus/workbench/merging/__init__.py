@@ -1,0 +1,1 @@
+"""Merges what others have saved into an open notebook, cell by cell."""

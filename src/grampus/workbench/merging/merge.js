@@ -1,0 +1,79 @@
+// Merges two versions of a notebook that come from the same base, by cell ID. It only computes.
+(() => {
+  const text = (value) => (Array.isArray(value) ? value.join('') : value);
+
+  const same = (a, b) => {
+    if (a === b) return true;
+    if (!a || !b || typeof a !== 'object' || typeof b !== 'object') return false;
+    const keys = new Set([...Object.keys(a), ...Object.keys(b)]);
+    return Array.isArray(a) === Array.isArray(b) && [...keys].every((key) => same(a[key], b[key]));
+  };
+
+  const byId = (cells) => new Map(cells.map((cell) => [cell.id, cell]));
+  const inputOf = (cell) => [cell.cell_type, text(cell.source), cell.attachments ?? {}];
+  const resultOf = (cell) => [cell.execution_count ?? null, cell.outputs ?? []];
+  const sameInput = (a, b) => Boolean(a && b) && same(inputOf(a), inputOf(b));
+  const sameResult = (a, b) => Boolean(a && b) && same(resultOf(a), resultOf(b));
+
+  // If both have changed a field, ours wins.
+  const mergeFields = (base = {}, ours = {}, theirs = {}) => {
+    const keys = [...new Set([...Object.keys(ours), ...Object.keys(theirs)])];
+    const fields = keys.map((key) => [key, same(base[key], ours[key]) ? theirs[key] : ours[key]]);
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
+  };
+
+  const mergeCell = (base, ours, theirs) => {
+    const input = sameInput(base, ours) && !sameInput(ours, theirs) ? theirs : ours;
+    // If both have run the cell, the result stays with the code that it came from.
+    let result = input;
+    if (ours.cell_type === theirs.cell_type) {
+      if (sameResult(base, theirs)) result = ours;
+      else if (sameResult(base, ours)) result = theirs;
+    }
+    const cell = { ...input, metadata: mergeFields(base?.metadata, ours.metadata, theirs.metadata) };
+    if (cell.cell_type !== 'code') return cell;
+    // Scripts in an output only run if that very output is trusted.
+    cell.metadata.trusted = Boolean(result.metadata?.trusted);
+    return { ...cell, execution_count: result.execution_count, outputs: result.outputs };
+  };
+
+  // Returns all IDs. The side that has moved cells sets the order, and the other side's new cells follow
+  // the cell that they follow there.
+  const mergeOrder = (base, ours, theirs) => {
+    const shared = (a, b) => [...a.keys()].filter((id) => b.has(id));
+    const [first, second] = same(shared(base, ours), shared(ours, base)) ? [theirs, ours] : [ours, theirs];
+    const order = [...first.keys()];
+    let next = 0;
+    for (const id of second.keys()) {
+      if (!first.has(id)) {
+        while (next < order.length && !second.has(order[next]) && !base.has(order[next])) next += 1;
+        order.splice(next, 0, id);
+      }
+      next = order.indexOf(id) + 1;
+    }
+    return order;
+  };
+
+  // Returns the cells, and how many have a conflict. Their version of such a cell follows ours, with an ID
+  // from `newId` and the tag "conflict". An edit wins over a deletion, but new output doesn't.
+  const mergeCells = (baseCells, ourCells, theirCells, newId) => {
+    const sides = [baseCells, ourCells, theirCells].map(byId);
+    const cells = [];
+    let conflicts = 0;
+    for (const id of mergeOrder(...sides)) {
+      const [base, ours, theirs] = sides.map((side) => side.get(id));
+      if (!ours || !theirs) {
+        if (!sameInput(base, ours ?? theirs)) cells.push(ours ?? theirs);
+      } else if (sameInput(ours, theirs) || sameInput(base, ours) || sameInput(base, theirs)) {
+        cells.push(mergeCell(base, ours, theirs));
+      } else {
+        const tags = [...new Set([...(theirs.metadata?.tags ?? []), 'conflict'])];
+        cells.push(ours, { ...theirs, id: newId(), metadata: { ...theirs.metadata, tags } });
+        conflicts += 1;
+      }
+    }
+    return { cells, conflicts };
+  };
+
+  globalThis.grampusMerge = { byId, mergeCells, mergeFields, same, sameInput, sameResult, text };
+})();

@@ -1,0 +1,124 @@
+// Shows the output of cells that another page has run, even one that is closed by now. JupyterLab only shows
+// the replies to its own requests. The interpreter sends steps instead (`executions.py`), and learns here
+// which output this page has saved.
+(() => {
+  // A cell that runs for longer is saved, so that its output has a place in the stored notebook.
+  const SAVE_AFTER_MS = 500;
+
+  class Follower {
+    #sync;
+    #context;
+    #kernel = null;
+    // The latest execution of each cell, by cell ID. Those of other pages have `displays`: the positions of
+    // their outputs, by display ID.
+    #executions = new Map();
+    #hasSkipped = false;
+    #saveTimer = null;
+
+    constructor(sync) {
+      this.#sync = sync;
+      this.#context = sync.context;
+      const session = this.#context.sessionContext;
+      const onSteps = ({ detail }) => {
+        if (!this.#kernel || !detail.url.includes(this.#kernel.clientId)) return;
+        for (const step of detail.steps) this.#take(step);
+      };
+      window.addEventListener('grampus-steps', onSteps);
+      this.#context.disposed.connect(() => window.removeEventListener('grampus-steps', onSteps));
+      session.kernelChanged.connect(() => this.#attach());
+      session.connectionStatusChanged.connect(() => this.#follow());
+      sync.onLoaded = () => this.#follow();
+      sync.onMerged = () => this.#hasSkipped && this.#follow();
+      sync.onSaving = () => this.#onSaving();
+      this.#attach();
+    }
+
+    #attach() {
+      for (const [id, { displays }] of this.#executions) {
+        const cell = displays && this.#cell(id);
+        if (cell) cell.executionState = 'idle';
+      }
+      this.#executions.clear();
+      this.#kernel = this.#context.sessionContext.session?.kernel;
+      this.#kernel?.anyMessage.connect((_, { msg, direction }) => {
+        if (direction === 'send' && msg.header.msg_type === 'execute_request') this.#onRun(msg);
+      });
+      this.#follow();
+    }
+
+    #follow() {
+      if (this.#kernel?.connectionStatus !== 'connected') return;
+      this.#hasSkipped = false;
+      this.#send('grampus_follow', {});
+    }
+
+    #send(type, content) {
+      const kernel = this.#kernel;
+      if (!kernel || kernel.isDisposed || kernel.status === 'dead') return;
+      const id = crypto.getRandomValues(new Uint32Array(3)).join('-');
+      const header = { msg_id: id, msg_type: type, session: kernel.clientId, username: '', version: '5.3' };
+      header.date = new Date().toISOString();
+      kernel._sendMessage({ channel: 'control', header, parent_header: {}, metadata: {}, content, buffers: [] });
+    }
+
+    #onRun({ header, metadata }) {
+      if (!metadata.cellId) return;
+      this.#executions.set(metadata.cellId, { request: header.msg_id });
+      this.#saveTimer ??= setTimeout(() => {
+        this.#saveTimer = null;
+        this.#sync.saveRunningCells();
+      }, SAVE_AFTER_MS);
+    }
+
+    // Returns what to call if the save succeeds.
+    #onSaving() {
+      const ended = [...this.#executions].filter(([id]) => this.#cell(id)?.executionState !== 'running');
+      const requests = ended.map(([, { request }]) => request);
+      return () => requests.length && this.#send('grampus_saved', { requests });
+    }
+
+    #cell(id) {
+      if (this.#context.isDisposed) return undefined;
+      return [...this.#context.model.cells].find((cell) => cell.id === id && cell.type === 'code');
+    }
+
+    #take(step) {
+      const cell = this.#cell(step.cell);
+      if (step.do === 'begin') return this.#begin(cell, step);
+      const { request, displays } = this.#executions.get(step.cell) ?? {};
+      if (!cell || !displays || request !== step.request) return;
+      const { outputs } = cell;
+      const positions = displays.get(step.display) ?? [];
+      if (step.do === 'add') {
+        outputs.add(step.output);
+        if (step.display) displays.set(step.display, [...positions, outputs.length - 1]);
+      } else if (step.do === 'update') {
+        for (const at of positions) if (outputs.get(at)?.type === 'display_data') outputs.set(at, step.output);
+      } else if (step.do === 'clear') {
+        outputs.clear();
+        displays.clear();
+      } else if (step.do === 'end') {
+        cell.executionCount = step.count;
+        cell.executionState = 'idle';
+      }
+    }
+
+    #begin(cell, step) {
+      const before = this.#executions.get(step.cell);
+      const isKnown = step.is_under_way || before?.request === step.request;
+      if (!cell || !(isKnown || cell.sharedModel.getSource() === step.code)) {
+        // The other page hasn't saved that code yet.
+        this.#hasSkipped = true;
+        if (cell && before?.displays) cell.executionState = 'idle';
+        return;
+      }
+      const future = this.#kernel._futures.get(before?.request);
+      if (future) future.onIOPub = () => {};
+      this.#executions.set(step.cell, { request: step.request, displays: new Map() });
+      cell.sharedModel.transact(() => cell.clearExecution(), false, 'silent-change');
+      cell.executionState = 'running';
+    }
+  }
+
+  window.addEventListener('grampus-notebook', ({ detail }) => new Follower(detail));
+})();

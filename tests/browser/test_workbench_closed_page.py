@@ -1,0 +1,102 @@
+"""A notebook's output outlives its page, and the edits of several people merge."""
+
+import json
+import re
+
+import pytest
+
+from tests.browser.conftest import PICTURES
+from tests.browser.test_workbench import PATIENCE, Notebook, ground, notebook, start  # noqa: F401
+from tests.ports import free_port
+from tests.waiting import until
+
+pytestmark = pytest.mark.workbench
+
+LONG = """import os, time
+from IPython.display import clear_output
+print("gone"); clear_output(wait=True)
+shown = display("first", display_id=True)
+for i, name in enumerate("abc"):
+    print(f"\\r50 %\\r<{{i}}> done\\n", end="0 %", flush=True)
+    while not os.path.exists("{folder}/" + name): time.sleep(0.05)
+    shown.update("after " + name)"""
+CONTEXT = "jupyterapp.shell.currentWidget.context"
+CELLS = f"{CONTEXT}.model.sharedModel"
+
+
+def test_output_and_edits_belong_to_the_notebook(ground, browser):  # noqa: F811
+    node = start(ground, free_port())
+    client, context = ground.client(), browser.new_context(viewport={"width": 1200, "height": 1100})
+    context.set_default_timeout(PATIENCE * 1000)
+    old = json.loads(notebook("", "print('queued')", "print('deleted')", "b = 1", "c = 1"))
+    for cell in old["cells"]:
+        del cell["id"]
+    client.notes.put("a.ipynb", json.dumps(old | {"nbformat_minor": 4}))
+    errors = []
+
+    def stored():
+        return json.loads(client.notes.get("a.ipynb").content)
+
+    def sources():
+        return ["".join(cell["source"]) for cell in stored()["cells"]]
+
+    def as_colleague(change):
+        change((content := stored())["cells"])
+        client.notes.put("a.ipynb", json.dumps(content), replace=True)
+
+    def open_page():
+        url = ground.cli("workbench", "a.ipynb", "--no-browser", timeout=PATIENCE).stdout.strip()
+        page = context.new_page()
+        page.on("pageerror", lambda error: errors.append(error.stack))
+        page.goto(url)
+        return Notebook(page)
+
+    try:
+        first = open_page()
+        first.wait_until_idle()
+        code = LONG.format(folder=ground.tmp)
+        first.page.evaluate(f"code => {CELLS}.getCell(0).setSource(code)", code)
+        for index in range(3):
+            first.run(index)
+        first.wait_for(0, "<0>")
+        until(lambda: sources()[0] == code)
+        first.page.close()
+        (ground.tmp / "a").touch()
+        until(lambda: "<1>" in str(stored()["cells"][0]["outputs"]))
+
+        second = open_page()
+        second.page.wait_for_selector(".jp-InputPrompt >> text=[*]")
+        (ground.tmp / "b").touch()
+        shown = second.wait_for(0, "<2>")
+        assert re.sub(r"\s+", " ", shown) == "'after b'<0> done <1> done <2> done 0 %"
+
+        # The page merges a save when it notices it, and before its own.
+        second.type(3, " # mine")
+        as_colleague(lambda cells: cells[4].update(source="c = 2"))
+        second.page.wait_for_selector(".cm-content >> text=c = 2")
+        second.page.keyboard.type("!")
+        as_colleague(lambda cells: cells[3].update(source="b = 2"))
+        second.page.evaluate(f"{CONTEXT}.save()")
+        assert sources()[3:] == ["b = 1 # mine!", "b = 2", "c = 2"]
+        assert not second.page.evaluate(f"{CONTEXT}.model.dirty")
+        second.page.wait_for_selector("text=changed the same cell")
+        second.page.close()
+
+        as_colleague(lambda cells: cells.pop(2))
+        (ground.tmp / "c").touch()
+        until(lambda: stored()["cells"][1]["outputs"])
+        display, stream = stored()["cells"][0]["outputs"]
+        assert display["data"] == {"text/plain": ["'after c'"]}
+        assert "".join(stream["text"]) == "<0> done\n<1> done\n<2> done\n0 %"
+        assert sources() == [code, "print('queued')", "b = 1 # mine!", "b = 2", "c = 2"]
+        assert errors == []
+        node.stop()
+    except BaseException:
+        PICTURES.mkdir(parents=True, exist_ok=True)
+        for page in context.pages:
+            page.screenshot(path=PICTURES / "workbench-outputs.png")
+        raise
+    finally:
+        context.close()
+        client.close()
+        node.kill()
