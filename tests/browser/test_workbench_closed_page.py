@@ -66,6 +66,7 @@ def test_output_and_edits_belong_to_the_notebook(ground, browser):  # noqa: F811
 
         second = open_page()
         second.page.wait_for_selector(".jp-InputPrompt >> text=[*]")
+        second.page.wait_for_selector("#jp-main-statusbar >> text=| Busy")
         (ground.tmp / "b").touch()
         shown = second.wait_for(0, "<2>")
         assert re.sub(r"\s+", " ", shown) == "'after b'<0> done <1> done <2> done 0 %"

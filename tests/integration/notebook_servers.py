@@ -51,10 +51,8 @@ class Page:
 
 
 @contextmanager
-def notebook_server(
-    folder: Path, env: dict[str, str], lab: bool = False, plain: bool = False
-) -> Iterator[str]:
-    """Starts a server and yields its URL. `lab`: with the pages of JupyterLab. `plain`: with
+def notebook_server(folder: Path, env: dict[str, str], plain: bool = False) -> Iterator[str]:
+    """Starts a server and yields its URL. `plain`: with
     the files in `folder/root` in place of notes."""
     folder.mkdir()
     port = free_port()
@@ -66,10 +64,6 @@ def notebook_server(
         f"--ServerApp.root_dir={folder}", f"--NotebookNotary.data_dir={folder}",
         f"--NotebookNotary.secret_file={folder.parent / 'secret'}",
     ]  # fmt: skip
-    if lab:
-        command[2] = "jupyterlab"
-        command.remove("--ServerApp.jpserver_extensions={}")
-        command += ["--expose-app-in-browser", "--LabApp.news_url="]
     if plain:
         (folder / "root").mkdir()
         command = [
