@@ -420,6 +420,7 @@ def fine_tuned():
     tokens = tokenizer(LONG, truncation=True, max_length=32, return_tensors="pt")
     assert_same(found["embedding"], tuned(**tokens).last_hidden_state.mean(1).tolist())
 
+    tokenizer = transformers.PreTrainedTokenizerFast(tokenizer_object=tokenizer.backend_tokenizer)
     tokenizer.chat_template = "{{ messages[0].content }}"
     tokenizer.save_pretrained("chat")
     config = transformers.LlamaConfig(**small, intermediate_size=16, eos_token_id=None)

@@ -202,7 +202,8 @@ def test_an_mp3_is_longer_than_its_first_frames_suggest():
     ("kind", "codec", "rate"),
     [("mp3", "mp3", RATE), ("mp3", "mp3", 44_100), ("ogg", "libopus", RATE)],
 )
-def test_joined_recordings_are_decoded_to_their_end(kind, codec, rate):
+def test_joined_recordings_are_decoded_to_their_end(kind, codec, rate, monkeypatch):
+    monkeypatch.setattr(audio, "MAX_CHANGES", 1)
     file = encode(tone(1) * 0, kind, codec) + encode(tone(2, rate), kind, codec, rate)
     assert_is_tone(read_audio(file, RATE, 60), 3)
 

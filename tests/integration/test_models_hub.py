@@ -354,3 +354,9 @@ def test_the_base_of_an_adapter_is_the_model_that_was_stored_with_it(tmp_path):
 def test_an_audio_model_of_an_earlier_release_gets_the_decoder(kind, requires, added):
     manifest = Manifest(ModelFormat(kind), (), "", requires=requires)
     assert with_audio_library(manifest) == requires + added
+
+
+def test_a_module_of_sentence_transformers_can_have_an_adapter(tmp_path):
+    module = {f"0_Transformer/{name}": each for name, each in (BERT | ADAPTER).items()}
+    model = prepare(save(tmp_path, module | {"modules.json": []}))
+    assert (model.notes, "peft" in model.requires) == ((), True)
