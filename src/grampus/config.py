@@ -137,6 +137,8 @@ class Config(Struct, frozen=True, kw_only=True):
     retention: int
     #: Time for which the runs of experiments are kept, with their curves and artifacts.
     experiment_retention: int
+    #: Time after which the kernels and terminals of an unreachable worker are ended.
+    lost_kernel_timeout: int
     #: Maximum size of all notes with their versions, in bytes.
     notes_limit: int
     #: File with the server's credentials for the bucket; None means one in the data folder.
@@ -392,6 +394,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "address": _host,
     "retention": read_duration,
     "experiment_retention": read_duration,
+    "lost_kernel_timeout": read_duration,
     "notes_limit": _size,
     "bucket_credentials": _path,
     "bucket_cache": _size,
@@ -479,7 +482,7 @@ def explain(config: Config) -> list[Row]:
     rows = []
     for name in _READ:
         value = getattr(config, name)
-        if name in ("retention", "experiment_retention", "kill_grace"):
+        if name in ("retention", "experiment_retention", "kill_grace", "lost_kernel_timeout"):
             value = _spell(value)
         elif name in ("notes_limit", "bucket_cache"):
             unit = next(unit for unit in reversed(_BYTES) if value % _BYTES[unit] == 0)
@@ -551,6 +554,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "address": None,
         "retention": 30 * _UNITS["d"],
         "experiment_retention": 730 * _UNITS["d"],
+        "lost_kernel_timeout": _UNITS["h"],
         "notes_limit": DEFAULT_NOTES_LIMIT,
         "bucket_credentials": None,
         "bucket_cache": 10 << 30,

@@ -3,23 +3,35 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import json
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import quote
 
+import pytest
+
+from grampus.api.backend import WorkerLoad
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.copy_status import COPY_KEYS
 from grampus.domain.run import AttemptState
-from grampus.domain.workbench import InterpreterSetup
+from grampus.domain.workbench import InterpreterSetup, kernels_key
 from grampus.domain.workflow import Resources
 from grampus.ids import run_id_of_key
-from grampus.ledger.runs.commands import BeginLeadership, OpenWorkerSession2, StartAttempts
+from grampus.ledger.runs.commands import (
+    BeginLeadership,
+    MarkWorkerSilent,
+    OpenWorkerSession2,
+    StartAttempts,
+)
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.services.commands import ReportHealth
 from grampus.ledger.services.queries.interpreters import read_interpreter
 from grampus.ledger.services.queries.services import read_service
 from grampus.scheduler.core.booking.spread import pick_worker
 from grampus.scheduler.core.placement.placement import WorkerCapacity
+from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from tests.integration.api_node import TOKEN, Node, play, problem_of
 
 INTERPRETERS = "/api/v1/interpreters"
@@ -282,19 +294,70 @@ def test_notes_of_a_synced_folder_get_its_worker(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_an_interpreter_prefers_the_worker_with_the_newest_copy(tmp_path):
+@pytest.mark.parametrize(
+    ("own_files", "chosen", "in_a_tie", "under_load"),
+    [
+        ({}, "", "w2", "w1"),
+        ({"only_here": 1}, "", "w3", "w3"),
+        ({"has_private": True}, "", "w3", "w3"),
+        ({"only_here": 1}, "w2", "w2", "w2"),
+    ],
+)
+def test_which_worker_an_interpreter_gets(tmp_path, own_files, chosen, in_a_tie, under_load):
     async def scenario(node: Node) -> None:
-        for key in ("anna/w3", "anna/w2", "ben/w1"):
-            at = quote(COPY_KEYS + key.encode(), safe="")
-            assert (await node.client.put(f"/api/v1/kv/{at}", content=b"{}")).is_success
-        setup = {"person": "anna", "secrets": ["crm"]}
+        async def put(key, value):
+            assert (
+                await node.client.put(f"/api/v1/kv/{quote(key, safe='')}", json=value)
+            ).is_success
+
+        kernel = {"name": "python3", "display_name": "Python", "language": "python"}
+        for name in ("w1", "w2", "w3"):
+            await put(kernels_key("default", name), {"kernels": [kernel]})
+        copies = {"anna/w3": own_files, "anna/w2": {}, "ben/w1": {}, "anna/gone": {"only_here": 1}}
+        for at, (key, fields) in enumerate(copies.items()):
+            person, worker = key.split("/")
+            report = {"person": person, "worker": worker, "only_here": 0, "at": at}
+            await put(COPY_KEYS + key.encode(), report | fields)
+        setup = {"person": "anna", "secrets": ["crm"], "worker": chosen}
         run = (await open_note(node, setup=setup))["interpreter"]["run"]
         workflow, version, *_ = await node.reads.query(RunQueries.run_inputs, run)
         graph = await node.reads.query(RunQueries.graph, workflow, version)
         assert graph.secrets_of(0).for_notes == ("secrets.crm",)
-        workers = [WorkerCapacity(n, f"w{n}", "default", 1, 1) for n in (1, 2)]
-        assert pick_worker(workers, graph.endpoints[0]).name == "w2"
+        workers = [WorkerCapacity(n, f"w{n}", "default", 1, 1) for n in (1, 2, 3)]
+        for load, expected in ((8, in_a_tie), (95, under_load)):
+            workers[1].bookings.measured = workers[2].bookings.measured = load, 0
+            assert pick_worker(workers, graph.endpoints[0]).name == expected
         assert pick_worker(workers[:1], graph.endpoints[0]).name == "w1"
+
+    play(tmp_path, scenario)
+
+
+def test_the_key_has_the_latest_heartbeat_and_a_lost_interpreter_ends(tmp_path):
+    async def scenario(node: Node) -> None:
+        await staff(node)
+        interpreter = (await open_note(node))["interpreter"]
+        await answer_at(node, await begin(node, interpreter["run"]))
+        key, revisions = f"/grampus/interpreters/{interpreter['id']}", set()
+        for heartbeat in (100, 200):
+            node.status.loads[node.session] = WorkerLoad(heartbeat=heartbeat)
+            one = (await node.client.get(f"/api/v1/kv/{quote(key, safe='')}")).json()
+            page = (await node.client.get("/api/v1/kv", params={"prefix": key})).json()
+            assert (page["items"], json.loads(base64.b64decode(one["value"]))["heartbeat"]) == (
+                [one],
+                heartbeat,
+            )
+            revisions.add(page["revision"])
+        assert len(revisions) == 1
+
+        sql, clock = "SELECT registered FROM session", SimpleNamespace(now=lambda: 9)
+        registered = await node.reads.query(lambda queries: queries.database.value(sql))
+        await node.proposer.propose(MarkWorkerSilent(4, node.epoch, node.session, registered))
+        ending = OrphanedInterpreters(node.proposer, node.reads, clock, 5000)
+        for ticks, pause, state in ((7000, 5, "UNREACHABLE"), (12000, 30, "ENDED")):
+            clock.ticks = lambda ticks=ticks: ticks
+            assert await ending._end_lost() == pause
+            found = await node.client.get(f"/api/v1/interpreters/{interpreter['id']}")
+            assert found.json()["state"] == state
 
     play(tmp_path, scenario)
 

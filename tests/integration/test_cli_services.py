@@ -348,7 +348,7 @@ def test_a_drained_worker_keeps_its_interpreters_until_they_are_ended(
     run = run_id_of_key(id)
     packed = pack_definition(flow.content())
     node.command(ApplyWorkflow2(1, flow.name, 3, packed))
-    params = json.dumps({"id": id}).encode()
+    params = json.dumps({"id": id, "kernel": "python3", "note": ""}).encode()
     node.command(SubmitRun(1, run, flow.name, 1, params, "", 0, 1))
     crew = Crew()
     crew.begun([node.command(command) for command in crew.begin()])

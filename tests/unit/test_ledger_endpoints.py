@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import msgspec
@@ -93,6 +94,20 @@ def test_an_interpreter_that_began_never_starts_anew(end: str) -> None:
     assert "is an interpreter" in refused(book.do(RetryRun(book.at, RUN, "", "ann")), "conflict")
 
 
+def test_an_interpreter_has_no_key_while_its_worker_is_silent() -> None:
+    book = interpreter_book()
+    submit(book)
+    book.settle()
+    ((session, _),), db = book.live, book.ledger.database
+    before = json.loads(db.value("SELECT value FROM kv WHERE key = ?", (KEY,)))
+    assert (before["host"], before["start_time"] <= book.at) == (f"h{session}", True)
+    book.fall_silent(session)
+    assert not has_key(book)
+    book.open(before["worker"])
+    after = json.loads(db.value("SELECT value FROM kv WHERE key = ?", (KEY,)))
+    assert after | {"heartbeat": 0} == before | {"heartbeat": 0}
+
+
 def test_an_interpreter_that_never_began_is_tried_again() -> None:
     book = interpreter_book()
     submit(book)
@@ -120,7 +135,7 @@ def test_an_interpreter_stays_where_it_is_and_can_be_stopped_while_unreachable()
     book.fall_silent(session)
     book.lease_is_over(session)  # it has none
     book.settle()
-    assert (len(book.live), has_key(book)) == (1, True)
+    assert (len(book.live), has_key(book)) == (1, False)
     assert book.do(CancelRun(book.at, RUN, "ann")) == RunState.CANCELLED
     assert (book.live, has_key(book)) == ({}, False)
 

@@ -25,7 +25,7 @@ from grampus.server.node_port.leader_handler import LeaderHandler
 from tests.looped import looped
 
 CHUNK = LogChunk(0, b"hello", True)
-LOAD = WorkerLoad(12, 2**30, "cgroup", "the disk is full")
+LOAD = WorkerLoad(12, 2**30, "cgroup", "the disk is full", heartbeat=5)
 
 
 def explanation(code: Any) -> Explanation:

@@ -177,6 +177,8 @@ class WorkerLoad(Struct, frozen=True):
     trouble: str = ""
     #: Number of attempts of the worker that cannot be killed.
     stuck: int = 0
+    #: When the leader last heard from it, in wall ms.
+    heartbeat: int | None = None
 
 
 class ConnectedWorkers(Protocol):

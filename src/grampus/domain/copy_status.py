@@ -90,6 +90,12 @@ class CopyReport(Struct, frozen=True):
     #: Number of files that are only on this worker.
     only_here: int
     at: int
+    #: True if it has work that is never synced, such as a `.git`, a `.env` or ignored files.
+    has_private: bool = False
+
+    @property
+    def has_own_files(self) -> bool:
+        return self.only_here > 0 or self.has_private
 
 
 def copy_key(person: str, worker: str) -> bytes:

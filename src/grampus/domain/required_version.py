@@ -186,6 +186,10 @@ def _has_cell_secrets(task: Task) -> bool:
     return bool(task.secrets) and not isinstance(task.action, Python)
 
 
+def _leans_to_worker(workflow: Workflow) -> bool:
+    return any(task.endpoint is not None and task.endpoint.leans_to for task in workflow.tasks)
+
+
 def _prefers_worker(workflow: Workflow) -> bool:
     return any(task.endpoint is not None and task.endpoint.prefers for task in workflow.tasks)
 
@@ -382,6 +386,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("secrets=cells", "secrets in notebooks", _has_cell_secrets, 8),
     _task("connections", "connections in notebooks", lambda task: bool(task.connections), 8),
     Feature(8, "Endpoint.prefers", "preferred workers", _prefers_worker),
+    Feature(11, "Endpoint.leans_to", "workers that break a tie", _leans_to_worker),
     _task("strict", "strict conditions", _has_strict_conditions, 8),
     _task("strict=cleanup", "partial outputs", lambda t: t.strict and reads_cleaned(t), 8),
     _schedule("Schedule.strict", "strict conditions", lambda schedule: schedule.strict, 8),

@@ -60,7 +60,7 @@ FOLDER_KEYS = b"/grampus/folders/"
 PEOPLE_KEYS = b"/grampus/people/"
 #: Number of the definitions below. It has to be increased whenever one of them changes, or
 #: running notebook servers have to be replaced.
-DEFINITIONS_NUMBER = 2
+DEFINITIONS_NUMBER = 3
 _NUMBER = "GRAMPUS_DEFINITIONS"
 
 #: Memory that an interpreter books, in bytes. On a small worker it books less.
@@ -197,7 +197,9 @@ def interpreter_workflow(group: str) -> Workflow:
     )
 
 
-def own_workflow(group: str, setup: InterpreterSetup, kernel: str = "") -> Workflow:
+def own_workflow(
+    group: str, setup: InterpreterSetup, kernel: str = "", leans_to: str = ""
+) -> Workflow:
     """Returns the definition of one interpreter, which runs as a trial. Its setup is a param, so
     that no text of a user is read as a template."""
     shared = interpreter_workflow(group)
@@ -210,7 +212,7 @@ def own_workflow(group: str, setup: InterpreterSetup, kernel: str = "") -> Workf
         task = replace(task, resources=Resources(memory=setup.memory, enforce=True))
     task = replace(task, resources=replace(task.resources, gpu=setup.gpu))
     assert task.endpoint is not None
-    task = replace(task, endpoint=replace(task.endpoint, prefers=setup.worker))
+    task = replace(task, endpoint=replace(task.endpoint, prefers=setup.worker, leans_to=leans_to))
     param = Param("setup", default="{}", description="What it knows from its start, as JSON.")
     return replace(shared, tasks=(task,), params=(*shared.params, param))
 

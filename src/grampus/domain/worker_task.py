@@ -56,7 +56,7 @@ def for_worker(task: Task) -> Task:
         after=(*task.after, *others) if others else task.after,
         strict=task.strict and has_conditions(task, but=("when", "map")),
         lease=declared_lease(task),
-        endpoint=task.endpoint and msgspec.structs.replace(task.endpoint, prefers=""),
+        endpoint=task.endpoint and msgspec.structs.replace(task.endpoint, prefers="", leans_to=""),
         **_UNSENT,
     )
 

@@ -311,6 +311,8 @@ class Endpoint(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     repeat: bool = False
     #: Name of the worker on which it starts if that one answers and has room.
     prefers: str = ""
+    #: Name of the worker that wins among those with a similar load.
+    leans_to: str = ""
 
 
 class Resources(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

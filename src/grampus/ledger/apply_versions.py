@@ -97,3 +97,4 @@ EXPIRY_VERSION = 10  # Alerts about expiry and old snapshots, and renewals of th
 TEMPLATE_WARNING_VERSION = 11  # Runs get the warnings of the templates that the leader renders.
 SWEEP_PARAMS_VERSION = 11  # Every kind of trial passes its values on to its experiment.
 CATCH_UP_VERSION = 11  # `overlap` drops none of the ticks that `missed` asks for.
+INTERPRETER_VERSION = 11  # Interpreters go by load, and have no key while their worker is silent.

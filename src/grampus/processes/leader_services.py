@@ -275,7 +275,10 @@ class LeaderServices:
                     self._traffic_counts.retirements, self._server_names,
                 ),
                 SpreadDriver(self.proposer, connections.run_readers, self.clock),
-                OrphanedInterpreters(self.proposer, connections.run_readers, self.clock),
+                OrphanedInterpreters(
+                    self.proposer, connections.run_readers, self.clock,
+                    self._config.lost_kernel_timeout,
+                ),
                 WorkerAlertDriver(self.proposer, connections.run_readers, self.clock),
                 GpuAlertDriver(
                     self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads

@@ -66,6 +66,8 @@ class ConnectedWorker(Struct, frozen=True, array_like=True):
     trouble: str
     #: Number of its attempts that do not end after KILL.
     stuck: int = 0
+    #: When the leader last heard from it, in wall ms.
+    heartbeat: int | None = None
 
 
 class ConnectedWorkersResponse(Struct, frozen=True, array_like=True, tag="present"):

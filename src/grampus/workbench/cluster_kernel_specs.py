@@ -35,7 +35,7 @@ class ClusterKernelSpecs(KernelSpecManager):
             "display_name": each.display_name + group + (" · 1 GPU" if has_gpu else ""),
             "language": each.language,
             "interrupt_mode": "signal",
-            "metadata": {},
+            "metadata": {"grampus_workers": list(each.workers)},
         }
         return {
             "name": page_name(each.name, each.group, has_gpu),

@@ -26,7 +26,7 @@ from grampus.workbench.cluster_client import CLIENT
 READY_WITHIN_S = 60
 #: Seconds for which one request to the HTTP API waits until the interpreter answers.
 WAIT_S = 20
-_ASKED = ("secrets", "connections", "memory")
+_ASKED = ("secrets", "connections", "memory", "worker")
 
 
 def page_name(kernel: str, group: str, has_gpu: bool = False) -> str:

@@ -127,6 +127,12 @@ class InterpreterFiles:
                 " this kernel or terminal."
             )
             NOTICES.show("folder", f"Not running in {setup.folder}", detail, "warning")
+        elif setup.worker and setup.worker != worker:
+            detail = (
+                f"That worker had no room or did not respond, so this runs on {worker}. Files that"
+                f" exist only on {setup.worker} aren't available here."
+            )
+            NOTICES.show("worker", f"Not running on {setup.worker}", detail, "warning")
         copy = person_copy(copies, setup.person, store)
         copy.sides.in_team = setup.in_team
         with suppress(OSError):
@@ -175,10 +181,11 @@ class InterpreterFiles:
         """Tells the cluster how many files are only on this worker."""
         assert self.copy is not None
         now, last, count = self.copy.sides.clock.now(), self._reported, self.status.kept_count
-        if last is not None and count == last.only_here:
+        has_private = bool(self.copy.sender.scan.private)
+        if last is not None and (count, has_private) == (last.only_here, last.has_private):
             return
         if last is None or self._is_closing or abs(now - last.at) >= REPORT_INTERVAL_MS:
-            report = CopyReport(self._setup.person, self.status.worker, count, now)
+            report = CopyReport(self._setup.person, self.status.worker, count, now, has_private)
             self.copy.sides.store.report_copy(report)
             self._reported = report
 

@@ -12,12 +12,12 @@ import msgspec
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState
-from grampus.api.notes.working_copies import linked_folder
+from grampus.api.notes.kernels import list_kernels
+from grampus.api.notes.working_copies import linked_folder, list_copies
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.run_notifier import MAX_STREAMS
 from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.reservations import refuse_scopes
-from grampus.domain.copy_status import COPY_KEYS
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.scalars.size import parse_size
 from grampus.domain.workbench import (
@@ -31,6 +31,7 @@ from grampus.domain.workbench import (
 from grampus.domain.workflow import DEFAULT_GROUP
 from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ids import content_hash, run_id_of_key
+from grampus.ledger.apply_versions import INTERPRETER_VERSION
 from grampus.ledger.reservations.queries import list_reservations
 from grampus.ledger.runs.commands import ApplyWorkflow2, SubmitTrial, pack_definition
 from grampus.ledger.runs.events import EndpointChanged, RunDeleted, RunFinished
@@ -51,8 +52,6 @@ MIN_MEMORY = 256_000_000
 _MAX_MEMORY, _MIN_SHARE = 1 << 46, 0.05
 #: The apply version from which on an endpoint can prefer a worker.
 _PREFERRING_VERSION = 8
-#: Maximum number of a person's working copies that are compared.
-_MAX_COPIES = 500
 #: States in which an interpreter can change to READY.
 _COMES = (InterpreterState.WAITING, InterpreterState.STARTING)
 
@@ -110,8 +109,9 @@ async def start_interpreter(
     if why := refuse_scopes(reserved, setup.scopes.values(), group):
         raise Refused(why)
     await _publish_workflow(backend, group)
-    setup = msgspec.structs.replace(setup, worker=await _preferred_worker(backend, setup))
-    workflow = own_workflow(group, setup, kernel)
+    prefers, leans_to = await _preferred_workers(backend, setup, group)
+    setup = msgspec.structs.replace(setup, worker=prefers)
+    workflow = own_workflow(group, setup, kernel, leans_to)
     params = {
         "id": id, "kernel": kernel, "note": setup.note,
         "idle": IDLE_LIMIT_S if idle is None else idle,
@@ -128,17 +128,23 @@ async def start_interpreter(
     return run
 
 
-async def _preferred_worker(backend: Backend, setup: InterpreterSetup) -> str:
-    """Returns the worker that was asked for, or else the one with the person's newest working copy,
-    which has their packages and the files that are no notes."""
+async def _preferred_workers(
+    backend: Backend, setup: InterpreterSetup, group: str
+) -> tuple[str, str]:
+    """Returns the worker that wins at any load, and the one that wins a near tie. The first was
+    asked for, or has files of the person that exist nowhere else. The second has their packages."""
     if not await backend.reads.query(RunQueries.has_version, _PREFERRING_VERSION):
-        return ""
+        return "", ""
     if setup.worker:
-        return setup.worker
-    prefix = COPY_KEYS + f"{setup.person}/".encode()
-    copies = (await backend.keys.range(prefix, _MAX_COPIES, b"")).items
-    newest = max(copies, key=lambda each: each.modified, default=None)
-    return "" if newest is None else newest.key[len(prefix) :].decode(errors="replace")
+        return setup.worker, ""
+    present = {x for k in await list_kernels(backend.keys) if k.group == group for x in k.workers}
+    copies = await list_copies(backend.keys, setup.person)
+    usable = (each for each in copies if each.worker in present)
+    best = max(usable, key=lambda each: (each.has_own_files, each.at), default=None)
+    if best is None:
+        return "", ""
+    can_lean = await backend.reads.query(RunQueries.has_version, INTERPRETER_VERSION)
+    return ("", best.worker) if can_lean and not best.has_own_files else (best.worker, "")
 
 
 async def _publish_workflow(backend: Backend, group: str) -> None:

@@ -17,9 +17,10 @@ MAX_KEYS = 1000
 _LATEST = 253_370_764_800_000
 
 
-async def list_copies(keys: ClusterServer) -> list[CopyReport]:
+async def list_copies(keys: ClusterServer, person: str = "") -> list[CopyReport]:
     found = []
-    for item in (await keys.range(COPY_KEYS, MAX_KEYS)).items:
+    prefix = COPY_KEYS + (f"{person}/".encode() if person else b"")
+    for item in (await keys.range(prefix, MAX_KEYS)).items:
         with suppress(msgspec.MsgspecError, UnicodeDecodeError):
             found.append(msgspec.json.decode(item.value, type=CopyReport))
     return [each for each in found if 0 <= each.at < _LATEST]

@@ -435,6 +435,8 @@ def _handle_interpreters(client: Client, worker: str, end: bool, told: set[str])
         for key in client.kv.range(prefix)
         if decode(key.value)["worker"] == worker
     }
+    unreachable = (each for each in client.interpreters.list() if each.state == "UNREACHABLE")
+    ids |= {each.id for each in unreachable if each.worker == worker}  # They have no keys.
     for id in sorted(ids - told):
         if end:
             client.cancel(run_id_of_key(id))

@@ -35,6 +35,7 @@ class EndpointNeeds(Struct, frozen=True, omit_defaults=True):
     cpu: int = 0
     #: As in `Endpoint`.
     prefers: str = ""
+    leans_to: str = ""
 
 
 class EndpointLimits(Struct, frozen=True, omit_defaults=True):

@@ -157,6 +157,7 @@ class Graph:
                 task.resources.memory,
                 task.resources.cpu,
                 task.endpoint.prefers,
+                task.endpoint.leans_to,
             )
             for i, task in enumerate(workflow.tasks)
             if task.endpoint is not None

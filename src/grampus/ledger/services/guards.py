@@ -28,6 +28,7 @@ from grampus.ledger.runs.commands import (
     unpack_definition,
 )
 from grampus.ledger.runs.flow_commands import CancelTask, EndCleanup, SetTask, SubmitPart
+from grampus.ledger.services.health import update_interpreter_keys
 from grampus.ledger.services.reconcile import end_endpoint_run, lose_unreachable
 
 
@@ -131,6 +132,7 @@ def mark_worker_silent(tx: RunTransaction, command: MarkWorkerSilent) -> str | R
         ):
             lose_unreachable(tx, command.at, run)
         _mark_services(tx, command.session)
+        update_interpreter_keys(tx, command.at, command.session)
     return answer
 
 
@@ -152,6 +154,7 @@ def open_session(tx: RunTransaction, command: OpenWorkerSession) -> int | Refusa
                 "UPDATE session SET available_since = ? WHERE id = ?", (command.at, answer)
             )
         _mark_services(tx, answer)
+        update_interpreter_keys(tx, command.at, answer)
     return answer
 
 

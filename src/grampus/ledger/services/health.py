@@ -9,6 +9,7 @@ import msgspec
 
 from grampus.domain.run import RunState
 from grampus.domain.service import INTERPRETER_KEYS, SERVICE_KEYS
+from grampus.ledger.apply_versions import INTERPRETER_VERSION
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged
@@ -24,6 +25,12 @@ _ATTEMPT = """
 SELECT a.run, a.task, a.attempt, a.token, s.name, r.workflow, r.version, r.state, r.params
 FROM attempt a JOIN session s ON s.id = a.session JOIN run r ON r.id = a.run
 WHERE a.session = ? AND a.n = ? AND a.ended IS NULL
+"""
+_READY = """
+SELECT e.n, e.key, e.port, e.relay, a.token, coalesce(a.started, e.since), r.id, r.workflow,
+    r.version, r.params
+FROM endpoint e JOIN attempt a ON a.session = e.session AND a.n = e.n JOIN run r ON r.id = a.run
+WHERE e.session = ? AND e.ready AND a.ended IS NULL AND r.state = 'RUNNING' ORDER BY e.n
 """
 
 
@@ -62,9 +69,12 @@ def report_health(tx: RunTransaction, command: ReportHealth) -> str:
     )  # fmt: skip
     if not command.ready:
         withdraw_key(tx, at, session, n)
+    elif tx.version >= INTERPRETER_VERSION and graph.workflow.service is None:
+        if is_changed or (port, relay) != (command.port, command.relay):
+            update_interpreter_keys(tx, at, session, changed=n)
     elif state == RunState.RUNNING and (is_changed or port != command.port):
         value = {"worker": worker, "port": command.port, "version": version, "token": token}
-        _put_key(tx, command, _key(graph, run, params), msgspec.json.encode(value))
+        _put_key(tx, at, (session, n), _key(graph, run, params), msgspec.json.encode(value))
     is_visible = is_changed or reason != command.reason
     tx.emit(
         EndpointChanged, at=at, keep=is_visible, run=run, task=graph.tasks[index].name, index=index,
@@ -78,6 +88,30 @@ def report_health(tx: RunTransaction, command: ReportHealth) -> str:
     return "done"
 
 
+def update_interpreter_keys(
+    tx: RunTransaction, at: int, session: int, changed: int | None = None
+) -> None:
+    """Withdraws the keys of a silent worker's interpreters, or else writes those that are missing,
+    and the one of the attempt `changed`."""
+    if tx.version < INTERPRETER_VERSION:
+        return
+    worker, silent = tx.db.one("SELECT name, silent FROM session WHERE id = ?", (session,))
+    for row in list(tx.db.query(_READY, (session,))):
+        n, key, port, relay, token, started, run, workflow, version, params = row
+        graph = tx.graph(workflow, version)
+        if graph.workflow.service is not None:
+            continue
+        if silent is not None:
+            withdraw_key(tx, at, session, n)
+        elif key is None or n == changed:
+            value = {
+                "worker": worker, "port": port, "version": version, "token": token,
+                "host": relay.rpartition(":")[0].strip("[]") or "127.0.0.1",
+                "start_time": started, "heartbeat": at,
+            }  # fmt: skip
+            _put_key(tx, at, (session, n), _key(graph, run, params), msgspec.json.encode(value))
+
+
 def _key(graph: Graph, run: str, params: bytes) -> bytes | None:
     """Returns the key of an endpoint, or None for an interpreter without a valid id."""
     if graph.workflow.service is not None:
@@ -86,17 +120,18 @@ def _key(graph: Graph, run: str, params: bytes) -> bytes | None:
     return INTERPRETER_KEYS + id.encode() if isinstance(id, str) and _ID.match(id) else None
 
 
-def _put_key(tx: RunTransaction, command: ReportHealth, key: bytes | None, value: bytes) -> None:
+def _put_key(
+    tx: RunTransaction, at: int, where: tuple[int, int], key: bytes | None, value: bytes
+) -> None:
     """Writes the key, unless it belongs to another endpoint. The size limit of the key space does
     not apply, because endpoints are few."""
-    where = (command.session, command.n)
     owner = tx.db.one("SELECT session, n FROM endpoint WHERE key = ?", (key,))
     if key is None or (owner is not None and owner != where):
         return
     tx.db.execute("UPDATE endpoint SET key = ? WHERE session = ? AND n = ?", (key, *where))
     tx.space.begin()
     tx.space.put(key, value, 0)
-    tx.space.commit(command.at)
+    tx.space.commit(at)
 
 
 def _forget_old_changes(tx: RunTransaction, run: str) -> None:

@@ -587,6 +587,10 @@ class WorkerConnections:
         yet."""
         return {session: self._loads.get(session) for session in self._control}
 
+    def last_heartbeat(self, session: int) -> int | None:
+        """Returns when a connected worker was last heard, in wall ms."""
+        return self.heartbeats.last(self._control[session])
+
     @property
     def containments(self) -> Mapping[int, str]:
         """The containment that each connected worker uses for its attempts, by session."""

@@ -53,6 +53,11 @@ class Heartbeats:
         """Handles a keep-alive after which a majority has confirmed that this server leads."""
         self._last[connection] = self._clock.ticks()
 
+    def last(self, connection: Connection[Message]) -> int | None:
+        """Returns the time of the last heartbeat in wall ms."""
+        last = self._last.get(connection)
+        return None if last is None else self._clock.now() - (self._clock.ticks() - last)
+
     def remove(self, connection: Connection[Message]) -> int:
         """Removes a connection. Returns the time since boot in ms from which on the worker counts
         as unreachable: that of its last confirmed keep-alive if it has leases, otherwise now."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import BinaryIO
 from urllib.parse import quote
 
@@ -13,7 +13,14 @@ import msgspec
 from grampus.domain.copy_status import CopyReport
 from grampus.domain.note_path import FILE_LIMIT, describe_too_large
 from grampus.domain.note_sync import Edit, EditResult, FolderChanges
-from grampus.errors import NotFound, ProtocolError, ServerUnreachable, TooLarge, VersionMismatch
+from grampus.errors import (
+    InvalidInput,
+    NotFound,
+    ProtocolError,
+    ServerUnreachable,
+    TooLarge,
+    VersionMismatch,
+)
 from grampus.http_client.connections import ExchangeFailed, StreamedResponse
 from grampus.http_client.file_body import FileBody, storing_time
 from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S, Transport
@@ -116,8 +123,13 @@ class NoteSync:
     def report_copy(self, report: CopyReport) -> None:
         """Stores how many files of a person are only on one worker."""
         body = {"person": report.person, "worker": report.worker, "only_here": report.only_here}
+        address = f"{API}{SYNC}/copies"
         with _supported():
-            self._transport.request("PUT", f"{API}{SYNC}/copies", body=body)
+            if report.has_private:
+                with suppress(InvalidInput):  # Older servers refuse the field.
+                    self._transport.request("PUT", address, body=body | {"has_private": True})
+                    return
+            self._transport.request("PUT", address, body=body)
 
     def servers(self) -> list[str]:
         """Returns the URLs of the servers that are alive; none for a node without a cluster."""

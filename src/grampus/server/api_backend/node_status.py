@@ -59,6 +59,7 @@ class NodeStatus:
                 memory=None if load is None else load.memory,
                 trouble="" if load is None else load.trouble,
                 stuck=0 if load is None else len(load.stuck),
+                heartbeat=self._workers.last_heartbeat(session),
             )
             for session, load in self._workers.loads.items()
         }

@@ -35,7 +35,12 @@ class ForwardedWorkers:
             )
         return {
             worker.session: WorkerLoad(
-                worker.cpu, worker.memory, worker.containment, worker.trouble, worker.stuck
+                worker.cpu,
+                worker.memory,
+                worker.containment,
+                worker.trouble,
+                worker.stuck,
+                worker.heartbeat,
             )
             for worker in answer.workers
         }

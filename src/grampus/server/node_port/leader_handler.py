@@ -98,7 +98,8 @@ class LeaderHandler:
             case GetConnectedWorkers():
                 return ConnectedWorkersResponse([
                     ConnectedWorker(
-                        session, load.cpu, load.memory, load.containment, load.trouble, load.stuck
+                        session, load.cpu, load.memory, load.containment, load.trouble, load.stuck,
+                        load.heartbeat,
                     )
                     for session, load in self._status.connected().items()
                 ])  # fmt: skip

@@ -119,22 +119,22 @@
   };
 
   const resourcesOf = (context) => {
-    const { memory, gpu } = context?.model.getMetadata(FIELD) ?? {};
-    return { memory: typeof memory === 'string' ? memory : '', gpu: Number(gpu) || 1 };
+    const { memory, gpu, worker } = context?.model.getMetadata(FIELD) ?? {};
+    return { memory: typeof memory === 'string' ? memory : '', gpu: Number(gpu) || 1, worker: typeof worker === 'string' ? worker : '' };
   };
 
-  // Returns the name of the kernel, memory and GPUs for a new interpreter. `start_wait.js` calls this.
+  // Returns the name of the kernel, memory, GPUs and worker for a new interpreter. `start_wait.js` calls this.
   window.grampusResources = async (context, name) => {
-    const { memory, gpu } = resourcesOf(context);
-    if (!name?.endsWith(GPU_MARK)) return { name, memory };
+    const { memory, gpu, worker } = resourcesOf(context);
+    if (!name?.endsWith(GPU_MARK)) return { name, memory, worker };
     // If the notebook has another kernel, the user has just chosen this one.
     if (context?.model.defaultKernelName === name && !readAllowed().includes(gpuKey(context.path, gpu))) {
       const text = `${context.path} asks for ${gpu} GPU${gpu > 1 ? 's' : ''}, which nobody else can use until you shut its kernel down.`;
       const buttons = [['Start without', 'no'], ['Allow', 'yes', 'main']];
-      if ((await ask('Give GPUs to this notebook?', [make('p', {}, text)], buttons)) !== 'yes') return { name: withoutGpu(name), memory };
+      if ((await ask('Give GPUs to this notebook?', [make('p', {}, text)], buttons)) !== 'yes') return { name: withoutGpu(name), memory, worker };
     }
     if (context) remember([gpuKey(context.path, gpu)]);
-    return { name, memory, gpu };
+    return { name, memory, gpu, worker };
   };
   const withoutGpu = (name) => (name.endsWith(GPU_MARK) ? name.slice(0, -GPU_MARK.length) : name);
 
@@ -174,6 +174,22 @@
     return make('select', { ariaLabel: 'Group of workers' }, ...options);
   };
 
+  const workerChoice = (app, context, group) => {
+    const select = make('select', { ariaLabel: 'Worker' });
+    const fill = (chosen) => {
+      const known = app.serviceManager.kernelspecs.specs?.kernelspecs[group.value]?.metadata?.grampus_workers ?? [];
+      const label = (name) => (name ? name + (known.includes(name) ? '' : ' (not available)') : 'The idlest one');
+      const names = [...new Set(['', ...known, chosen])];
+      select.replaceChildren(...names.map((value) => make('option', { value, selected: value === chosen }, label(value))));
+    };
+    fill(resourcesOf(context).worker);
+    group.addEventListener('change', () => fill(''));
+    const id = context.sessionContext.session?.kernel?.id;
+    const now = [...app.serviceManager.sessions.running()].find((each) => id && each.kernel?.id === id)?.kernel.interpreter?.worker;
+    const element = make('fieldset', {}, make('legend', {}, 'Worker'), select, now ? quiet(`The kernel is running on ${now}.`) : '');
+    return { element, read: () => (select.value ? { worker: select.value } : {}) };
+  };
+
   const resetPackages = async (context) => {
     const text =
       'This deletes the packages that were installed for this folder, and its packages.lock. Then the requirements of' +
@@ -187,14 +203,17 @@
   const configure = async (app) => {
     const { context } = app.shell.currentWidget;
     const session = context.sessionContext;
-    const stored = await readStored();
+    const { kernelspecs, sessions } = app.serviceManager;
+    const [stored] = await Promise.all([readStored(), kernelspecs.refreshSpecs(), sessions.refreshRunning()]);
     const asked = needsOf(context);
     const lists = byKind((kind) => choices(kind, stored[kind], asked[kind]));
     const current = session.session?.kernel?.name || context.model.defaultKernelName || 'python3';
     const group = groupChoice(app, withoutGpu(current));
     const resourceFields = resourceChoice(app, context, current, group);
+    const worker = workerChoice(app, context, group);
     const body = [
       make('fieldset', {}, make('legend', {}, 'Group of workers'), group),
+      worker.element,
       resourceFields.element,
       lists.secrets.element,
       lists.connections.element,
@@ -207,9 +226,9 @@
     if (answer === 'reset') return resetPackages(context);
     if (answer !== 'apply') return;
     const needs = byKind((kind) => lists[kind].read());
-    const resources = resourceFields.read();
+    const resources = { ...resourceFields.read(), ...worker.read() };
     const name = group.value + (resources.gpu ? GPU_MARK : '');
-    if (describe(needs).length > 0 || resources.memory || resources.gpu) context.model.setMetadata(FIELD, { ...needs, ...resources });
+    if (describe(needs).length > 0 || Object.keys(resources).length > 0) context.model.setMetadata(FIELD, { ...needs, ...resources });
     else context.model.deleteMetadata(FIELD);
     const { display_name = name, language } = app.serviceManager.kernelspecs.specs?.kernelspecs[name] ?? {};
     context.model.setMetadata('kernelspec', { name, display_name, language });

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, TheState, new_router
+from grampus.api.notes.interpreter_heartbeats import with_heartbeats
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.conditional_requests import MAX_HEADER_LENGTH, is_unchanged, write_if
@@ -182,7 +183,8 @@ async def list_keys(
     check_list(rights, start)
     if not watch:
         page = await _read_page(keys, rights, start, limit, key_bytes(after, "query.after"), view)
-        items = [key_answer(item) for item in page.items]
+        found = page.items if view.stale else await with_heartbeats(shared.backend, page.items)
+        items = [key_answer(item) for item in found]
         more = items[-1].key if page.more and items else None
         answer = KeyPage(revision=page.revision, items=items, next=more)
         return respond(answer, headers=_headers(keys, page.revision))
@@ -283,9 +285,10 @@ async def get_key(
     headers = _headers(backend.keys, got.revision, got.item.modified)
     if is_unchanged(got.item.modified, if_match, if_none_match):
         return Response(status_code=304, headers=headers)
+    (item,) = [got.item] if view.stale else await with_heartbeats(backend, [got.item])
     if RAW in request.headers.get("accept", ""):
-        return Response(got.item.value, headers=headers, media_type=RAW)
-    return respond(key_answer(got.item), headers=headers)
+        return Response(item.value, headers=headers, media_type=RAW)
+    return respond(key_answer(item), headers=headers)
 
 
 @router.put(

@@ -333,7 +333,7 @@ async def report_copy(
     is_new = (await backend.keys.get(key)).item is None
     if is_new and await backend.keys.count(COPY_KEYS) >= MAX_COPIES:
         raise Refused(f"there are {MAX_COPIES} keys below {COPY_KEYS.decode()}: delete old ones")
-    report = CopyReport(person, body.worker, body.only_here, backend.clock.now())
+    report = CopyReport(person, body.worker, body.only_here, backend.clock.now(), body.has_private)
     await backend.keys.put(key, msgspec.json.encode(report))
 
 

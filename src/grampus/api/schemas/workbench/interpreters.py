@@ -38,7 +38,7 @@ class InterpreterSetupFields(Request):
         "",
         max_length=200,
         description="The worker on which it starts if that worker is reachable and has room."
-        " Default: the one with the person's newest working copy.",
+        " Default: the idlest one, unless some of the person's files exist only on one worker.",
     )
     secrets: list[ItemName] = Field(
         [], max_length=50, description="Secrets for its cells; see `GET /interpreters/secrets`."

@@ -9,6 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from grampus.domain.run import FINAL_RUN, RunState
+from grampus.domain.service import INTERPRETER_KEYS
 from grampus.domain.workbench import (
     INTERPRETER,
     InterpreterSetup,
@@ -17,6 +18,7 @@ from grampus.domain.workbench import (
     setup_in,
 )
 from grampus.ledger.apply_versions import SERVICE_VERSION
+from grampus.ledger.keys.limits import end_of_prefix
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: `a` is the only attempt, `s` its worker.
@@ -67,6 +69,14 @@ def read_interpreter(queries: RunQueries, run: str) -> InterpreterView | None:
         return None
     row = queries.database.one(f"{_INTERPRETER} WHERE r.id = ?", (run,))
     return None if row is None or not row[1].startswith(INTERPRETER) else _view(row)
+
+
+def sessions_by_key(queries: RunQueries) -> dict[bytes, int]:
+    """Returns the worker session behind each key of an interpreter."""
+    if not queries.has_version(SERVICE_VERSION):
+        return {}
+    sql = "SELECT key, session FROM endpoint WHERE key >= ? AND key < ?"
+    return dict(queries.database.query(sql, (INTERPRETER_KEYS, end_of_prefix(INTERPRETER_KEYS))))
 
 
 def _view(row: tuple[Any, ...]) -> InterpreterView:

@@ -75,7 +75,7 @@ class BookedWalk:
             return []
         rank = partial(self._rank_now, line, task)
         endpoint = task.endpoint
-        if endpoint is not None and (endpoint.service or endpoint.prefers or not line.needs.gpu):
+        if endpoint is not None:
             found = pick_worker((each for each in room.roomy if rank(each) is not None), endpoint)
             return [] if found is None else [found]
         return self._best(line, "now", room.roomy, rank)

@@ -14,9 +14,10 @@ SIMILAR_LOAD_PERCENT = 10
 def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> WorkerCapacity | None:
     """Returns the worker that the endpoint prefers, or else the one with the smallest load.
 
-    Of workers with a similar load, it prefers fewer replicas of the same service, then older
-    replicas, then fewer endpoints. The age matters during an update, which replaces the oldest
-    replicas next. Otherwise the new replicas would gather on one worker."""
+    Of workers with a similar load, it prefers the one that the endpoint leans to, then fewer
+    replicas of the same service, then older replicas, then fewer endpoints. The age matters during
+    an update, which replaces the oldest replicas next. Otherwise the new replicas would gather on
+    one worker."""
     loads = {worker: worker.bookings.load_percent for worker in workers}
     if not loads:
         return None
@@ -24,9 +25,10 @@ def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> Work
         return preferred[0]
     limit = min(loads.values()) + SIMILAR_LOAD_PERCENT
 
-    def order(worker: WorkerCapacity) -> tuple[int, int, int, float, int]:
+    def order(worker: WorkerCapacity) -> tuple[bool, int, int, int, float, int]:
         room, service = worker.bookings, needs.service
         return (
+            worker.name != needs.leans_to,
             room.replicas[service], room.newest_replica(service), room.used.endpoints,
             loads[worker], worker.session,
         )  # fmt: skip
