@@ -90,6 +90,7 @@ def thread(): threading.Thread(target=lambda: (time.sleep(0.05), print("late")))
 def daemon(): threading.Thread(target=time.sleep, args=(600,), daemon=True).start()
 def child(): subprocess.Popen(["sleep", "600"])
 def orphan(): atexit.register(print, "late"); os.system("setsid sleep 600 &")
+def save_late(path): atexit.register(lambda: (time.sleep(1.2), open(path, "w").close()))
 def write(): open("made", "w").close()
 def edit(): open("data/rows", "a").write("x")
 def close(): sys.stdout.close()
@@ -280,6 +281,16 @@ def test_shares_only_with_the_same_secrets_and_version_and_keeps_few_processes(t
         log = (sharing.ground.folder / "warden.log").read_text()
         assert "Traceback" not in log
         assert log.count("is not reused: this worker keeps at most 2") == 1
+
+    tell(tmp_path, story)
+
+
+def test_an_idle_process_gets_the_time_to_exit(tmp_path):
+    async def story(sharing):
+        await sharing.run("save_late", {"path": str(tmp_path / "saved")})
+        for version in (2, 3):
+            await sharing.run("me", version=version)
+        await until((tmp_path / "saved").exists, "its exit handler has finished")
 
     tell(tmp_path, story)
 

@@ -27,8 +27,8 @@ from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Launch
 from grampus.worker.reuse.folder_watch import FolderWatch
 
-#: How long an idle process gets for its exit handlers, in seconds.
-EXIT_TIMEOUT_S = 1.0
+#: How long an idle process gets to exit, in seconds. Finalizing large libraries takes several.
+EXIT_TIMEOUT_S = 10.0
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_answer = msgspec.msgpack.Decoder(tuple[int, str]).decode
