@@ -120,7 +120,7 @@ def test_an_upgrade_from_the_last_release(guest):
     systemd.install_checkout(guest)
     guest.sh("systemctl restart grampus")
     assert task.finish() == STOPPED_AND_REPEATED
-    guest.until(lambda: node.get("/cluster")["apply_version"] > 9)
+    guest.until(lambda: node.get("/cluster")["apply_version"] > 10)
     node.succeeded(earlier)
     node.check_new_work()
 

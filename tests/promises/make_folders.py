@@ -7,8 +7,8 @@ what is in them. 373c609 is the first release, without what `fill_services` adds
 version 3, without what `fill_vault` adds. e246d57 has version 4, without `flows.py`. 9c57266 has
 version 5, without `alerts.py`. cef9340 has version 6 and 277d7d1 version 7, both without `team.py`.
 ce5ea6d has version 8 and a snapshot of its node, without `analytics.py`. 09e5bd9 is 0.2.0, with
-version 9. A new format version gets folders of its own. A task in them waits for two minutes, so
-they pass only after that.
+version 9, without `production.py`. 6317416 is 0.3.0, with version 10. A new format version gets
+folders of its own. A task in them waits for two minutes, so they pass only after that.
 
 Every process is killed in the middle of its work. The lines `machine` and `place` of `node.toml`
 are taken away: with them a folder that lies elsewhere is a copy, which is refused.
@@ -22,6 +22,7 @@ import hmac
 import json
 import os
 import re
+import shutil
 import sys
 import tarfile
 import tempfile
@@ -36,13 +37,14 @@ from tests.ports import free_ports
 from tests.promises.alerts import fill_alerts
 from tests.promises.analytics import evict_large_blobs, fill_analytics, provide_airflow
 from tests.promises.flows import fill_flows
+from tests.promises.production import fill_production, provide_index
 from tests.promises.team import fill_team
 
 #: Of the three servers, which must not meet those of other tests.
 HOSTS = {name: f"127.84.71.{number}" for number, name in enumerate("abc", 1)}
 READY = r"ready (http://[0-9.]+:\d+)\n"
 #: Enough for all attempts that wait for the file `go` at the same time.
-SLOTS = 10
+SLOTS = 11
 PYTHON = """
 import datetime
 
@@ -189,6 +191,8 @@ def listen_at(site: Site, port: int) -> None:
 def pack(folders: dict[str, Path], others: list[Path], out: Path) -> None:
     for folder in folders.values():
         evict_large_blobs(folder)
+        for environments in list(folder.rglob("environments/made")):
+            shutil.rmtree(environments)
         identity = folder / "node.toml"
         identity.write_text(re.sub(r"(?m)^(machine|place) = .*\n", "", identity.read_text()))
         # The last one has paths of this machine, and is written again at each start.
@@ -207,27 +211,31 @@ def main(out: Path) -> None:
         ground = Ground(Path(temporary, "lone"))
         ground.env["GRAMPUS_WORKBENCH"] = "0"
         provide_airflow(ground)
+        provide_index(ground, "1")
         with contextlib.chdir(ground.folder):
             node = ground.start(slots=SLOTS)
         try:
             node.ready()
             ground.wait_for_version()
             with ground.client(60) as client:
+                fill_production(client, ground)
                 fill_analytics(client, ground, [ground.data])
                 fill(client, ground)
                 client.save_snapshot(ground.folder / "backup.tar")
         finally:
             node.kill()
             _end(ground)
-        pack({"node": ground.data}, [ground.folder / "bucket"], out / "node.tar.xz")
+        others = [ground.folder / "bucket", ground.folder / "index"]
+        pack({"node": ground.data}, others, out / "node.tar.xz")
         with tarfile.open(out / "snapshot.tar.xz", "w:xz") as archive:
-            for name in ("backup.tar", "backup.tar.key"):
+            for name in ("backup.tar", "backup.tar.key", "index"):
                 archive.add(ground.folder / name, name)
 
         site = Site(Path(temporary, "cluster"), "abc")
         (port,) = free_ports(1)
         listen_at(site, port)
         provide_airflow(site)
+        provide_index(site, "1")
         try:
             for name in "abc":
                 by = (
@@ -241,13 +249,14 @@ def main(out: Path) -> None:
             site.worker("w", "--slots", str(SLOTS))
             site.wait_for_version()
             with site.client(60) as client:
+                fill_production(client, site)
                 fill_analytics(client, site, [site.folder_of(name) for name in "abc"])
                 fill(client, site)
         finally:
             for name in (*site.workers, *site.servers):
                 site.kill(name)
             _end(site)
-        others = [site.folder / "bucket", site.write("port", str(port))]
+        others = [site.folder / "bucket", site.folder / "index", site.write("port", str(port))]
         pack({name: site.folder_of(name) for name in "abcw"}, others, out / "cluster.tar.xz")
 
 

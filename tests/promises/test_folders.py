@@ -28,17 +28,19 @@ from tests.promises.alerts import check_alerts
 from tests.promises.analytics import check_analytics, check_dag_runs, provide_airflow
 from tests.promises.flows import check_flows
 from tests.promises.make_folders import MODEL, PYTHON, READY, YAML, listen_at, post_order
+from tests.promises.production import check_production, provide_index
+from tests.promises.releases import NEWEST
 from tests.promises.team import check_team
 
 HERE = Path(__file__).parent
 RELEASES = sorted(path.name for path in HERE.iterdir() if (path / "node.tar.xz").exists())
-NEWEST = "09e5bd9"
 WITHOUT_SERVICES = {"373c609"}
 WITHOUT_VAULT = {"373c609", "ee7786e"}
 WITHOUT_FLOWS = {*WITHOUT_VAULT, "e246d57"}
 WITHOUT_ALERTS = {*WITHOUT_FLOWS, "9c57266"}
 WITHOUT_TEAM = {*WITHOUT_ALERTS, "cef9340", "277d7d1"}
 WITHOUT_ANALYTICS = {*WITHOUT_TEAM, "ce5ea6d"}
+WITHOUT_PRODUCTION = {*WITHOUT_ANALYTICS, "09e5bd9"}
 
 
 def with_marks(releases):
@@ -66,6 +68,7 @@ def prepare(ground: Ground) -> None:
     older than those that a node keeps by itself."""
     (ground.tmp / "go").touch()
     ground.env |= {"GRAMPUS_RETENTION": "3650d", "GRAMPUS_EXPERIMENT_RETENTION": "3650d"}
+    provide_index(ground, "2")
 
 
 def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool = False) -> None:
@@ -83,7 +86,10 @@ def check_all(release: str, client: Client, ground: Ground, *, is_restored: bool
     if release not in WITHOUT_TEAM:
         check_team(client, ground, has_logs=not is_restored)
     if release not in WITHOUT_ANALYTICS:
-        check_analytics(client, ground, is_restored=is_restored)
+        can_suspend = release not in WITHOUT_PRODUCTION
+        check_analytics(client, ground, is_restored=is_restored, can_suspend=can_suspend)
+    if release not in WITHOUT_PRODUCTION:
+        check_production(client)
 
 
 def check_what_was_there(client: Client, ground: Ground, has_logs: bool) -> None:
@@ -148,7 +154,7 @@ def check_vault(client: Client, folder: Path) -> None:
     assert ("run:told", "broken") in {(rule.to, rule.workflows) for rule in client.alerts.rules()}
     told = until(lambda: list(client.runs("told")))
     assert [client.wait(run.id, 60).state for run in told] == ["SUCCEEDED"]
-    (model,) = client.models.list()
+    (model,) = [each for each in client.models.list() if each.name != "fare"]
     assert (model.name, [alias.alias for alias in model.aliases]) == ("delay", ["prod"])
     client.models.download("delay@prod", folder)
     assert [path.read_text() for path in folder.rglob("delay.py")] == [MODEL]

@@ -29,9 +29,9 @@ from tests.promises.make_folders import PYTHON, YAML
 
 pytestmark = pytest.mark.raft
 HERE = Path(__file__).parent
-RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9")
+RELEASES = ("373c609", "9c57266", "cef9340", "ce5ea6d", "09e5bd9", "6317416")
 #: The releases that come with their servers and workers, and their apply versions.
-COMPLETE = {"373c609": 1, "09e5bd9": 9}
+COMPLETE = {"373c609": 1, "09e5bd9": 9, "6317416": 10}
 
 PROGRAM = """
 import asyncio, os, sys
@@ -232,25 +232,27 @@ def recorded(flag: str):
 """
 
 
-@pytest.mark.parametrize("client_is_new", [False, True])
+@pytest.mark.parametrize(
+    ("release", "client_is_new"), [("09e5bd9", False), ("09e5bd9", True), ("6317416", False)]
+)
 def test_the_calls_that_a_release_has_recorded_are_replayed(
-    tmp_path: Path, programs: Path, client_is_new: bool
+    tmp_path: Path, programs: Path, release: str, client_is_new: bool
 ) -> None:
     ground, flag = Ground(tmp_path), tmp_path / "flag"
     today = ground.base_command
-    ground.base_command = [install(programs / "09e5bd9", tmp_path / "venv"), *COMMAND[1:]]
+    ground.base_command = [install(programs / release, tmp_path / "venv"), *COMMAND[1:]]
     node = ground.start(slots=1)
     try:
         node.ready()
         with ground.client(60) as client:
-            until(lambda: client.cluster().apply_version == 9)
+            until(lambda: client.cluster().apply_version == COMPLETE[release])
             if client_is_new:
                 ground.base_command = today
             done = ground.cli("workflow", "apply", str(ground.write("recorded.py", RECORDED)))
             assert done.returncode == 0, done.stderr
             run = client.start("recorded", {"flag": str(flag)}, wait=True)
             assert client.task(run, "check.1").state == "FAILED"
-            assert any("09e5bd9" in line.text for line in client.logs(run, "recorded"))
+            assert any(release in line.text for line in client.logs(run, "recorded"))
             tried = ground.cli(
                 "run", "start", str(ground.write("warned.py", WARNED)), "--trial", "--wait"
             )
@@ -277,6 +279,7 @@ def upgraded(tmp_path: Path) -> Iterator[Upgraded]:
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.rotates("release", always=RELEASES[-1:])
 @pytest.mark.parametrize("release", COMPLETE)
 def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     release: str, upgraded: Upgraded, programs: Path

@@ -5,12 +5,11 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 import pytest
 
-HERE = Path(__file__).parent
+from tests.promises.releases import unpack_program
 
 #: What a function uses of Grampus while it runs, and the modules that these functions import late.
 TASK = """
@@ -36,14 +35,9 @@ print("goes on")
 """
 
 
-@pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9"])
+@pytest.mark.parametrize("release", ["cef9340", "277d7d1", "ce5ea6d", "09e5bd9", "6317416"])
 def test_a_running_task_can_use_grampus_after_an_upgrade(release: str, tmp_path: Path) -> None:
-    with tarfile.open(HERE / "programs.tar.xz") as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(
-            tmp_path,
-            [each for each in archive if each.name.startswith(f"{release}/")],
-        )
+    unpack_program(release, tmp_path)
     today = Path(__file__).parents[2] / "src"
     done = subprocess.run(
         [sys.executable, "-c", TASK, tmp_path / "now", tmp_path / release, today],

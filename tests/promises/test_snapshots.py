@@ -6,7 +6,8 @@ import pytest
 
 from tests.acceptance.cluster import site
 from tests.acceptance.node import Ground
-from tests.promises.test_folders import NEWEST, check_all, prepare, unpack, with_marks
+from tests.promises.releases import NEWEST
+from tests.promises.test_folders import check_all, prepare, unpack, with_marks
 from tests.waiting import PATIENCE, until
 
 
@@ -23,10 +24,13 @@ def restore(ground, file, *options):
     return done.stderr
 
 
-@pytest.mark.parametrize("release", with_marks(["ce5ea6d", NEWEST]))
+@pytest.mark.rotates("release", always=[NEWEST])
+@pytest.mark.parametrize("release", with_marks(["ce5ea6d", "09e5bd9", NEWEST]))
 def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
     unpack(release, "snapshot", tmp_path)
     ground = without_rust(tmp_path / "first")
+    if (tmp_path / "index").exists():
+        (tmp_path / "index").rename(ground.folder / "index")
     prepare(ground)
     assert f"Start it: grampus up --data {ground.data}\n" in restore(
         ground, tmp_path / "backup.tar"
