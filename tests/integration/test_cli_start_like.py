@@ -166,3 +166,14 @@ def test_a_server_that_is_too_old_for_it_is_named(
     code, _, err = grampus("run", "start", "--like", run)
     assert (code, "install the newest Grampus on every server" in err) == (4, True)
     assert grampus("run", "start", "--like", run, "--from", "load")[0] == 2
+
+
+def test_the_retry_of_a_single_task_has_a_dry_run(node: Node, grampus: Call) -> None:
+    single = Workflow("single", ETL.tasks[:1])
+    node.command(ApplyWorkflow2(1, "single", newest(), pack_definition(single.content())))
+    run = grampus("run", "start", "single")[1].strip()
+    Puppet(node, all_succeed).run(run)
+    code, out, err = grampus("run", "retry", run, "--from", "load", "--dry-run")
+    assert (code, "load" in out) == (0, True), err
+    with Client() as client:
+        assert client.task(run, "load").state == "SUCCEEDED"

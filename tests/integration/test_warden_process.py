@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import signal
 import socket
@@ -18,8 +19,10 @@ from warden_ground import (
 )
 
 from grampus.worker.process.process_tree import children, descendants
+from grampus.worker.process.stop_mark import STOP_FILE
 from grampus.worker.warden_client import MAX_LOG_BYTES, WardenClient, WardenFailed
 from tests.waiting import PATIENCE
+from tests.waiting_async import until
 
 each = pytest.mark.parametrize("kind", ALL_KINDS)
 
@@ -36,6 +39,22 @@ def test_ends_all_attempts_at_sigterm(kind: str, tmp_path: Path) -> None:
         assert ground.file(1, "out").read_text() == "up\nsaved\n"
 
     play(story, tmp_path, kind)
+
+
+def test_marks_an_orderly_stop_after_its_worker_has_left(tmp_path: Path) -> None:
+    """Without the mark, the next worker would take a reboot for a power cut."""
+
+    async def story(ground: Ground) -> None:
+        ground.sh(1, "echo up; sleep 600")
+        await ground.written(ground.live(await ground.slot_of(1)), "up")
+        pid, mark = ground.client.pid, ground.folder / STOP_FILE
+        ground.client.detach()
+        await asyncio.sleep(0)  # The connection closes in the next turn of the loop.
+        os.kill(pid, signal.SIGTERM)
+        await until(lambda: not is_alive(pid))
+        assert json.loads(mark.read_text())["left_attempts"] is False
+
+    play(story, tmp_path, "subreaper")
 
 
 def test_serves_one_connection_and_closes_others(

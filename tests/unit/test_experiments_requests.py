@@ -216,6 +216,17 @@ def test_a_new_version_gets_the_metrics_and_the_job_of_its_run(db, source):
     assert change.metrics == {"auc": 0.9}
 
 
+def test_a_version_with_too_many_metrics_keeps_the_main_ones(db):
+    db.sql.execute(
+        "INSERT INTO model_versions (name, version, storage_location) VALUES ('a', 1, '')"
+    )
+    names = ["val_loss", *(f"trial-{n}/loss" for n in range(registry.MAX_METRICS))]
+    insert = "INSERT INTO latest_metrics VALUES (?, ?, 0.5, 0, 0, 0)"
+    db.sql.executemany(insert, [(RUN, name) for name in names])
+    change = registry.consequence(db, ledger(), message("CreateModelVersion", name="a", run_id=RUN))
+    assert (len(change.metrics), change.metrics["val_loss"]) == (registry.MAX_METRICS, 0.5)
+
+
 @pytest.mark.parametrize(
     ("model", "expected"),
     [("m-1", {"auc": 0.7, "loss": 1}), ("m-2", {"auc": 0.9, "f1": 0.5, "loss": 1})],

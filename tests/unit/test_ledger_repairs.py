@@ -285,3 +285,24 @@ def test_a_wait_for_one_task_only_depends_on_that_task(task, count):
     world.end_run(world.run_for("report", "11-10 04:00"))
     repaired = Repaired(run, tick, frozenset({task}))
     assert len(find_dependents(world.queries(), "load", [repaired], ALL_NAMES)) == count
+
+
+@pytest.mark.parametrize(("selected", "reruns"), [("all", 1), ("failed", 0)])
+def test_a_started_run_is_repaired_only_if_its_starter_was(monkeypatch, selected, reruns):
+    monkeypatch.setattr(dependent_backfills, "author_name", lambda: "ann")
+    world, tick = Waiting(), ms("2026-11-10 02:00")
+    world.add("load", at(2))
+    world.add("report", at(4), *waiting("load"))
+    world.end_run(world.run_for("load", "11-10 02:00"))
+    world.end_run(world.run_for("report", "11-10 04:00"))
+    found = find_dependents(world.queries(), "load", [Repaired("", tick, None)], ALL_NAMES)
+    found[0].is_started = True
+    cause = replace(repair(world.now, tick, 1, "load"), selected=selected)
+    backend = SimpleNamespace(entropy=bytes)
+    world.do(dependent_backfills.with_dependents(backend, operator_of("*"), cause, found))
+    for name in ("load", "report"):
+        world.work()
+        assert len(world.of(name)) == 1 + reruns
+        for run in world.of(name)[1:]:
+            world.end_run(run.id)
+    assert [each.state for each in list_backfills(world.queries(), 9)] == ["SUCCEEDED"] * 2

@@ -18,7 +18,10 @@ from grampus.rpc.tls_errors import is_foreign
 from grampus.rpc.tls_folder import TlsFolder
 from grampus.server.maintenance.tls import ServerTls
 from grampus.worker.rejoining import rejoin_if_invalid
+from tests.looped import looped_within
 from tests.unit.test_rpc_renewal import DAY, Clock
+from tests.waiting import PATIENCE
+from tests.waiting_async import until
 
 NOW = int(time.time()) * 1000
 
@@ -70,6 +73,21 @@ def test_a_cluster_that_was_founded_with_a_wrong_clock_works(tmp_path, wrong_by,
     shake_hands(strict_client(TlsFolder(tmp_path).ca.read_bytes()), server.context)
     shake_hands(NodeTls(join(tmp_path, tmp_path / "w", NOW)).client, server.nodes.server)
     assert TlsFolder(tmp_path).authority().hash == key
+
+
+@looped_within(PATIENCE)
+async def test_a_running_server_notices_that_its_clock_was_corrected(tmp_path, monkeypatch):
+    monkeypatch.setattr("grampus.server.maintenance.tls.CHECK_S", 0.001)
+    clock = Clock(NOW + 365 * DAY)
+    server = start(tmp_path, clock)
+    clock.time = NOW
+    folder = TlsFolder(tmp_path)
+    assert folder.date_problem(NOW)
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(server.run())
+        await until(lambda: not folder.date_problem(NOW))
+        running.cancel()
+    shake_hands(strict_client(folder.ca.read_bytes()), server.context)
 
 
 def test_old_copies_work_after_a_renewal_and_workers_get_the_new_one(tmp_path):

@@ -187,7 +187,10 @@ class Stage(World):
     def do_explain(self, name):
         status = self.queries().run_status(self.run_of(name), None)
         for task in explain(self.scheduler, status, self.now).tasks:
-            self.lines += [f"{reason.code}: {reason.text}" for reason in task.reasons]
+            for reason in task.reasons:
+                self.lines.append(f"{reason.code}: {reason.text}")
+                if reason.code == "no-room" and reason.names:
+                    self.lines.append(f"  names: {' '.join(reason.names)}")
 
     def do_queue(self):
         for each in describe_room(self.scheduler, {}, {}).queue:
