@@ -17,7 +17,7 @@ from tests import certificate_cache, ledger_copies
 from tests.forks import Forks
 from tests.requirements import REQUIREMENTS, requirements_of
 
-pytest_plugins = ["tests.tiers.plugin"]
+pytest_plugins = ["tests.tiers.plugin", "tests.witnesses.plugin"]
 
 # Until `pytest_collection_finish`.
 garbage_collector.begin_start()

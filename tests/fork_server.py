@@ -83,6 +83,8 @@ if __name__ == "__main__":
         except ModuleNotFoundError as error:
             if error.name != "grampus_raft":  # `server start --help` works without it.
                 raise
+    witness = runpy.run_path(str(Path(__file__).parent / "witnesses/commands.py"))
+    witness["record_commands"](os.environ["WITNESSED"])
     gc.freeze()
     gc.enable()
     with warnings.catch_warnings():

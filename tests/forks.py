@@ -23,7 +23,7 @@ COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 #: Scripts that patch Grampus and then call its `main`. Their patches work after the import.
 _SCRIPTS = [
     str(Path(__file__).parent / f"acceptance/{name}.py")
-    for name in ("aged", "buggy", "forged", "hanging_disk", "next_grampus/__main__", "slow_office")
+    for name in "aged buggy forged hanging_disk hurried next_grampus/__main__ slow_office".split()
 ]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"
 _API = "grampus.api.app grampus.api.http.listener"
@@ -45,7 +45,7 @@ _SIGNATURE = inspect.signature(_execute)
 _SPECIAL = ("executable", "preexec_fn", "pass_fds", "shell", "gid", "gids", "uid")
 
 
-def _start_variables(environment):
+def start_variables(environment):
     return {name: text for name, text in environment.items() if text and _READ_AT_START.match(name)}
 
 
@@ -96,7 +96,7 @@ class Forks:
         if (
             any(given[name] for name in _SPECIAL)
             or (given["umask"], given["process_group"]) != (-1, -1)
-            or _start_variables(env) != _start_variables(self._environment)
+            or start_variables(env) != start_variables(self._environment)
             or any(map(os.isatty, streams))
             or len(json.dumps(args)) > _ARGUMENTS_ROOM
             or len(json.dumps(env)) > _VARIABLES_ROOM

@@ -51,6 +51,14 @@ class Peers(Site):
         flags["server"] = f"https://{self.address('b')}"
         return Client(config=load_config(flags, environ=self.env), timeout=timeout)
 
+    def variables(self):
+        """Returns the settings with which commands reach the cluster."""
+        return {
+            "GRAMPUS_SERVER": f"https://{self.address('b')}",
+            "GRAMPUS_TOKEN_FILE": str(self.folder_of("b") / "token"),
+            "GRAMPUS_CA": str(self.folder_of("b") / "tls/ca.pem"),
+        }
+
     def empty(self, names):
         for name in names:
             self.kill(name)

@@ -1,6 +1,7 @@
 """`grampus spark submit` with imitations of the three cluster managers."""
 
 import json
+import os
 import subprocess
 import sys
 import threading
@@ -14,6 +15,7 @@ from grampus.domain.spark import bare_submit_warning
 from grampus.domain.tracking.metric_lines import StreamReader
 from grampus.domain.workflow import Shell, Task
 from grampus.tasks.spark_jobs.arguments import read_submission
+from tests.forks import start_variables
 from tests.unit import fake_spark
 
 STANDALONE = "spark://127.0.0.1:1"
@@ -65,7 +67,7 @@ class Spark:
         )
 
     def start(self, state, *options, attempt=1, task="a", entry=DIRECT):
-        env = dict.fromkeys(["PATH", "CLUSTER"], str(self.root))
+        env = start_variables(os.environ) | dict.fromkeys(["PATH", "CLUSTER"], str(self.root))
         env |= {"GRAMPUS_RUN": "r", "GRAMPUS_TASK": task, "GRAMPUS_ATTEMPT": str(attempt)}
         env["GRAMPUS_METRICS"] = str(self.root / f"{task}{attempt}")
         command = [sys.executable, *entry, *options, "a.jar", state]
@@ -146,7 +148,7 @@ def test_arguments_tags_and_exit_codes_are_kept(spark):
     words = ["--driver-java-options", "-Duser.home=/h", *words]
     assert spark.start("ok", *words, entry=CLI).wait() == 0
     assert json.loads((spark.root / "application_0/args").read_text()) == [*words, "a.jar", "ok"]
-    assert spark.start("ok").wait() == 0
+    assert spark.start("ok", entry=CLI).wait() == 0
     assert "spark.yarn.tags=mine,grampus-" in (spark.root / "application_1/args").read_text()
     assert (spark.start("invalid", entry=CLI).wait(), spark.warnings()) == (101, "")
 

@@ -1,0 +1,1 @@
+"""Checks that tests execute every command and run every background loop."""
