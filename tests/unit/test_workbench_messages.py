@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from grampus.workbench.kernels.heartbeat import RequestCounter
 from grampus.workbench.kernels.kernel_messages import BINARY, frame_head, read_published
 
 
@@ -43,3 +44,12 @@ def test_a_message_that_is_not_as_the_protocol_says_changes_nothing():
 )
 def test_heads_of_frames(length, head):
     assert frame_head(BINARY, length) == head
+
+
+def test_a_request_that_a_page_repeats_counts_once():
+    received = {}
+    old = RequestCounter(received, "page", 0)
+    assert [old.count(), old.count()] == [True, True]
+    new = RequestCounter(received, "page", 1)
+    assert [new.count(), new.count(), old.count(), new.count()] == [False, True, False, True]
+    assert (new.received, RequestCounter(received, "other", 0).received) == (4, 0)

@@ -39,10 +39,11 @@ except ModuleNotFoundError as error:
     sys.exit(missing_on_worker(error.name, "notes need", "workbench"))
 
 from grampus.clock import SystemClock
+from grampus.domain.spark import KERNEL_VARIABLE
 from grampus.domain.workbench import TERMINAL
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.masking.cell_outputs import CellMasks
-from grampus.tasks.notebook.kernel_options import kernel_arguments
+from grampus.tasks.notebook.kernel_options import kernel_arguments, underlying_kernel
 from grampus.tasks.notebook.socket_folder import socket_folder
 from grampus.workbench.gateway_identity import GatewayIdentity, take_own_variables
 from grampus.workbench.idle_end import IdleStep, idle_step
@@ -145,7 +146,8 @@ class OneKernel(AsyncMappingKernelManager):
         is_busy = kernel.execution_state == "busy"
         idle = 0 if is_busy else (_utc_now() - kernel.last_activity).total_seconds()
         use = {"memory": used_memory(), "idle": max(0, round(idle))}
-        return super().kernel_model(kernel_id) | {"use": use, "has_status": True}
+        name = os.environ.get(KERNEL_VARIABLE, kernel.kernel_name)
+        return super().kernel_model(kernel_id) | {"name": name, "use": use, "has_status": True}
 
     async def restart_kernel(self, kernel_id: str, now: bool = False) -> Any:
         """Replaces the process of the kernel, and waits until the new one answers."""
@@ -222,7 +224,9 @@ class InterpreterServer(ServerApp):
         if self.files.copy is not None:
             PageConnection.gate.conditions.append(self.files.before_cell)
         connect_notebook(read_offered())
-        await kernels.start_kernel(kernel_id=id, kernel_name=kernel)
+        spec, variables = underlying_kernel(kernel, kernels.kernel_spec_manager.find_kernel_specs())
+        os.environ.update(variables)
+        await kernels.start_kernel(kernel_id=id, kernel_name=spec)
         manager = kernels.get_kernel(id)
         self.packages.attach(kernels.replace_process, lambda: manager.execution_state == "busy")
         self.packages.begin()

@@ -1,4 +1,4 @@
-// Drops messages of the interpreter that arrive twice, and shows its notices at the top of the page.
+// Drops messages of the interpreter that arrive twice, and shows its notices above the status bar.
 // After a reconnect, the interpreter repeats all messages that the page has not confirmed. The page
 // recognizes those that had arrived by their id. This script runs before all others of the page.
 (() => {
@@ -26,16 +26,24 @@
     }
   };
 
-  const show = ({ kind, text }) => {
-    document.getElementById('grampus-notice')?.remove();
+  // `action` is the label of a button, and what it calls.
+  const show = ({ kind, text }, action) => {
+    const shown = document.getElementById('grampus-notice');
+    if (text && shown?.firstChild.textContent === text) return;
+    shown?.remove();
     if (kind !== 'warning') return;
     const notice = document.createElement('div');
     notice.id = 'grampus-notice';
     notice.setAttribute('role', 'alert');
     notice.textContent = text;
     notice.style.cssText =
-      'position:fixed;top:0;left:0;right:0;z-index:100000;padding:8px 16px;text-align:center;' +
+      'position:fixed;bottom:24px;left:0;right:0;z-index:900;padding:8px 16px;text-align:center;' +
       'background:#ffd54f;color:#222;font:14px sans-serif';
+    if (action) {
+      const button = Object.assign(document.createElement('button'), { textContent: action[0], onclick: action[1] });
+      button.style.cssText = 'margin-left:12px;font:inherit;cursor:pointer';
+      notice.append(button);
+    }
     document.body.append(notice);
   };
   window.grampusShow = show;
@@ -54,6 +62,10 @@
   const isNew = (event) => {
     const { header, content } = read(event.data);
     if (!header?.msg_id) return true;
+    if (header.msg_type === 'grampus_beat') {
+      event.target.dispatchEvent(new CustomEvent('grampus-beat', { detail: content() }));
+      return false;
+    }
     if (seen.has(header.msg_id)) {
       window.grampusDropped = (window.grampusDropped || 0) + 1;
       return false;

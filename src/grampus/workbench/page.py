@@ -7,6 +7,7 @@ from pathlib import Path
 
 _SCRIPTS = (
     "page.js",
+    "kernels/connection.js",
     "start_wait.js",
     "merging/merge.js",
     "merging/notebook_sync.js",

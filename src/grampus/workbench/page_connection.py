@@ -8,6 +8,7 @@ messages are sent again.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cached_property, partial
@@ -19,6 +20,7 @@ from tornado.websocket import WebSocketClosedError
 
 from grampus.workbench.kernels.cell_gate import CellGate, read_fields, read_request
 from grampus.workbench.kernels.delivery import WAITING_LIMIT, Delivery
+from grampus.workbench.kernels.heartbeat import BEAT, BEAT_INTERVAL_S, RequestCounter
 from grampus.workbench.kernels.kernel_messages import KERNEL_PROTOCOL, PING, frame_head, page_frame
 from grampus.workbench.kernels.kernel_socket import KernelSocket
 from grampus.workbench.kernels.masked_messages import MaskedMessages
@@ -186,6 +188,10 @@ class PageConnection(ZMQChannelsWebsocketConnection):
     #: Cells that wait for their files, and the requests behind them.
     gate: ClassVar[CellGate] = CellGate()
     followers: ClassVar[Followers] = Followers()
+    #: The number of requests that each page has sent.
+    received: ClassVar[dict[str, int]] = {}
+    #: None for a client that doesn't number its requests, and gets no heartbeats.
+    _counter: RequestCounter | None = None
 
     @cached_property
     def subprotocol(self) -> str | None:
@@ -226,6 +232,8 @@ class PageConnection(ZMQChannelsWebsocketConnection):
             connection._pass_on(request)
 
     def handle_incoming_message(self, incoming_msg: str) -> None:
+        if self._counter is not None and not self._counter.count():
+            return
         channel, kind = read_request(incoming_msg, self.subprotocol == KERNEL_PROTOCOL)
         page = self.pages.get(self.session_key)
         if page is not None and kind in ("execute_request", FOLLOW, SAVED):
@@ -291,9 +299,18 @@ class PageConnection(ZMQChannelsWebsocketConnection):
 
         handler.on_pong = on_pong
         page.attach(self)
+        if re.fullmatch(r"\d{1,15}", first := handler.get_argument("first_request", "")):
+            self._counter = RequestCounter(self.received, self.session_key, int(first))
+            self._beat(page, self._counter)
         page.send()
         if not self.has_published.is_set():
             await self._until_subscribed(page)
+
+    def _beat(self, page: Page, counter: RequestCounter) -> None:
+        if page.connection is self:
+            content = {"received": counter.received, "state": self.kernel_manager.execution_state}
+            self.send(iter([("iopub", self.session.serialize(self.session.msg(BEAT, content)))]))
+            asyncio.get_running_loop().call_later(BEAT_INTERVAL_S, self._beat, page, counter)
 
     async def _until_subscribed(self, page: Page) -> None:
         """Waits until a published message of the kernel arrives, which shows that the subscription

@@ -1,89 +1,49 @@
-// Keeps cells that a user runs before the interpreter answers, and shows why the interpreter does not
-// start. Without this script, JupyterLab drops a cell while its note has no kernel, and gives up a
-// connection after some tries. The script also shows the worker of an interpreter beside the name of its
-// kernel.
+// Keeps cells that a user runs before the interpreter answers: JupyterLab alone drops a cell while its note
+// has no kernel. The script also replaces a kernel that doesn't respond, and shows the worker of an
+// interpreter beside the name of its kernel.
 (() => {
-  const CHANNELS = /^ws(.*\/api\/kernels\/([^/?]+))\/channels/;
-  const INTERVAL_MS = 200;
-  // After this time the page shows why the interpreter does not answer, by its state.
-  const SILENCE_MS = { WAITING: 3000, STARTING: 20000, READY: 20000 };
-  const workers = new Map(); // Names of workers by the id of the kernel.
+  // The notebook server may have been on the same lost machine, and takes a while to start elsewhere.
+  const SERVER_WITHIN_MS = 60000;
+  const { workers, lost, get } = window.grampusKernels;
+  const replacements = new WeakMap();
 
-  // Waits until a connection to the interpreter may succeed, or until it is certain that it will not.
-  const started = async (url, id, isClosed) => {
-    const begin = Date.now();
-    const { token } = JSON.parse(document.getElementById('jupyter-config-data').textContent);
-    const headers = token ? { Authorization: `token ${token}` } : {};
-    let isTold = false;
-    while (!isClosed()) {
-      // While the interpreter does not answer, the gateway sends this request to a notebook server, whose
-      // answer has the field `interpreter`. The answer of the interpreter itself does not have it.
-      const answer = await fetch(url, { headers, cache: 'no-store' }).catch(() => null);
-      const model = answer?.ok ? await answer.json().catch(() => null) : null;
-      const found = model?.interpreter;
-      if (found?.worker) workers.set(id, found.worker);
-      if (!found || !(found.state in SILENCE_MS)) break;
-      if (Date.now() - begin > SILENCE_MS[found.state]) {
-        isTold = true;
-        const reason = found.reason || 'the gateway has no connection to it yet';
-        window.grampusShow({
-          kind: 'warning',
-          text: `The kernel has not started yet: ${reason}. Cells that you run wait for it. More: grampus kernel explain ${id.slice(0, 8)}`,
-        });
-      }
-      await new Promise((resolve) => setTimeout(resolve, isTold ? 5 * INTERVAL_MS : INTERVAL_MS));
-    }
-    if (isTold) window.grampusShow({ kind: 'over' });
+  const notify = (message, type, autoClose) => app.commands.execute('apputils:notify', { message, type, options: { autoClose } });
+
+  const sessionsOf = (id) => {
+    const all = [...app.shell.widgets('main')].map((widget) => widget.context?.sessionContext ?? widget.sessionContext);
+    return all.filter((each) => each?.session?.kernel?.id === id);
   };
 
-  // Implements the part of the WebSocket interface that JupyterLab uses for kernels.
-  const Socket = window.WebSocket;
-  class KernelSocket {
-    #socket = null;
-    #isClosed = false;
-    binaryType = 'arraybuffer';
-
-    constructor(url, protocols) {
-      this.#connect(url, protocols);
+  // The old interpreter is ended, so it can't write to the notebook even if its machine comes back.
+  const startNewKernel = async (session) => {
+    const { name } = session.session.kernel;
+    notify('Starting a new kernel…', 'info', 5000);
+    const end = Date.now() + SERVER_WITHIN_MS;
+    while (!(await get(`${app.serviceManager.serverSettings.baseUrl}api/sessions`)).body) {
+      if (Date.now() > end) return void notify("No new kernel was started, because the cluster doesn't respond.", 'error', false);
+      await new Promise((resolve) => setTimeout(resolve, 1000));
     }
-
-    async #connect(url, protocols) {
-      const [, rest, id] = CHANNELS.exec(url);
-      await started(`http${rest}`, id, () => this.#isClosed);
-      if (this.#isClosed) return;
-      const socket = (this.#socket = new Socket(url, protocols));
-      socket.binaryType = this.binaryType;
-      for (const name of ['onopen', 'onmessage', 'onerror', 'onclose']) {
-        socket[name] = (event) => this[name]?.(event);
-      }
-    }
-
-    get protocol() {
-      return this.#socket?.protocol ?? '';
-    }
-    get readyState() {
-      return this.#socket?.readyState ?? (this.#isClosed ? Socket.CLOSED : Socket.CONNECTING);
-    }
-    send(data) {
-      this.#socket.send(data);
-    }
-    close(...reason) {
-      this.#isClosed = true;
-      this.#socket?.close(...reason);
-    }
-  }
-  window.WebSocket = class extends Socket {
-    constructor(url, protocols) {
-      if (CHANNELS.test(url)) return new KernelSocket(url, protocols);
-      super(url, protocols);
-    }
+    await session.changeKernel({ name });
   };
+
+  const replaceKernel = (session) => {
+    if (!replacements.has(session)) replacements.set(session, startNewKernel(session).finally(() => replacements.delete(session)));
+    return replacements.get(session);
+  };
+  window.addEventListener('grampus-replace', ({ detail }) => sessionsOf(detail.id).slice(0, 1).forEach(replaceKernel));
+
+  // A kernel only announces its state when it changes, which a page that was away has missed.
+  window.addEventListener('grampus-state', ({ detail: { id, state } }) => {
+    for (const { session } of sessionsOf(id)) {
+      if (state === 'busy' && session.kernel.status === 'unknown') session.kernel._updateStatus(state);
+    }
+  });
 
   const notebooks = new WeakMap(); // The context of each notebook, by its `SessionContext`.
 
   // Replaces methods of JupyterLab's class `SessionContext`. Each note has an object of it.
   const change = (type) => {
-    const { startKernel, _startIfNecessary, _changeKernel } = type;
+    const { startKernel, _startIfNecessary, _changeKernel, restartKernel } = type;
     const name = Object.getOwnPropertyDescriptor(type, 'kernelDisplayName')?.get;
     if (!startKernel || !_startIfNecessary || !name) return;
     const starts = new WeakMap();
@@ -118,6 +78,20 @@
       if (this.isDisposed || this.session?.kernel || shouldStart === false || canStart === false) return false;
       return startOnce(this);
     };
+    type.restartKernel = async function () {
+      const id = this.session?.kernel?.id;
+      if (!id || this._isRestarting) return restartKernel.call(this);
+      if (!lost.has(id)) {
+        let onLost;
+        const loss = new Promise((resolve) => (onLost = ({ detail }) => detail.id === id && resolve()));
+        window.addEventListener('grampus-lost', onLost);
+        await Promise.race([restartKernel.call(this), loss]);
+        window.removeEventListener('grampus-lost', onLost);
+        if (this._isReady) return;
+        Object.assign(this, { _isRestarting: false, _isReady: true });
+      }
+      if (this.session?.kernel?.id === id) await replaceKernel(this);
+    };
     // JupyterLab sends the description of a new kernel as it is, and `cluster_kernels.py` reads the field.
     type._changeKernel = async function (kernel = {}) {
       if (kernel.id) return _changeKernel.call(this, kernel);
@@ -131,6 +105,7 @@
         const sessions = id ? [...this.sessionManager.running()] : [];
         const model = sessions.find((each) => each.kernel?.id === id);
         const worker = model?.kernel.interpreter?.worker || workers.get(id);
+        if (worker) workers.set(id, worker);
         const gpu = model?.kernel.interpreter?.gpu || Number(notebooks.get(this)?.model.getMetadata('grampus_interpreter')?.gpu) || 1;
         return name.call(this).replace(/1 GPU$/, `${gpu} GPU${gpu > 1 ? 's' : ''}`) + (worker ? ` on ${worker}` : '');
       },

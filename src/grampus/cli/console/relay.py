@@ -5,6 +5,7 @@ certificate of a server itself, and passes all bytes on. It adds no credentials:
 login as it does at a server.
 
 Rule: each connection goes to the first server that answers, beginning with the last one that did.
+A lost machine closes no connections, so this process closes them, and the browser connects again.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ from __future__ import annotations
 import asyncio
 import re
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from urllib.parse import urlsplit
 
 from grampus.http_client.address import Address
@@ -26,6 +28,8 @@ MAX_CONNECTIONS = 64
 #: Timeout for connecting to one server, and for the head of the first request.
 CONNECT_TIMEOUT_S = 3.0
 HEAD_TIMEOUT_S = 10.0
+#: After so many seconds without data, a connection checks that its server is still there.
+QUIET_S = 3.0
 BLOCK_BYTES = 1 << 16
 #: Only requests to these names are passed on. Otherwise a web page could reach the servers through
 #: a host name of its own that leads to 127.0.0.1. Browsers use a connection for one name only.
@@ -41,6 +45,10 @@ class Relay:
             if each.url.startswith("https:")
         }
         self._open = 0
+        #: When each server last sent something, by the event loop's clock.
+        self._heard: dict[Address, float] = {}
+        #: The latest check of each server, which its connections share.
+        self._checks: dict[Address, asyncio.Task[bool]] = {}
 
     async def start(self, port: int = PORT) -> asyncio.Server:
         """Listens at `port`, or at any free port if that one is in use."""
@@ -72,43 +80,82 @@ class Relay:
         if isinstance(found, str):
             await _answer(writer, "502 Bad Gateway", f"no server responds: {found}")
             return
-        from_server, to_server = found
+        address, from_server, to_server = found
         try:
             to_server.write(head)
             async with asyncio.TaskGroup() as group:
-                both = {
+                tasks = {
                     group.create_task(_copy(reader, to_server)),
-                    group.create_task(_copy(from_server, writer)),
+                    group.create_task(_copy(from_server, writer, partial(self._hear, address))),
                 }
-                await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
-                for task in both:
+                if len(self._addresses) > 1:
+                    tasks.add(group.create_task(self._until_lost(address)))
+                await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+                for task in tasks:
                     task.cancel()
         finally:
             to_server.close()
 
-    async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | str:
+    def _hear(self, address: Address) -> None:
+        self._heard[address] = asyncio.get_running_loop().time()
+
+    async def _until_lost(self, address: Address) -> None:
+        loop = asyncio.get_running_loop()
+        while True:
+            while (left := self._heard[address] + QUIET_S - loop.time()) > 0:
+                await asyncio.sleep(left)
+            if address not in self._checks or self._checks[address].done():
+                self._checks[address] = loop.create_task(self._is_there(address))
+            if not await asyncio.shield(self._checks[address]):
+                return
+
+    async def _is_there(self, address: Address) -> bool:
+        """A machine accepts or refuses a TCP connection however busy its server is."""
+        before = self._heard[address]
+        try:
+            (await self._dial(address, None))[1].close()
+        except OSError as error:
+            if not isinstance(error, ConnectionError) and self._heard[address] == before:
+                self._addresses.remove(address)
+                self._addresses.append(address)
+                return False
+        self._hear(address)
+        return True
+
+    async def _dial(
+        self, address: Address, context: ssl.SSLContext | None
+    ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        parts = urlsplit(address.url)
+        port = parts.port or (443 if address in self._contexts else 80)
+        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            return await asyncio.open_connection(parts.hostname, port, ssl=context)
+
+    async def _connect(self) -> tuple[Address, asyncio.StreamReader, asyncio.StreamWriter] | str:
         """Returns a connection to the first server that answers, or why none does."""
         failures = []
         for address in list(self._addresses):
-            parts, context = urlsplit(address.url), self._contexts.get(address)
-            port = parts.port or (443 if context else 80)
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    connection = await asyncio.open_connection(parts.hostname, port, ssl=context)
+                connection = await self._dial(address, self._contexts.get(address))
             except OSError as error:
                 why = "no response in time" if isinstance(error, TimeoutError) else str(error)
                 failures.append(f"{address.url} ({why})")
                 continue
             self._addresses.remove(address)
             self._addresses.insert(0, address)
-            return connection
+            self._hear(address)
+            return address, *connection
         return "; ".join(failures)
 
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy(
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
+    on_data: Callable[[], None] = lambda: None,
+) -> None:
     """Copies bytes until one side closes its connection."""
     with suppress(OSError):
         while data := await reader.read(BLOCK_BYTES):
+            on_data()
             writer.write(data)
             await writer.drain()
 

@@ -104,8 +104,6 @@
     }
 
     #begin(cell, step) {
-      // The kernel has announced that it is busy before this page was there.
-      if (step.is_under_way && this.#kernel.status === 'unknown') this.#kernel._updateStatus('busy');
       const before = this.#executions.get(step.cell);
       const isKnown = step.is_under_way || before?.request === step.request;
       if (!cell || !(isKnown || cell.sharedModel.getSource() === step.code)) {

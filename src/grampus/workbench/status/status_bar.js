@@ -219,7 +219,8 @@
           failures = 0;
           draw();
         });
-        await new Promise((resolve) => (socket.onclose = resolve));
+        await new Promise((resolve) => (socket.onclose = source.giveUp = resolve));
+        socket.close();
       } else if (model && !model.interpreter) {
         source.status = { files: { off: OLD_WORKER }, notices: [], unpushed: {} };
         await new Promise((resolve) => setTimeout(resolve, COPIES_EVERY_MS));
@@ -229,6 +230,14 @@
     source.status = null;
     readCopies();
   };
+
+  // The kernel's connection takes the same way, and has heartbeats.
+  const onSilence = ({ detail: { id } }) => {
+    const source = sources.get(id);
+    if (source) source.socket = null;
+    source?.giveUp?.();
+  };
+  for (const name of ['grampus-silent', 'grampus-lost']) window.addEventListener(name, onSilence);
 
   const readCopies = async () => {
     copies = (await get('api/copies')) ?? copies;
