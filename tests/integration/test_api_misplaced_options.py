@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from grampus.api.app import MODULES
 from grampus.api.http.request_guard import OPEN_PATHS
-from grampus.api.requests.query_parameters import query_names
+from grampus.api.options.query_parameters import query_names
 from grampus.api.warning_header import WARNING
 from grampus.errors import Forbidden
 from tests.integration.api_node import play, problem_of, shell

@@ -41,6 +41,11 @@ def test_settings_are_described_and_data_is_only_named():
     )
 
 
+def test_a_value_at_the_limits_is_kept():
+    items = [{"rows": [0] * 500, "text": "x" * 2_000}]
+    assert describe_items(items) == items
+
+
 def test_the_descriptions_of_a_list_have_a_limit(monkeypatch):
     monkeypatch.setattr(item_params, "MAX_TOTAL", 200)
     assert describe_items(["x" * 90] * 5) == [{"item": "x" * 90}] * 2

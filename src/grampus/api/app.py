@@ -37,9 +37,9 @@ from grampus.api.http.request_guard import (
 from grampus.api.identity.authentication import Authenticator
 from grampus.api.identity.on_behalf import OnBehalf
 from grampus.api.metrics.metrics import Metrics
+from grampus.api.options.query_parameters import check_query_parameters
 from grampus.api.requests import ledger_tag
 from grampus.api.requests.alert_chains import RequestSenders, with_chains
-from grampus.api.requests.query_parameters import check_query_parameters
 from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,

@@ -17,9 +17,9 @@ from grampus.api.directory import Directory
 from grampus.api.logins.password_checks import PasswordChecks
 from grampus.api.logins.single_sign_on import SingleSignOn
 from grampus.api.metrics.metrics import Metrics
+from grampus.api.options.misplaced_options import OptionsRoute
+from grampus.api.options.query_parameters import check_query_parameters
 from grampus.api.refused_deliveries import RefusedDeliveries
-from grampus.api.requests.misplaced_options import OptionsRoute
-from grampus.api.requests.query_parameters import check_query_parameters
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
 from grampus.api.run_notifier import RunNotifier

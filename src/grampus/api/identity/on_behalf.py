@@ -18,6 +18,7 @@ from grampus.api.backend import Backend
 from grampus.api.directory import Directory
 from grampus.api.identity.authentication import CHANGES, Authenticator
 from grampus.api.identity.targets import target_of
+from grampus.api.options.misplaced_options import SPARE_BODY
 from grampus.api.problems import address, kind_of, problem
 from grampus.api.stale_header import MAX_SILENCE_MS
 from grampus.domain.access.caller import Caller, CallerKind
@@ -31,8 +32,6 @@ from grampus.ledger.commands import Refusal
 MAX_ROUNDS = 3
 #: Key in the ASGI scope under which a route can name the target for the audit log.
 TARGET = "grampus.target"
-#: Key under which a body is kept, so that reading it doesn't rule out another round.
-SPARE_BODY = "grampus.spare_body"
 _CHANGED = "your rights changed during this request, so nothing was done: send it again"
 _MAY_BE_TASKS = (CallerKind.TASK, CallerKind.NODE)
 _ENCODER = msgspec.msgpack.Encoder()

@@ -20,9 +20,9 @@ from grampus.api.experiments.source_tags import with_source_tags
 from grampus.api.experiments.upkeep import include_ended_tasks
 from grampus.api.identity.on_behalf import TARGET
 from grampus.api.lineage_recording import measure_versions, trace_new_versions
+from grampus.api.options.misplaced_options import read_spare_body
 from grampus.api.problems import problem, unwrap_answer
 from grampus.api.requests.bodies import read_body
-from grampus.api.requests.misplaced_options import read_spare_body
 from grampus.api.rights.rights import check_route
 from grampus.api.router import Router
 from grampus.api.routes.services.models import actor_name, read_actor

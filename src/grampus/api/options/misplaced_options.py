@@ -7,6 +7,7 @@ them gets a warning. Only a dry run is refused, because the route would really a
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 from collections.abc import Callable, Coroutine
@@ -15,18 +16,20 @@ from typing import Any
 from urllib.parse import parse_qs, urlencode
 
 from fastapi import Request, Response
+from starlette.requests import ClientDisconnect
 
-from grampus.api.identity.on_behalf import SPARE_BODY
 from grampus.api.lazy_route import LazyRoute
+from grampus.api.options.query_parameters import open_prefixes, query_names
 from grampus.api.problems import HttpProblem
-from grampus.api.requests.bodies import read_body
-from grampus.api.requests.query_parameters import open_prefixes, query_names
 from grampus.api.warning_header import add_warning
 from grampus.domain.scalars.strict_json import unique_keys
 from grampus.errors import InvalidInput, Problem
 
 #: About what fits into a query.
 MAX_BYTES = 64 * 1024
+_TIMEOUT_S = 30
+#: The key of the body in the ASGI scope. `OnBehalf` can still repeat a request that has it.
+SPARE_BODY = "grampus.spare_body"
 IGNORED_BODY = "the body is ignored, because this request takes none"
 _DRY_RUN = re.compile(r"dry[-_]?run|validate[-_]?only|preview|plan", re.IGNORECASE)
 _TRUE = {"true", "1", "yes", "on", "all"}
@@ -56,15 +59,24 @@ async def read_spare_body(request: Request) -> bytes:
         add_warning(scope, IGNORED_BODY)
         return b""
     if SPARE_BODY not in scope:
-        scope[SPARE_BODY] = b""
-        try:
-            scope[SPARE_BODY] = b"".join([piece async for piece in read_body(request, MAX_BYTES)])
-        except HttpProblem as problem:
-            if problem.kind != "too-large":
-                raise
-            add_warning(scope, f"the body is ignored, because it exceeds {MAX_BYTES} bytes")
+        scope[SPARE_BODY] = b""  # `OnBehalf` looks for it during the read.
+        scope[SPARE_BODY] = await _read(request)
     body: bytes = scope[SPARE_BODY].strip()
     return b"" if body in (b"{}", b"null") else body
+
+
+async def _read(request: Request) -> bytes:
+    body = bytearray()
+    try:
+        async with asyncio.timeout(_TIMEOUT_S):
+            async for piece in request.stream():
+                body += piece
+                if len(body) > MAX_BYTES:
+                    add_warning(request.scope, f"the body is ignored: it exceeds {MAX_BYTES} bytes")
+                    return b""
+    except (TimeoutError, ClientDisconnect):
+        raise HttpProblem("request-timeout", "the end of the body didn't arrive") from None
+    return bytes(body)
 
 
 def _move_options(request: Request, body: bytes) -> None:
