@@ -184,3 +184,24 @@ def start(path):
         await run_warm(house, "start")  # It checks that stderr has no traceback.
 
     tell(tmp_path, source, story)
+
+
+def test_lets_the_threads_of_arrow_finish_before_python_finalizes(tmp_path):
+    source = """
+import hashlib, os, sys, threading
+def work(started, path):
+    started.set()
+    hashlib.pbkdf2_hmac("sha256", b"", b"", 200_000)
+    os.mkdir(path)
+def read(path):
+    sys.modules["pyarrow"] = None
+    sys.modules["grampus.worker.warm_pool.fork_exit"]._MAX_PAUSES = 60_000  # For slow machines.
+    started = threading.Event()
+    threading.Thread(target=work, args=(started, path), daemon=True).start()
+    started.wait()
+"""
+
+    async def story(house):
+        assert (await run_warm(house, "read")).exists()
+
+    tell(tmp_path, source, story)

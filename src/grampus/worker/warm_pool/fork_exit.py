@@ -12,6 +12,7 @@ import gc
 import io
 import os
 import sys
+import time
 import traceback
 from collections.abc import Iterable
 from contextlib import suppress
@@ -24,6 +25,8 @@ from grampus.tasks.startup.libraries import SHARED, UNSHARED, package_of
 _LIBC = ctypes.CDLL(None)
 #: After this many calls, Python no longer writes to the code, which would copy pages in a fork.
 _WARM_UP_RUNS = 20
+#: How often an attempt pauses for a millisecond at most, while other threads are busy.
+_MAX_PAUSES = 100
 #: Values that hold nothing to close. Daemon threads may still read them.
 _KEPT = (str, bytes, int, float, PurePath, ModuleType)
 #: Parts of the paths of shared libraries that save nothing at exit: the C library, Python's own,
@@ -110,6 +113,8 @@ class ForkExit:
         """Exits through Python's finalization. Unless `is_complete`, that skips the intact modules,
         and doesn't search the fork server's objects for cycles. `own` has the user's modules."""
         _flush_streams()
+        if "pyarrow" in sys.modules:
+            _let_threads_settle()
         if is_complete:
             self._intact, self._held = {}, own
             gc.unfreeze()
@@ -137,6 +142,25 @@ class ForkExit:
             self._last_library = _LinkMap.from_address(self._last_library.next)
             self._has_native_code = not any(part in self._last_library.name for part in _PASSIVE)
         return self._has_native_code
+
+
+def _let_threads_settle() -> None:
+    """Waits briefly until no other thread is running. Arrow's threads release Python objects just
+    after a read has returned, and abort the process if Python is finalizing by then."""
+    for _ in range(_MAX_PAUSES):
+        # One thread may wake another that has already been counted.
+        if _count_running_threads() <= 1 and _count_running_threads() <= 1:
+            return
+        time.sleep(0.001)
+
+
+def _count_running_threads() -> int:
+    count = 0
+    with suppress(OSError):
+        for thread in os.listdir("/proc/self/task"):
+            with suppress(OSError), open(f"/proc/self/task/{thread}/stat", "rb", 0) as file:
+                count += file.read().rpartition(b") ")[2].startswith((b"R", b"D"))
+    return count
 
 
 def _flush_streams() -> None:
