@@ -86,8 +86,9 @@ def limited_to(version, log):
 
 
 def branches_of(log):
-    """Returns the pairs of consecutive lines that a replay executes in Grampus."""
-    found = set()
+    """Returns the pairs of consecutive lines that a replay executes in Grampus. The tags of the
+    log's commands count too, because the same lines run for a command inside another one."""
+    found = {tag_of(command) for entry in log.entries for command in entry}
 
     def on_call(frame, event, argument):
         code, last = frame.f_code, 0
