@@ -3,130 +3,96 @@
     service: spark
     python: grampus.spark:serve
 
-Needs `pip install 'pyspark[connect]'` on the worker, Spark 4.0 or newer, and Java 17 or newer. The
-process becomes that of Spark, so no Python stays in memory.
+Needs `pip install 'pyspark[connect]'` on the worker, Spark 4.0 or newer, and Java 17 or newer.
 """
 
 from __future__ import annotations
 
+import asyncio
 import os
-import re
-import shutil
+import signal
 import subprocess
-import sys
 from collections.abc import Mapping
-from importlib import metadata, util
+from contextlib import closing
 from pathlib import Path
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
+from grampus.tasks.spark_server import launch, tunnel
 
-#: Minimum versions: the first Spark that checks tokens, and the first Java that Spark 4 runs on.
-MIN_SPARK, MIN_JAVA = 4, 17
-_SERVER = "org.apache.spark.sql.connect.service.SparkConnectServer"
-#: Timeout of `java -version` in seconds. It takes 0.1 s on an idle machine.
-_JAVA_PATIENCE_S = 30
-#: Settings that users cannot change, because others could use this server without them.
-_OWN = (
-    "spark.connect.authenticate.token",
-    "spark.connect.grpc.binding.address",
-    "spark.connect.grpc.binding.port",
-)
+MIN_SPARK, MIN_JAVA = launch.MIN_SPARK, launch.MIN_JAVA
+_CHECK_INTERVAL_S = 0.25
 
 
 def serve(
-    memory: str = "1g", master: str = "local[*]", conf: Mapping[str, object] | None = None
+    memory: str = "1g",
+    master: str = "local[*]",
+    conf: Mapping[str, object] | None = None,
+    warehouse: str | None = None,
 ) -> None:
     """Runs a Spark Connect server until it is ended.
 
     `memory`: the heap of its driver, which with a `local` master does all the work.
     `master`: where Spark runs its work, such as `spark://host:7077`.
     `conf`: further settings of Spark, such as {"spark.sql.shuffle.partitions": 8}.
+    `warehouse`: the absolute path of a folder that keeps tables and their catalog.
 
-    All three take precedence over Spark's `spark-defaults.conf`, which applies otherwise.
+    They take precedence over Spark's `spark-defaults.conf`, which applies otherwise.
     """
-    home = _find_spark()
-    java = _find_java(os.environ)
-    settings = {
-        "spark.driver.memory": memory,
-        "spark.ui.enabled": "false",
-        # A note is open for longer than the hour after which Spark forgets its views.
-        "spark.connect.session.manager.defaultSessionTimeout": "12h",
-    }
-    if master.startswith("local"):
-        # Spark opens these ports for itself, so no other machine has to reach them.
-        settings |= {"spark.driver.host": "127.0.0.1", "spark.driver.bindAddress": "127.0.0.1"}
-        settings["spark.authenticate"] = "true"
-    for name, value in (conf or {}).items():
-        if name in _OWN:
-            raise TaskFailure(f"conf: {name} is set by Grampus")
-        settings[name] = str(value).lower() if isinstance(value, bool) else str(value)
-    settings["spark.connect.grpc.binding.address"] = "127.0.0.1"
-    settings["spark.connect.grpc.binding.port"] = os.environ["PORT"]
-    if token := os.environ.get("SPARK_CONNECT_AUTHENTICATE_TOKEN"):
-        # A token in spark-defaults.conf would take precedence over the variable.
-        settings["spark.connect.authenticate.token"] = token
-    # Settings may hold passwords, and all users of a machine can read arguments.
-    file = Path("grampus-spark.conf").absolute()
-    file.touch(mode=0o600)
-    file.write_text("".join(f"{name}={_escape(text)}\n" for name, text in settings.items()))
-    env = {
-        **os.environ,
-        "SPARK_HOME": str(home),
-        "JAVA_HOME": str(java.resolve().parents[1]),
-        "PYSPARK_PYTHON": sys.executable,
-    }
-    # With this variable, the server would start as a client of another server.
-    env.pop("SPARK_REMOTE", None)
-    command = [str(home / "bin" / "spark-submit"), "--master", master, "--class", _SERVER]
-    command += ["--name", "grampus", "--properties-file", str(file)]
-    # Without this option, the file would replace spark-defaults.conf.
-    command += ["--load-spark-defaults", "spark-internal"]
-    sys.stdout.flush()
-    os.execve(command[0], command, env)
+    folder = scratch = Path.cwd()
+    settings: dict[str, object] = {"spark.driver.memory": memory}
+    if warehouse is not None:
+        # Hive's catalog is a Derby database in the working directory.
+        folder = _open_warehouse(warehouse)
+        settings["spark.sql.catalogImplementation"] = "hive"
+        settings["spark.sql.warehouse.dir"] = f"file:{folder}/spark-warehouse"
+    token = os.environ.get("SPARK_CONNECT_AUTHENTICATE_TOKEN", "")
+    server = launch.prepare(scratch, token, master, {**settings, **(conf or {})})
+    if server.is_exposed:
+        warn(launch.OPEN_DRIVER)
+    with subprocess.Popen(server.command, env=server.env, cwd=folder) as process:
+        try:
+            asyncio.run(_attend(process, server.port, token))
+        finally:
+            process.terminate()
+    code = process.returncode
+    raise SystemExit(code if code >= 0 else 128 - code)
 
 
-def _find_spark() -> Path:
-    """Returns the folder of Spark. Raises TaskFailure if there is none that can be used."""
-    install = f"{sys.executable} -m pip install 'pyspark[connect]>={MIN_SPARK}'"
-    found = util.find_spec("pyspark")
-    if found is None or found.origin is None:
-        raise TaskFailure(f"pyspark is not installed on this worker: {install}")
-    home = Path(os.environ.get("SPARK_HOME") or Path(found.origin).parent)
-    if not (home / "bin" / "spark-submit").is_file():
-        raise TaskFailure(f"{home} has no Spark, only its client: {install}")
-    try:
-        version = metadata.version("pyspark")
-    except metadata.PackageNotFoundError:
-        return home
-    if int(version.partition(".")[0]) < MIN_SPARK:
-        raise TaskFailure(f"pyspark {version} cannot check who uses it: {install}")
-    return home
-
-
-def _find_java(environ: Mapping[str, str]) -> Path:
-    """Returns the path of `java`. Raises TaskFailure if there is none that can be used."""
-    install = (
-        f"install Java {MIN_JAVA} or newer on this worker (Debian: apt install"
-        " default-jre-headless), or name its folder with `env: {JAVA_HOME: /path}`"
-    )
-    home = environ.get("JAVA_HOME")
-    found = shutil.which(os.path.join(home, "bin", "java") if home else "java")
-    if found is None:
+def _open_warehouse(path: str) -> Path:
+    if not os.path.isabs(path):
         raise TaskFailure(
-            f"there is no Java in {home}: {install}" if home else f"there is no Java: {install}"
+            f"warehouse: {path!r} must be an absolute path, such as /data/spark. To keep the"
+            " tables' files in an object store, also set spark.sql.warehouse.dir in `conf`"
         )
     try:
-        said = subprocess.run(
-            [found, "-version"], capture_output=True, text=True, timeout=_JAVA_PATIENCE_S
-        ).stderr
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise TaskFailure(f"{found} does not run ({error}): {install}") from None
-    version = re.search(r'version "(?:1\.)?(\d+)', said)
-    if version is None or int(version[1]) < MIN_JAVA:
-        raise TaskFailure(f"{found} is too old ({said.partition(chr(10))[0]}): {install}")
-    return Path(found)
+        os.makedirs(path, exist_ok=True)
+    except OSError as error:
+        raise TaskFailure(f"warehouse: cannot create {path}: {error.strerror}") from None
+    return Path(path)
 
 
-def _escape(text: str) -> str:
-    """Returns a value for a file of Java properties."""
-    return text.replace("\\", "\\\\").replace("\n", "\\n")
+def _temporary_output() -> Path | None:
+    """Returns the marker of a finished write in the attempt's folder, which is otherwise tiny."""
+    return next(Path().rglob("_SUCCESS"), None)
+
+
+async def _attend(process: subprocess.Popen[bytes], spark_port: int, token: str) -> None:
+    """Opens the service's port once Spark listens, and returns when Spark has ended."""
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, process.terminate)
+    # The service's `ready_within` is the deadline.
+    while not launch.is_listening(spark_port):
+        if process.poll() is not None:
+            return
+        await asyncio.sleep(_CHECK_INTERVAL_S)
+    port, secret = int(os.environ["PORT"]), os.environ.get("GRAMPUS_SERVICE_SECRET", "")
+    has_warned = False
+    with closing(await tunnel.open_entrance(port, spark_port, secret, token)):
+        while process.poll() is None:
+            if not has_warned and (written := _temporary_output()):
+                has_warned = True
+                warn(
+                    f"a task wrote {written.parent} into Spark's temporary folder, which is deleted"
+                    " when Spark ends. To keep such data, set the service's `warehouse` argument"
+                )
+            await asyncio.sleep(_CHECK_INTERVAL_S)

@@ -332,6 +332,26 @@ def test_which_worker_an_interpreter_gets(tmp_path, own_files, chosen, in_a_tie,
     play(tmp_path, scenario)
 
 
+@pytest.mark.parametrize(
+    ("kernel", "expected"), [("python3", ""), ("spark-local", "w2"), ("spark-service", "w3")]
+)
+def test_a_kernel_starts_where_it_is_installed_and_near_spark(
+    tmp_path, monkeypatch, kernel, expected
+):
+    async def scenario(node: Node) -> None:
+        for worker, more in {"w1": [], "w2": ["spark-local"], "w3": []}.items():
+            names = ["python3", "spark-service", *more]
+            kernels = [{"name": name, "display_name": "", "language": ""} for name in names]
+            key = quote(kernels_key("default", worker), safe="")
+            await node.client.put(f"/api/v1/kv/{key}", json={"kernels": kernels})
+        run = (await open_note(node, kernel=kernel))["interpreter"]["run"]
+        assert (await node.reads.query(read_interpreter, run)).setup.worker == expected
+
+    replicas = [SimpleNamespace(workflow="spark", worker="w3")]
+    monkeypatch.setattr("grampus.api.notes.interpreters.list_endpoints", lambda _: replicas)
+    play(tmp_path, scenario)
+
+
 def test_the_key_has_the_latest_heartbeat_and_a_lost_interpreter_ends(tmp_path):
     async def scenario(node: Node) -> None:
         await staff(node)

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import socket
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from grampus import spark
 from grampus.domain.spark import SPARK_SERVER, spark_for_note
 from grampus.domain.workflow import Notebook, Shell, Task
+from grampus.ledger.runs.events import EndpointNeeds
+from grampus.scheduler.core.booking.spread import pick_worker
+from grampus.scheduler.core.inputs import LiveAttempt
+from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.spark_server import launch
 from grampus.worker.core.journal_state import SparkAccess
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import KEPT_S, SparkServers
@@ -28,34 +34,82 @@ def java(folder: Path, version: str) -> Path:
 @pytest.mark.parametrize("version", ["1.8.0_402", "11.0.2"])
 def test_an_old_java_is_named(tmp_path: Path, version: str) -> None:
     with pytest.raises(TaskFailure, match=r"is too old .*install Java 17 or newer"):
-        spark._find_java({"JAVA_HOME": str(java(tmp_path, version))})
+        launch._find_java({"JAVA_HOME": str(java(tmp_path, version))})
 
 
 def test_a_new_java_is_found_and_a_missing_one_named(tmp_path: Path) -> None:
-    found = spark._find_java({"JAVA_HOME": str(java(tmp_path, "17.0.15"))})
+    found = launch._find_java({"JAVA_HOME": str(java(tmp_path, "17.0.15"))})
     assert found == tmp_path / "bin" / "java"
     with pytest.raises(TaskFailure, match=r"there is no Java in /nowhere: install Java 17"):
-        spark._find_java({"JAVA_HOME": "/nowhere"})
+        launch._find_java({"JAVA_HOME": "/nowhere"})
 
 
 def test_a_missing_spark_is_named_before_anything_starts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spark.util, "find_spec", lambda name: None)
+    monkeypatch.setattr(launch.util, "find_spec", lambda name: None)
     with pytest.raises(TaskFailure, match=r"pyspark is not installed .*pip install 'pyspark\["):
         spark.serve()
 
 
-def test_spark_reads_its_own_defaults_but_takes_no_token_from_them(tmp_path, monkeypatch) -> None:
-    started = []
+@pytest.fixture
+def serve(tmp_path, monkeypatch):
+    """Runs a Spark that crashes. Returns its folder, arguments, variables and settings."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("JAVA_HOME", str(java(tmp_path, "17.0.15")))
-    monkeypatch.setenv("PORT", "20001")
     monkeypatch.setenv("SPARK_CONNECT_AUTHENTICATE_TOKEN", "t0ken")
-    monkeypatch.setattr(spark, "_find_spark", lambda: tmp_path)
-    monkeypatch.setattr(spark.os, "execve", lambda _, command, env: started.extend(command))
-    spark.serve()
-    assert "--load-spark-defaults" in started[: started.index("spark-internal")]
-    settings = Path(started[started.index("--properties-file") + 1]).read_text()
-    assert "spark.connect.authenticate.token=t0ken\n" in settings
+    monkeypatch.setattr(launch, "_find_spark", lambda: tmp_path)
+    monkeypatch.setattr(spark, "warn", Mock())
+    program = tmp_path / "bin" / "spark-submit"
+    program.write_text(f'#!/bin/sh\n(pwd; echo "$@"; env; cat "$8") > {tmp_path}/seen; kill -9 $$')
+    program.chmod(0o755)
+
+    def run(**arguments):
+        with pytest.raises(SystemExit, match="137"):
+            spark.serve(**arguments)
+        return (tmp_path / "seen").read_text().splitlines()
+
+    return run
+
+
+def test_spark_reads_its_own_defaults_but_takes_no_token_from_them(serve) -> None:
+    seen = serve()
+    assert seen[1].endswith("--load-spark-defaults spark-internal")
+    assert "spark.connect.authenticate.token=t0ken" in seen
+
+
+def test_a_local_master_needs_only_the_loopback_address(serve) -> None:
+    names = ("SPARK_LOCAL_IP", "spark.driver.bindAddress", "spark.connect.grpc.binding.address")
+    assert {f"{name}=127.0.0.1" for name in names} | {"spark.ui.enabled=false"} <= set(serve())
+    spark.warn.assert_not_called()
+
+
+def test_a_driver_without_authentication_is_reported(serve, tmp_path) -> None:
+    serve(master="yarn")
+    serve(master="yarn", conf={"spark.authenticate": True})
+    (tmp_path / "conf").mkdir()
+    (tmp_path / "conf" / "spark-defaults.conf").write_text("spark.authenticate  true\n")
+    serve(master="yarn")
+    spark.warn.assert_called_once_with(launch.OPEN_DRIVER)
+
+
+def test_the_warehouse_has_the_catalog_and_the_working_directory(serve, tmp_path) -> None:
+    seen = serve(warehouse=f"{tmp_path}/a/b")
+    assert seen[0] == f"{tmp_path}/a/b"
+    assert "spark.sql.catalogImplementation=hive" in seen
+    with pytest.raises(TaskFailure, match="must be an absolute path"):
+        serve(warehouse="tables")
+
+
+@pytest.mark.parametrize(("service", "expected"), [("spark", "w2"), ("web", "w1")])
+def test_after_a_crash_spark_returns_to_its_busy_worker(service, expected) -> None:
+    workers = [WorkerCapacity(n, f"w{n}", "default", 1, 1) for n in (2, 1)]
+    needs, bookings = EndpointNeeds(service), workers[0].bookings
+    bookings.measured = 95, 0
+    assert pick_worker(workers, needs).name == "w1"
+    replica = Mock(LiveAttempt, needs=None, endpoint=needs, token=7)
+    bookings.book(replica)
+    assert pick_worker(workers, needs).name == "w1"
+    bookings.book(replica, -1)
+    assert pick_worker(workers, needs).name == expected
 
 
 def test_the_name_of_the_program_is_that_of_the_function() -> None:

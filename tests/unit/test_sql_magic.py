@@ -75,6 +75,7 @@ def magic(monkeypatch: pytest.MonkeyPatch) -> Magic:
     error.UsageError = type("UsageError", (Exception,), {})  # type: ignore[attr-defined]
     for module in (ipython, core, error):
         monkeypatch.setitem(sys.modules, module.__name__, module)
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
     (argument,) = kernel_arguments(["python", "-m", "ipykernel_launcher"])
     left = runpy.run_path(argument.partition("=")[2])
     assert not [name for name in left if not name.startswith("__")], "the note has these names"
@@ -106,7 +107,7 @@ def test_a_service_that_begins_later_is_found(
     monkeypatch.setenv("GRAMPUS_SPARK_FILE", str(tmp_path / "remote"))
     monkeypatch.setenv("GRAMPUS_SPARK_SESSION", ";session_id=7")
     monkeypatch.setattr(sys.modules["pyspark.sql"].SparkSession, "getActiveSession", lambda: None)
-    with pytest.raises(Exception, match="there is no service `spark` on this worker"):
+    with pytest.raises(Exception, match="can reach no service `spark`"):
         magic("", "select 1")
     (tmp_path / "remote").write_text("sc://localhost:20002/;token=a")
     assert magic("", "select 1") == "rows"

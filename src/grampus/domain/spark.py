@@ -19,9 +19,23 @@ DEFAULT_SPARK = "spark"
 #: Variable with the path of a file that contains `SPARK_REMOTE` while this service runs on the
 #: worker. Kernels that started before the service read the file.
 SPARK_FILE = "GRAMPUS_SPARK_FILE"
+#: The launcher's Spark kernels. Both run the Python kernel, with their name in KERNEL_VARIABLE.
+LOCAL_KERNEL, SERVICE_KERNEL = "spark-local", "spark-service"
+SPARK_KERNELS = {LOCAL_KERNEL: "Spark (local)", SERVICE_KERNEL: "Spark (service)"}
+KERNEL_VARIABLE = "GRAMPUS_SPARK_KERNEL"
 _SUBMITS = re.compile(r"\bspark\d?-submit\b")
 #: A mode in a variable or template counts, because it may be `cluster`.
 _CLUSTER_MODE = re.compile(r"""deploy[-_]?mode[\s\\="',]+(cluster|\$|\{\{)|yarn-cluster""", re.I)
+
+
+def loopback_remote(port: int, token: str) -> str:
+    # Without TLS Spark's Python client sends a token only to a host that is called `localhost`.
+    return f"sc://localhost:{port}/;token={token}"
+
+
+def is_on_worker(remote: str) -> bool:
+    """Returns True if the address has the form that a worker gives its Spark services."""
+    return re.match(r"sc://localhost:\d+/;token=", remote) is not None
 
 
 def is_spark_server(task: Task) -> bool:

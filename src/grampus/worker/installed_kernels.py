@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from grampus.domain.spark import LOCAL_KERNEL, SERVICE_KERNEL, SPARK_KERNELS
 from grampus.domain.workbench import WorkerKernel
 from grampus.ids import content_hash
 from grampus.storage.machine_id import machine_id
@@ -52,7 +53,17 @@ def installed_kernels(home: Path | None = None, prefix: str = sys.prefix) -> lis
             name = file.parent.name.lower()
             if name not in found and (kernel := _read(file, name)) is not None:
                 found[name] = kernel
+    for name in _spark_kernels() if "python3" in found else ():
+        found.setdefault(name, WorkerKernel(name, SPARK_KERNELS[name], "python"))
     return [found[name] for name in sorted(found)][:MAX_KERNELS]
+
+
+def _spark_kernels() -> list[str]:
+    spark = importlib.util.find_spec("pyspark")
+    if spark is None or spark.origin is None:
+        return []
+    has_server = Path(spark.origin).with_name("jars").is_dir()  # `pyspark-client` has none.
+    return [LOCAL_KERNEL, SERVICE_KERNEL] if has_server else [SERVICE_KERNEL]
 
 
 def _read(file: Path, name: str) -> WorkerKernel | None:

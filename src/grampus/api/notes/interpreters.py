@@ -8,6 +8,8 @@ well, because that keeps its runs out of the lists of runs."""
 
 from __future__ import annotations
 
+import random
+
 import msgspec
 
 from grampus.api.backend import Backend
@@ -20,6 +22,7 @@ from grampus.domain.access.caller import NODE_USER
 from grampus.domain.access.reservations import refuse_scopes
 from grampus.domain.required_version import describe_new_features, required_apply_version
 from grampus.domain.scalars.size import parse_size
+from grampus.domain.spark import DEFAULT_SPARK, SERVICE_KERNEL
 from grampus.domain.workbench import (
     IDLE_LIMIT_S,
     InterpreterSetup,
@@ -41,6 +44,7 @@ from grampus.ledger.services.queries.interpreters import (
     list_interpreters,
     read_interpreter,
 )
+from grampus.ledger.services.queries.services import list_endpoints
 from grampus.sdk.tracing.resource_fields import gpus
 
 #: Maximum number of interpreters in a cluster.
@@ -109,7 +113,7 @@ async def start_interpreter(
     if why := refuse_scopes(reserved, setup.scopes.values(), group):
         raise Refused(why)
     await _publish_workflow(backend, group)
-    prefers, leans_to = await _preferred_workers(backend, setup, group)
+    prefers, leans_to = await _preferred_workers(backend, setup, group, kernel)
     setup = msgspec.structs.replace(setup, worker=prefers)
     workflow = own_workflow(group, setup, kernel, leans_to)
     params = {
@@ -129,7 +133,7 @@ async def start_interpreter(
 
 
 async def _preferred_workers(
-    backend: Backend, setup: InterpreterSetup, group: str
+    backend: Backend, setup: InterpreterSetup, group: str, kernel: str
 ) -> tuple[str, str]:
     """Returns the worker that wins at any load, and the one that wins a near tie. The first was
     asked for, or has files of the person that exist nowhere else. The second has their packages."""
@@ -137,10 +141,18 @@ async def _preferred_workers(
         return "", ""
     if setup.worker:
         return setup.worker, ""
-    present = {x for k in await list_kernels(backend.keys) if k.group == group for x in k.workers}
+    kernels = {k.name: k.workers for k in await list_kernels(backend.keys) if k.group == group}
+    present = {worker for workers in kernels.values() for worker in workers}
+    suited = set(kernels.get(kernel, present))
+    if kernel == SERVICE_KERNEL:
+        # Only on its own worker can Spark see the notebook's folder.
+        endpoints = await backend.reads.query(list_endpoints)
+        suited = suited & {x.worker for x in endpoints if x.workflow == DEFAULT_SPARK} or suited
     copies = await list_copies(backend.keys, setup.person)
-    usable = (each for each in copies if each.worker in present)
+    usable = (each for each in copies if each.worker in suited)
     best = max(usable, key=lambda each: (each.has_own_files, each.at), default=None)
+    if suited != present:  # The scheduler doesn't know which workers have a kernel.
+        return best.worker if best else random.choice(sorted(suited)), ""
     if best is None:
         return "", ""
     can_lean = await backend.reads.query(RunQueries.has_version, INTERPRETER_VERSION)

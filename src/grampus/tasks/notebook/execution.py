@@ -28,7 +28,12 @@ from grampus.domain.definition.import_path import import_path
 from grampus.tasks.cell_secrets import read_offered
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.masking.cell_outputs import CellMasks
-from grampus.tasks.notebook.kernel_options import is_ipython, kernel_arguments
+from grampus.tasks.notebook.kernel_options import (
+    PYTHON_KERNEL,
+    is_ipython,
+    kernel_arguments,
+    underlying_kernel,
+)
 from grampus.tasks.notebook.packages.environment import (
     KernelEnvironment,
     is_workers_python,
@@ -39,7 +44,6 @@ from grampus.tasks.notebook.socket_folder import socket_folder
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.value import NOTEBOOK_FIELD
 
-PYTHON_KERNEL = "python3"
 #: How long a kernel may take to start, in seconds. Busy machines need long to import libraries.
 START_TIMEOUT_S = 180
 #: How long a kernel may take to end before it gets SIGTERM, in seconds. Files that the cells have
@@ -154,6 +158,7 @@ def execute(
         wanted = notebook.metadata.get("kernelspec", {})
         language = str(wanted.get("language") or _language(notebook))
         kernel = _find_kernel(kernel, str(wanted.get("name") or PYTHON_KERNEL), language)
+        kernel, variables = underlying_kernel(kernel, KernelSpecManager().find_kernel_specs())
         add_parameters(notebook, language, params)
         notebook.metadata.pop(NOTEBOOK_FIELD, None)
         for cell in notebook.cells:
@@ -170,6 +175,7 @@ def execute(
                 iopub_timeout=OUTPUT_TIMEOUT_S, raise_on_iopub_timeout=True,
             )  # fmt: skip
             client.command, env = _launch(command, python, place, Path(folder, "env"))
+            env |= variables
             client.masks = CellMasks(secrets) if (secrets := read_offered()) else None
             result = asyncio.run(_run(client, notebook, language, bundle, env, place.folder))
         revision = {} if place.revision is None else {"notes_revision": place.revision}
@@ -336,7 +342,7 @@ def _find_kernel(asked: str | None, own: str, language: str) -> str:
     known = sorted(KernelSpecManager().find_kernel_specs())
     # The Workbench adds the group of workers to the name.
     name = asked or (own if own in known else own.partition("--")[0])
-    if name in known:
+    if underlying_kernel(name, known)[0] in known:
         return name
     if asked is None and language == "python" and PYTHON_KERNEL in known:
         warn(f"there is no kernel {name} here: {PYTHON_KERNEL} runs the notebook")

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from pathlib import Path
 
+from grampus.domain.spark import KERNEL_VARIABLE, SPARK_KERNELS
+
+PYTHON_KERNEL = "python3"
 _SQL_MAGIC = Path(__file__).with_name("sql_magic.py")
 
 
@@ -12,6 +15,13 @@ def kernel_arguments(command: Sequence[str]) -> list[str]:
     """Returns the arguments to add to the command of a kernel. Only IPython's kernel gets
     `%%sql`."""
     return [f"--IPKernelApp.exec_files={_SQL_MAGIC}"] if is_ipython(command) else []
+
+
+def underlying_kernel(name: str, installed: Container[str]) -> tuple[str, dict[str, str]]:
+    """Returns the kernel spec that runs the kernel `name`, and the variables that it needs."""
+    if name in SPARK_KERNELS and name not in installed:
+        return PYTHON_KERNEL, {KERNEL_VARIABLE: name}
+    return name, {}
 
 
 def is_ipython(command: Sequence[str]) -> bool:

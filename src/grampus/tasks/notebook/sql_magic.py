@@ -2,7 +2,7 @@
 or by Spark. A Spark service that begins after the kernel is found with the next cell.
 
 Each kernel executes this file when it starts, also in an environment without grampus. So it imports
-nothing of it before `--on` is used, and leaves no names behind.
+nothing of it before `--on` or Spark is used, and leaves no names behind.
 """
 
 TYPE_CHECKING = False
@@ -12,6 +12,9 @@ if TYPE_CHECKING:
 
 def _add_sql() -> None:
     import os
+    import sys
+    import warnings
+    from importlib.util import find_spec
 
     from IPython import get_ipython
     from IPython.core.error import UsageError
@@ -24,6 +27,56 @@ def _add_sql() -> None:
     #: First words of statements that only read, so that they may run twice.
     reads = ("select", "show", "describe", "desc", "explain", "table", "values")
     databases = "To query a database, write `%%sql --on CONNECTION [VARIABLE]`"
+
+    folder, is_spark_kernel = os.getcwd(), "GRAMPUS_SPARK_KERNEL" in os.environ
+    kernel_spark: Any = None
+
+    class SparkImport:
+        """Hands Spark's sessions to `spark/kernel.py` as soon as pyspark has been imported."""
+
+        is_searching = False
+
+        def find_spec(self, name: str, *ignored: "Any") -> "Any":
+            if name != "pyspark" or self.is_searching:
+                return None
+            self.is_searching = True
+            try:
+                spec: Any = find_spec(name)
+            finally:
+                self.is_searching = False
+            # Other loaders, such as that of a zip file, are shared between modules.
+            if spec is not None and getattr(spec.loader, "name", "") == name:
+                execute = spec.loader.exec_module
+                spec.loader.exec_module = lambda module: load_spark(execute, module)
+            return spec
+
+    def load_spark(execute: "Any", module: "Any") -> None:
+        nonlocal kernel_spark
+        warnings.filterwarnings("ignore", "PySpark does not yet fully support pandas")
+        warnings.filterwarnings("ignore", r"\[RETRIES_EXCEEDED")  # An error follows if it matters.
+        execute(module)
+        if module.__version__.startswith(("2.", "3.")):
+            return
+        try:
+            from grampus.tasks.notebook.spark.kernel import KernelSpark
+        except ImportError:
+            return
+        kernel_spark = KernelSpark(folder)
+        kernel_spark.install(module.sql.SparkSession)
+
+    def define_spark(*ignored: "Any") -> None:
+        """Runs before each cell of a Spark kernel. Spark itself starts with the first query."""
+        if "spark" in shell.user_ns:
+            return
+        try:
+            from pyspark.sql import SparkSession
+
+            if kernel_spark is None:
+                raise ImportError("this kernel needs Spark 4 and grampus")
+            shell.user_ns["spark"] = SparkSession.builder.getOrCreate()
+        except ImportError as error:
+            advice = "Run %pip install 'pyspark[connect]>=4', and restart the kernel"
+            print(f"`spark` is not defined: {error}. {advice}", file=sys.stderr)
 
     def find_spark(*ignored: "Any") -> None:
         """Sets SPARK_REMOTE when the worker has a Spark service. Runs before each cell."""
@@ -59,13 +112,14 @@ def _add_sql() -> None:
                 f"%%sql needs Spark's client: pip install 'pyspark[connect]'. {databases}"
             ) from None
         session = SparkSession.getActiveSession()
-        if session is None and "SPARK_REMOTE" not in os.environ:
-            raise UsageError(
-                "there is no service `spark` on this worker. Start one (`grampus service apply`),"
-                " and run this cell again. If it runs on another worker (`grampus service show"
-                " spark`), choose a kernel of that group; or connect to a Spark of your own with"
-                f" SparkSession.builder.remote('sc://...'). {databases}"
-            )
+        if session is None and not is_spark_kernel and "SPARK_REMOTE" not in os.environ:
+            session = kernel_spark and kernel_spark.service_session()
+            if session is None:
+                raise UsageError(
+                    "this kernel can reach no service `spark`. Start one (`grampus service apply`)"
+                    " and run this cell again, switch to a Spark kernel, or connect to your own"
+                    f" Spark with SparkSession.builder.remote('sc://...'). {databases}"
+                )
         query = cell.strip().rstrip(";")
         try:
             frame = (session or SparkSession.builder.getOrCreate()).sql(query)
@@ -90,7 +144,8 @@ def _add_sql() -> None:
 
     if "sql" not in shell.magics_manager.magics["cell"]:
         shell.register_magic_function(sql, "cell")
-    shell.events.register("pre_run_cell", find_spark)
+    shell.events.register("pre_run_cell", define_spark if is_spark_kernel else find_spark)
+    sys.meta_path.insert(0, SparkImport())
 
 
 _add_sql()

@@ -10,7 +10,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from grampus.domain.spark import DEFAULT_SPARK, SPARK_FILE, spark_for_note
+from grampus.domain.spark import DEFAULT_SPARK, SPARK_FILE, loopback_remote, spark_for_note
 from grampus.protocol import Invocation
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.core.journal_state import SparkAccess
@@ -36,7 +36,7 @@ class SparkServers:
         self._running[n] = access, port
         if access.service == DEFAULT_SPARK:
             with suppress(OSError):
-                self._write(_remote(access, port))
+                self._write(loopback_remote(port, access.token))
 
     def _write(self, remote: str) -> None:
         new = self.file.with_suffix(".new")
@@ -58,11 +58,11 @@ class SparkServers:
         """Returns `SPARK_REMOTE` for the service, or None if this worker does not have it."""
         for access, port in reversed(self._running.values()):
             if access.service == service:
-                return _remote(access, port)
+                return loopback_remote(port, access.token)
         if service in self._ended:
             access, port, ended = self._ended[service]
             if now - ended < KEPT_S:
-                return _remote(access, port)
+                return loopback_remote(port, access.token)
             del self._ended[service]
         return None
 
@@ -82,16 +82,12 @@ class SparkServers:
         if service is None:
             return {}
         remote = self.find_remote(service, now)
-        if remote is not None:
-            return {"SPARK_REMOTE": remote}
+        found = {} if remote is None else {"SPARK_REMOTE": remote}
         if task.spark is None:
-            return {SPARK_FILE: str(self.file.absolute())}
+            return found | {SPARK_FILE: str(self.file.absolute())}
+        if found:
+            return found
         raise TaskFailure(
             f"spark: the service {service!r} is not a Spark service, or has ended on this worker:"
             f" grampus service show {service}"
         )
-
-
-def _remote(access: SparkAccess, port: int) -> str:
-    # Without TLS Spark's Python client sends a token only to a host that is called `localhost`.
-    return f"sc://localhost:{port}/;token={access.token}"

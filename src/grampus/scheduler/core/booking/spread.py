@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from grampus.domain.spark import DEFAULT_SPARK
 from grampus.ledger.runs.events import EndpointNeeds
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 
@@ -23,6 +24,11 @@ def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> Work
         return None
     if preferred := [worker for worker in loads if worker.name == needs.prefers]:
         return preferred[0]
+    if needs.service == DEFAULT_SPARK:
+        # Spark returns to its tables and its notebooks. The load there was mostly its own.
+        home = max(loads, key=lambda worker: worker.bookings.last_spark)
+        if home.bookings.last_spark and not home.bookings.replicas[DEFAULT_SPARK]:
+            return home
     limit = min(loads.values()) + SIMILAR_LOAD_PERCENT
 
     def order(worker: WorkerCapacity) -> tuple[bool, int, int, int, float, int]:

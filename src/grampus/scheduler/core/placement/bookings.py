@@ -8,6 +8,7 @@ from typing import NamedTuple
 from grampus.domain.resources.booking import WHOLE_GPU, gpu_count, gpu_share
 from grampus.domain.resources.needs import Needs
 from grampus.domain.resources.offer import is_of_type
+from grampus.domain.spark import DEFAULT_SPARK
 from grampus.domain.training.booking import Gpu
 from grampus.scheduler.core.inputs import BookedLine, LiveAttempt, Offer, ReadyTask
 
@@ -88,6 +89,8 @@ class Bookings:
         self._suitable: dict[tuple[tuple[str, ...], int, int], list[str]] = {}
         #: Measured over the last minute: processors in percent, and free memory in bytes.
         self.measured: tuple[int, int] | None = None
+        #: Revision at which the notebooks' Spark service last started here, even if it has ended.
+        self.last_spark = 0
         self.clear()
 
     def clear(self) -> None:
@@ -130,6 +133,8 @@ class Bookings:
                 self._newest.pop(service, None)
             elif sign > 0 and isinstance(work, LiveAttempt):
                 self._newest[service] = max(work.token, self.newest_replica(service))
+                if service == DEFAULT_SPARK:
+                    self.last_spark = max(work.token, self.last_spark)
 
     def newest_replica(self, service: str) -> int:
         """Returns the revision at which the newest replica of the service started here; 0 if there

@@ -1,0 +1,1 @@
+"""Spark in the kernel of a notebook. See DESIGN.md."""

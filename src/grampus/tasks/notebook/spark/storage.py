@@ -1,0 +1,68 @@
+"""Decides where a notebook's relative paths point, and refuses writes that wouldn't last."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from grampus.errors import Refused
+from grampus.tasks.notebook.spark.servers import LocalServer, Server
+from grampus.tasks.notebook.spark.tables import FolderTables
+from grampus.tasks.spark_server.launch import SCRATCH_SETTING
+
+_BUILT_IN = "spark_catalog"
+
+
+class Storage:
+    """Lasts as long as one session on the server."""
+
+    def __init__(self, session: Any, server: Server, folder: Path) -> None:
+        self._session, self._server, self._folder = session, server, folder
+        self.tables: FolderTables | None = None
+        if isinstance(server, LocalServer) and self._sees_folder and not self._has_metastore:
+            self.tables = FolderTables(folder, lambda query: session.sql(query).collect())
+
+    def resolve(self, path: str) -> str:
+        """Returns what Spark gets for a relative path. Raises Refused."""
+        if not self._default_file_system.startswith("file:"):
+            return path  # It means the user's home folder there, as on HDFS.
+        if not self._sees_folder:
+            raise Refused(
+                f"{path!r} is in the notebook's folder, which Spark can't see from another machine."
+                " Switch to the kernel Spark (local), or use a URL or an absolute path that Spark"
+                " can reach"
+            )
+        return f"{self._folder}/{path}"
+
+    def check_lasts(self, kind: str, name: str) -> None:
+        """Raises Refused if the catalog would forget this table or other object."""
+        if self.tables is not None or self._has_metastore:
+            return
+        catalog, dot, _ = name.replace("`", "").partition(".")
+        if not dot or not (catalog == _BUILT_IN or self._setting(f"spark.sql.catalog.{catalog}")):
+            catalog = self._session.catalog.currentCatalog()
+        if catalog == _BUILT_IN:
+            raise Refused(
+                f"this Spark would forget the {kind} {name} when it restarts. Add `warehouse:"
+                " /data/spark` to the `args` of the Spark service, or use a temporary view. On your"
+                " own Spark, set spark.sql.catalogImplementation to hive"
+            )
+
+    def _setting(self, name: str) -> str:
+        return str(self._session.conf.get(name, None) or "")
+
+    @cached_property
+    def _sees_folder(self) -> bool:
+        return self._server.is_here and self._setting("spark.master").startswith("local")
+
+    @cached_property
+    def _has_metastore(self) -> bool:
+        scratch = self._setting(SCRATCH_SETTING)
+        if scratch and scratch in self._setting("spark.sql.warehouse.dir"):
+            return False
+        return self._setting("spark.sql.catalogImplementation") == "hive"
+
+    @cached_property
+    def _default_file_system(self) -> str:
+        return str(self._session.sql("SET fs.defaultFS").collect()[0][1])

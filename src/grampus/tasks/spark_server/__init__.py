@@ -1,0 +1,1 @@
+"""Starts Spark Connect servers, and carries their connections through the gateway."""

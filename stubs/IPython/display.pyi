@@ -1,0 +1,3 @@
+from typing import Any
+
+def display(*objects: object, **options: object) -> Any: ...

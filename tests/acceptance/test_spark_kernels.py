@@ -1,0 +1,128 @@
+"""The Spark kernels with real Spark and two workers: files and tables outlast a killed Spark."""
+
+from __future__ import annotations
+
+import ipaddress
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+import psutil
+import pytest
+
+from tests.acceptance.cluster import Site, site
+from tests.acceptance.node import until
+
+pytestmark = [
+    pytest.mark.spark,
+    pytest.mark.peers,
+    pytest.mark.raft,
+    pytest.mark.workbench,
+    pytest.mark.timeout(900),
+]
+
+PATIENCE = 300
+SERVICE = """
+service: spark
+python: {call: "grampus.spark:serve", args: {master: "local[1]", warehouse: %s}}
+exclusive: true
+"""
+WRITE = """
+sales = spark.read.csv("sales.csv", header=True, inferSchema=True)
+sales.write.parquet("out.parquet")
+sales.write.partitionBy("town").saveAsTable("kept")
+"""
+TOTAL = "%%sql\nselect concat('sold=', sum(sold)) from "
+SLOW = """spark.range(0, 6, 1, 6).selectExpr("reflect('java.lang.Thread', 'sleep', 1000L)")"""
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[Site]:
+    with site(tmp_path) as cluster:
+        # These options shorten Java's start.
+        cluster.env["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+        cluster.env["GRAMPUS_PASS_ENV"] = "JAVA_TOOL_OPTIONS"
+        cluster.found("a")
+        cluster.worker("w1")
+        cluster.worker("w2")
+        yield cluster
+
+
+class Notebook:
+    def __init__(self, cluster: Site, kernel: str, worker: str = "") -> None:
+        from tests.acceptance.test_cluster_workbench import Browser
+        from tests.integration.workbench_ground import Page
+
+        browser = self.browser = Browser(cluster)
+        assert kernel in browser.ask("a", "GET", "/kernelspecs")["kernelspecs"]
+        sales = {"type": "file", "format": "text", "content": "town,sold\nRome,8\nOslo,4\n"}
+        browser.ask("a", "PUT", "/contents/my shop", {"type": "directory"})
+        browser.ask("a", "PUT", "/contents/my shop/sales.csv", sales)
+        asked = {"name": kernel, "grampus": {"worker": worker}}
+        body = {"path": f"my shop/{uuid.uuid4()}.ipynb", "type": "notebook", "kernel": asked}
+        self.id = browser.ask("a", "POST", "/sessions", body)["kernel"]["id"]
+        self.worker = browser.run("a", self.id, "%env GRAMPUS_WORKER").strip("'")
+        url = f"{browser.url('a').replace('http', 'ws', 1)}/kernels/{self.id}"
+        self._page = Page(url, browser.headers)
+        self._page.socket.settimeout(PATIENCE)
+
+    def run(self, cell: str, fails: bool = False) -> str:
+        """Returns the cell's output, or its error."""
+        output = self._page.run(cell)
+        error = self._page.run("import sys; print(vars(sys).pop('last_value', ''))").strip()
+        assert bool(error) == fails, error or output
+        assert "Warning" not in output
+        return error or output
+
+
+def sparks(cluster: Site) -> list[psutil.Process]:
+    return [psutil.Process(id) for id, line in cluster.processes().items() if "SparkSubmit" in line]
+
+
+def kill_spark(cluster: Site) -> None:
+    """Also checks that other machines couldn't reach it."""
+    (spark,) = sparks(cluster)
+    hosts = [each.laddr.ip for each in spark.net_connections() if each.status == "LISTEN"]
+    assert {ipaddress.ip_address(x.removeprefix("::ffff:")).is_loopback for x in hosts} == {True}
+    spark.kill()
+
+
+def test_a_local_spark_keeps_files_and_tables_beside_the_notebook(cluster: Site) -> None:
+    first = Notebook(cluster, "spark-local", "w1")
+    first.run(WRITE)
+    assert "of 6 tasks" in first.run(f"{SLOW}.collect()")
+    kill_spark(cluster)
+    assert "sold=12" in first.run(TOTAL + "kept")
+    assert "sold=12" in first.run(TOTAL + "parquet.`out.parquet`")
+    first.browser.ask("a", "POST", f"/kernels/{first.id}/restart")
+    until(lambda: not sparks(cluster))
+
+    second = Notebook(cluster, "spark-local", "w2")
+    assert (first.worker, second.worker) == ("w1", "w2")
+    second.run("out = spark.read.parquet('out.parquet').write.partitionBy('town')")
+    second.run("out.mode('append').saveAsTable('kept')")
+    assert "sold=24" in second.run(TOTAL + "kept")
+    second.run("out.mode('overwrite').saveAsTable('kept')")
+    assert "sold=12" in second.run(TOTAL + "kept")
+
+
+def test_the_service_works_from_both_workers(cluster: Site, tmp_path: Path) -> None:
+    file = cluster.write("spark.yaml", SERVICE % (tmp_path / "tables"))
+    with cluster.client() as client:
+        client.apply(file)
+        client.service("spark").wait(PATIENCE)
+    near = Notebook(cluster, "spark-service")
+    near.run(WRITE)
+    far = Notebook(cluster, "python3", "w1" if near.worker == "w2" else "w2")
+    assert "sold=12" in far.run(TOTAL + "kept")
+    create = "from pyspark.sql import SparkSession; spark = SparkSession.builder.getOrCreate()"
+    far.run(create)
+    assert "Spark (local)" in far.run("spark.range(1).write.csv('lost')", fails=True)
+    far.run(f"spark.stop(); {create}; spark.table('kept').createTempView('mine')")
+    far.browser.ask("a", "POST", f"/kernels/{far.id}/restart")
+    assert "sold=12" in far.run(TOTAL + "mine")
+
+    kill_spark(cluster)
+    assert "sold=12" in far.run(TOTAL + "kept")
+    assert "sold=12" in near.run(TOTAL + "kept")
+    assert "sold=12" in near.run(TOTAL + "parquet.`out.parquet`")
