@@ -75,7 +75,6 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
             notice.get_by_text(f"worker {home} is unreachable").wait_for()
             bar = page.locator("#jp-main-statusbar").inner_text()
             assert ("Busy" in bar, "Files saved" in bar, hosts()) == (False, False, [])
-            page.screenshot(path="/tmp/team/lead/lost.png")
 
             lan.plug(home)
             (tmp_path / "stop").touch()

@@ -147,7 +147,12 @@ class OneKernel(AsyncMappingKernelManager):
         idle = 0 if is_busy else (_utc_now() - kernel.last_activity).total_seconds()
         use = {"memory": used_memory(), "idle": max(0, round(idle))}
         name = os.environ.get(KERNEL_VARIABLE, kernel.kernel_name)
-        return super().kernel_model(kernel_id) | {"name": name, "use": use, "has_status": True}
+        return super().kernel_model(kernel_id) | {
+            "name": name,
+            "use": use,
+            "has_status": True,
+            "worker": self.files.status.worker,
+        }
 
     async def restart_kernel(self, kernel_id: str, now: bool = False) -> Any:
         """Replaces the process of the kernel, and waits until the new one answers."""

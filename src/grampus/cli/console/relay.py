@@ -102,8 +102,9 @@ class Relay:
     async def _until_lost(self, address: Address) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            while (left := self._heard[address] + QUIET_S - loop.time()) > 0:
+            if (left := self._heard[address] + QUIET_S - loop.time()) > 0:
                 await asyncio.sleep(left)
+                continue
             if address not in self._checks or self._checks[address].done():
                 self._checks[address] = loop.create_task(self._is_there(address))
             if not await asyncio.shield(self._checks[address]):
