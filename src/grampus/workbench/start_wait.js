@@ -4,6 +4,8 @@
 (() => {
   // The notebook server may have been on the same lost machine, and takes a while to start elsewhere.
   const SERVER_WITHIN_MS = 60000;
+  // Until the cluster has noticed that a worker is lost, it could start the new kernel there too.
+  const NOTICED_WITHIN_MS = 15000;
   const { workers, lost, get } = window.grampusKernels;
   const replacements = new WeakMap();
 
@@ -16,11 +18,15 @@
 
   // The old interpreter is ended, so it can't write to the notebook even if its machine comes back.
   const startNewKernel = async (session) => {
-    const { name } = session.session.kernel;
+    const { id, name } = session.session.kernel;
     notify('Starting a new kernel…', 'info', 5000);
-    const end = Date.now() + SERVER_WITHIN_MS;
-    while (!(await get(`${app.serviceManager.serverSettings.baseUrl}api/sessions`)).body) {
-      if (Date.now() > end) return void notify("No new kernel was started, because the cluster doesn't respond.", 'error', false);
+    window.dispatchEvent(new CustomEvent('grampus-silent', { detail: { id } }));
+    for (const begin = Date.now(); ; ) {
+      const { body } = await get(`${app.serviceManager.serverSettings.baseUrl}api/kernels`);
+      const seemsWell = body?.find((each) => each.id === id)?.interpreter.state === 'READY';
+      const waited = Date.now() - begin;
+      if (body && (!seemsWell || waited > NOTICED_WITHIN_MS)) break;
+      if (waited > SERVER_WITHIN_MS) return void notify("No new kernel was started, because the cluster doesn't respond.", 'error', false);
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
     await session.changeKernel({ name });
