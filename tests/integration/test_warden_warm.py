@@ -116,7 +116,7 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
         ("import os; left = os.open('/dev/zero', os.O_RDWR)", "a device open"),
         ("import mmap; left = mmap.mmap(-1, 4096)", "shares memory"),
         ("GRAMPUS_WARM = True; import multiprocessing as m; left = m.RawValue('i')", "open"),
-        ("import os; path = f'/tmp/part-{os.getpid()}.csv'", "getpid in mod.py:2"),
+        ("import os; path = f'/tmp/part-{os.getpid()}.csv'", "between attempts at mod.py:2"),
         ("import os\nif 'GRAMPUS_TASK' not in os.environ: raise RuntimeError('no')", "no"),
         ("import os\nif 'GRAMPUS_TASK' not in os.environ: os._exit(3)", "its fork server died"),
         ("import ctypes as c; libc = c.CDLL(None)\n"
@@ -125,12 +125,14 @@ def test_uses_the_preforked_process_for_the_next_attempt(tmp_path: Path) -> None
          "temporary folder"),
         ("import iniconfig", "imports iniconfig"),
         ("import os; os.chdir('/')", "working directory"),
-        ("open('../imports.log', 'a').write('x')", "imports.log changes"),
+        ("open('../imports.log', 'a').write('x')", "imports.log at mod.py:2"),
+        ("import ctypes as c; libc = c.CDLL(None); libc.close(libc.creat(b'../c.log', 0o600))",
+         "c.log changes"),
         ("import socket as s\nwith s.create_server(('127.0.0.1', 0)) as own:\n"
-         "    s.create_connection(own.getsockname()).close()", "uses the network"),
+         "    s.create_connection(own.getsockname()).close()", "used the network"),
     ],
     ids=["asked", "threads", "socket", "device", "memory", "value", "number", "raises", "exits",
-         "native", "temporary", "untested", "folder", "writes", "network"],
+         "native", "temporary", "untested", "folder", "writes", "writes in C", "network"],
 )  # fmt: skip
 def test_starts_modules_cold_that_cannot_be_shared(
     tmp_path: Path, source: str, reason: str
@@ -222,7 +224,8 @@ def test_runs_a_module_that_starts_blas_threads(tmp_path: Path) -> None:
 import os, numpy as np
 a = np.ones((600, 600))
 b = a @ a  # Its threads are there.
-threads = len(os.listdir("/proc/self/task"))
+from grampus.worker.warm_pool.process_checks import _count_threads
+threads = _count_threads()
 def matmul(): return [float((a @ a).sum()), threads, float(np.random.rand())]
 """
 

@@ -75,7 +75,7 @@ def test_draws_as_in_a_fresh_process(tmp_path, import_torch, on_import, is_warm,
         if is_warm:
             await house.warm_up()
         else:
-            await until(lambda: "PyTorch's generator" in house.log(), "it is declined", 30)
+            await until(lambda: "randomness from torch" in house.log(), "it is declined", 30)
         for _ in range(3):
             n = house.start("draw")
             assert (await house.ground.ended(n)).exit == 0

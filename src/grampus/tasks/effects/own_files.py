@@ -63,8 +63,10 @@ class OwnFiles:
         except (OSError, TypeError, ValueError):
             return Effect.of(Kind.FILE_SYSTEM)
         if kind is Kind.WRITE:
-            is_stream = path in (os.devnull, "/dev/stdout", "/dev/stderr")
-            return None if is_stream else Effect(kind, f"changed the file {path}")
+            if path in (os.devnull, "/dev/stdout", "/dev/stderr"):
+                return None
+            is_device = os.path.dirname(path) == "/dev"
+            return Effect(Kind.FILE_SYSTEM if is_device else kind, f"changed the file {path}")
         if real.startswith(self._folders) or _is_installed(path):
             return Effect.of(Kind.OWN_DATABASE) if kind is Kind.DATABASE else None
         if kind is Kind.LOOKUP and any(each.startswith(real) for each in self._folders):
