@@ -38,6 +38,14 @@
   };
   window.addEventListener('grampus-replace', ({ detail }) => sessionsOf(detail.id).slice(0, 1).forEach(replaceKernel));
 
+  // JupyterLab reads a kernel's name when the kernel changes, which can be before it has a worker.
+  const unnamed = new Set();
+  window.addEventListener('grampus-placed', ({ detail: { id } }) => {
+    for (const each of unnamed.delete(id) ? sessionsOf(id) : []) {
+      each._kernelChanged.emit({ name: 'kernel', oldValue: each.session.kernel, newValue: each.session.kernel });
+    }
+  });
+
   // A kernel only announces its state when it changes, which a page that was away has missed.
   window.addEventListener('grampus-state', ({ detail: { id, state } }) => {
     for (const { session } of sessionsOf(id)) {
@@ -112,6 +120,7 @@
         const model = sessions.find((each) => each.kernel?.id === id);
         const worker = model?.kernel.interpreter?.worker || workers.get(id);
         if (worker) workers.set(id, worker);
+        else if (id) unnamed.add(id);
         const gpu = model?.kernel.interpreter?.gpu || Number(notebooks.get(this)?.model.getMetadata('grampus_interpreter')?.gpu) || 1;
         return name.call(this).replace(/1 GPU$/, `${gpu} GPU${gpu > 1 ? 's' : ''}`) + (worker ? ` on ${worker}` : '');
       },

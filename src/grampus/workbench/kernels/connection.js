@@ -71,7 +71,10 @@
         const { status, body } = await get(`${this.#kernels}/${this.#id}`);
         const found = body?.interpreter;
         const worker = (found ?? body)?.worker;
-        if (worker) workers.set(this.#id, worker);
+        if (worker) {
+          workers.set(this.#id, worker);
+          announce('placed', { id: this.#id });
+        }
         if (body && !found) return true;
         if (body?.execution_state === 'dead' || [401, 403, 404].includes(status)) break;
         if (!(found?.state in START_MS)) {

@@ -34,6 +34,7 @@
     }
 
     #attach() {
+      if (this.#kernel === this.#context.sessionContext.session?.kernel) return;
       for (const [id, { displays }] of this.#executions) {
         const cell = displays && this.#cell(id);
         if (cell) cell.executionState = 'idle';
