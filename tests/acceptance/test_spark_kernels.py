@@ -5,8 +5,10 @@ from __future__ import annotations
 import ipaddress
 import uuid
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
+import httpx
 import psutil
 import pytest
 
@@ -33,7 +35,7 @@ sales.write.parquet("out.parquet")
 sales.write.partitionBy("town").saveAsTable("kept")
 """
 TOTAL = "%%sql\nselect concat('sold=', sum(sold)) from "
-SLOW = """spark.range(0, 6, 1, 6).selectExpr("reflect('java.lang.Thread', 'sleep', 1000L)")"""
+SLOW = """spark.range(0, 900, 1, 900).selectExpr("reflect('java.lang.Thread', 'sleep', 1000L)")"""
 
 
 @pytest.fixture
@@ -63,16 +65,26 @@ class Notebook:
         self.id = browser.ask("a", "POST", "/sessions", body)["kernel"]["id"]
         self.worker = browser.run("a", self.id, "%env GRAMPUS_WORKER").strip("'")
         url = f"{browser.url('a').replace('http', 'ws', 1)}/kernels/{self.id}"
-        self._page = Page(url, browser.headers)
-        self._page.socket.settimeout(PATIENCE)
+        self._open_page = lambda: closing(Page(url, browser.headers))
 
     def run(self, cell: str, fails: bool = False) -> str:
         """Returns the cell's output, or its error."""
-        output = self._page.run(cell)
-        error = self._page.run("import sys; print(vars(sys).pop('last_value', ''))").strip()
+        with self._open_page() as page:  # An idle page would have to answer pings.
+            page.socket.settimeout(PATIENCE)
+            output = page.run(cell)
+            error = page.run("import sys; print(vars(sys).pop('last_value', ''))").strip()
         assert bool(error) == fails, error or output
         assert "Warning" not in output
         return error or output
+
+    def interrupt(self, cell: str, when: str) -> None:
+        with self._open_page() as page:
+            page.socket.settimeout(PATIENCE)
+            assert any(when in text for text in page.outputs(page.execute(cell)))
+            url = f"{self.browser.url('a')}/kernels/{self.id}/interrupt"
+            httpx.post(url, headers=self.browser.headers, timeout=PATIENCE).raise_for_status()
+            page.receive_until("error", ename="KeyboardInterrupt")
+            page.receive_until("status", execution_state="idle")
 
 
 def sparks(cluster: Site) -> list[psutil.Process]:
@@ -90,7 +102,8 @@ def kill_spark(cluster: Site) -> None:
 def test_a_local_spark_keeps_files_and_tables_beside_the_notebook(cluster: Site) -> None:
     first = Notebook(cluster, "spark-local", "w1")
     first.run(WRITE)
-    assert "of 6 tasks" in first.run(f"{SLOW}.collect()")
+    first.interrupt(f"{SLOW}.collect()", when="of 900 tasks")
+    assert "started again" not in first.run(TOTAL + "kept")
     kill_spark(cluster)
     assert "sold=12" in first.run(TOTAL + "kept")
     assert "sold=12" in first.run(TOTAL + "parquet.`out.parquet`")

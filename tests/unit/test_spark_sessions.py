@@ -73,6 +73,9 @@ def test_a_python_kernel_keeps_the_spark_that_it_asks_for(server):
     create = server.kernel("")
     assert create(OWN) == create({"spark.master": "local"}) == "Spark's own choice"
     assert server.kernel("", id="")() == "Spark's own choice"
+    os.environ["SPARK_REMOTE"] = "sc://own:2"
+    assert create() == "Spark's own choice"
+    del os.environ["SPARK_REMOTE"]
     server.file.unlink()
     assert server.kernel("")() == "Spark's own choice"
     with pytest.raises(Refused, match="there is no service"):
@@ -166,6 +169,9 @@ def test_a_table_lasts_or_is_refused(server, monkeypatch):
     local.sql("create table t")
     local.sql("select 1")
     assert [call[0] for call in storage.FolderTables().method_calls] == ["load", "save", "load"]
+    server.conf["spark.master"] = "yarn"
+    with pytest.raises(Refused, match="would forget"):
+        server.kernel("spark-local")().sql("create table t")
     server.conf["spark.sql.catalogImplementation"] = "hive"
     server.kernel()().sql("create table t")
     server.conf |= {"spark.grampus.scratch": "/tmp/a", "spark.sql.warehouse.dir": "file:/tmp/a/w"}

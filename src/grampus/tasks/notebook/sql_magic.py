@@ -54,6 +54,7 @@ def _add_sql() -> None:
         nonlocal kernel_spark
         warnings.filterwarnings("ignore", "PySpark does not yet fully support pandas")
         warnings.filterwarnings("ignore", r"\[RETRIES_EXCEEDED")  # An error follows if it matters.
+        os.environ.setdefault("GRPC_VERBOSITY", "ERROR")  # It would log a line for each `!ls`.
         execute(module)
         if module.__version__.startswith(("2.", "3.")):
             return
