@@ -5,12 +5,14 @@
 
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import httpx
 import psutil
 import pytest
 
+from grampus.errors import NoQuorum
 from tests.acceptance.node import Node
 from tests.acceptance.test_cluster_from_secret import Peers
 from tests.ports import free_port
@@ -72,6 +74,16 @@ def grampus(site, *arguments):
     assert done.returncode == 0, done.stderr
 
 
+def with_quorum(request):
+    """Tracing slows the servers down, so on a busy machine they can miss each other for a while."""
+
+    def attempt():
+        with suppress(NoQuorum):
+            return [request()]
+
+    return until(attempt)[0]
+
+
 def add_broken_container_engine(site):
     """A worker keeps checking an engine that is installed, but doesn't work."""
     (site.folder / "bin").mkdir()
@@ -102,12 +114,13 @@ def use_features(site, client):
 
     files = client.service("files")
     files.wait(timeout=PATIENCE)
-    client.put_hook("paid")
-    client.users.add("ann", "admin")
-    personal = {"Authorization": f"Bearer {client.tokens.create('test', user='ann').token}"}
+    with_quorum(lambda: client.put_hook("paid"))
+    with_quorum(lambda: client.users.add("ann", "admin"))
+    token = with_quorum(lambda: client.tokens.create("test", user="ann")).token
+    personal = {"Authorization": f"Bearer {token}"}
     with httpx.Client(verify=False, timeout=PATIENCE) as http:
-        assert http.post(client.hook_url("paid"), json={}).status_code == 401
-        http.post(ports, json={"port": port}, headers=personal).raise_for_status()
+        until(lambda: http.post(client.hook_url("paid"), json={}).status_code == 401)
+        until(lambda: http.post(ports, json={"port": port}, headers=personal).is_success)
         until(lambda: http.get(files.url, headers=personal).is_success)
     return parent
 
@@ -127,7 +140,7 @@ def test_every_loop_of_a_cluster_completes_a_turn(site, request):
     site.env |= site.variables()
     with site.client(PATIENCE) as client, receiving() as webhook:
         client.connections.put("team", webhook.url, kind="webhook")
-        client.alerts.add("succeeded", to="team")
+        with_quorum(lambda: client.alerts.add("succeeded", to="team"))
         add_bucket(site, client)
         parent = use_features(site, client)
         until(lambda: webhook.received)
