@@ -20,6 +20,7 @@ from grampus.sdk.models.registry import Models
 from grampus.sdk.models.upload import hash_files
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface import adapters
+from grampus.tasks.models.loaders.huggingface.opening import read_description
 from grampus.tasks.models.opening import open_model
 from tests.onnx_models import linear_onnx
 
@@ -360,3 +361,42 @@ def test_a_module_of_sentence_transformers_can_have_an_adapter(tmp_path):
     module = {f"0_Transformer/{name}": each for name, each in (BERT | ADAPTER).items()}
     model = prepare(save(tmp_path, module | {"modules.json": []}))
     assert (model.notes, "peft" in model.requires) == ((), True)
+
+
+@pytest.mark.parametrize(
+    ("base", "kind", "task"),
+    [
+        ("BertForMaskedLM", "SEQ_CLS", "text-classification"),
+        ("LlamaForCausalLM", "SEQ_CLS", "text-classification"),
+        ("BertModel", "TOKEN_CLS", "token-classification"),
+        ("BertForMaskedLM", None, "fill-mask"),
+        ("ViTForImageClassification", "SEQ_CLS", "image-classification"),
+    ],
+)
+def test_an_adapter_with_a_classifier_decides_the_task(tmp_path, base, kind, task):
+    configs = {"config.json": {"architectures": [base]}, "adapter_config.json": {"task_type": kind}}
+    assert described(prepare(save(tmp_path, BERT | ADAPTER | configs))) == {"task": task}
+
+
+def weights_named(name):
+    header = json.dumps({name: {}}).encode()
+    return {"model.safetensors": len(header).to_bytes(8, "little") + header}
+
+
+def test_weights_that_transformers_would_skip_are_refused(tmp_path, monkeypatch):
+    def check(files, **options):
+        model = prepare(save(tmp_path, BERT | files), library=LibraryOptions(**options))
+        save(tmp_path, {model.entry: described(model)})
+        manifest, _ = hash_files(model, lambda progress: None)
+        read_description(
+            SimpleNamespace(files=tmp_path, manifest=manifest, entry=tmp_path / model.entry)
+        )
+
+    monkeypatch.setattr(adapters, "find_spec", lambda name: name)
+    with pytest.raises(TaskFailure, match="saved while peft"):
+        check(weights_named("query.base_layer.weight"))
+    check(weights_named("query.base_layer.weight"), trust_remote_code=True)
+    check(weights_named("timm_model.base_layer.0.weight"))
+    check(ADAPTER)
+    with pytest.raises(TaskFailure, match="DoRA"):
+        check(ADAPTER | {"adapter_config.json": {"use_dora": True}})

@@ -35,9 +35,11 @@ from grampus.sdk.models.prepared import PreparedModel
 _MAX_NAMES_SHOWN = 5
 #: The files whose `auto_map` can name classes of the model's own code.
 _CONFIGS = ("config.json", "tokenizer_config.json", "preprocessor_config.json")
+#: These adapters bring their own classifier, whatever their base model was made for.
+_ADAPTER_TASKS = {"SEQ_CLS": "text-classification", "TOKEN_CLS": "token-classification"}
 NEEDS_BASE = (
-    "this is an adapter without its base model. To have Grampus serve it, save the base model and"
-    " its tokenizer into the same folder"
+    "this is an adapter without its base model. To have Grampus serve it, load the base model"
+    " again without peft, and save it and its tokenizer into the same folder"
 )
 _TRUST = "If you trust it, add the model with --trust-remote-code"
 
@@ -90,10 +92,13 @@ def _find_task(folder: Path, hub_task: str) -> str:
     if hub_task or kind:
         return ""  # A reranker has the class of a classifier, but would score single texts.
     classes = [str(each) for each in _read(folder / "config.json", dict).get("architectures") or ()]
+    adapter_task = _ADAPTER_TASKS.get(
+        str(_read(folder / ADAPTER_CONFIG, dict).get("task_type")), ""
+    )
     for name, task in TASKS.items():
         if any(each.endswith(task.classes) for each in classes):
-            return name
-    return ""
+            return adapter_task if adapter_task and task.takes == "text" else name
+    return adapter_task
 
 
 def _own_classes(folder: Path) -> Iterator[str]:

@@ -11,7 +11,7 @@ import msgspec
 from grampus.domain.huggingface import EMBEDDINGS, TASKS, HuggingFaceModel
 from grampus.domain.model import NEEDS_PROGRAM
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.models.loaders.huggingface.adapters import check_adapters
+from grampus.tasks.models.loaders.huggingface.adapters import check_adapters, check_base_weights
 from grampus.tasks.models.loaders.huggingface.pipelines import (
     GenerationModel,
     ImageModel,
@@ -25,7 +25,9 @@ def read_description(version: ModelFolder) -> HuggingFaceModel:
     description = msgspec.json.decode(version.entry.read_bytes(), type=HuggingFaceModel)
     if description.task not in TASKS:
         raise TaskFailure(NEEDS_PROGRAM)
-    check_adapters(version.manifest)
+    check_adapters(version)
+    if not description.trust_remote_code:  # A model's own code may wrap its layers again.
+        check_base_weights(version)
     return description
 
 
