@@ -53,10 +53,11 @@ class Echo:
     """A pipeline that answers with what it gets. Its model takes 20 tokens, in RoBERTa's way."""
 
     device = SimpleNamespace(type="cpu")
+    type, model_type = "seq2seq_whisper", "whisper"
 
     def __init__(self, window):
         self.tokenizer, self.feature_extractor = Words(), Window(window)
-        config = SimpleNamespace(max_position_embeddings=22, model_type="whisper")
+        config = SimpleNamespace(max_position_embeddings=22, model_type=self.model_type)
         config.get_text_config = lambda: config
         modules = {
             "embeddings.word_embeddings": SimpleNamespace(weight=range(9), padding_idx=1),
@@ -220,6 +221,8 @@ def test_audio_that_cannot_be_decoded_whole_is_refused(tmp_path, monkeypatch):
         (encode(tone(1), "flac", "flac")[:-100], "damaged"),
         (encode(tone(1) * np.nan), "aren't numbers"),
         (wav + wav, "several WAV files"),
+        (encode(tone(1), "aiff", "pcm_s16be") * 2, "several AIFF files"),
+        (encode(tone(1), "ipod", "aac") * 2, "several M4A files"),
         (encode(tone(1), "matroska", tracks=2), "2 audio tracks"),
         (encode(tone(0.05)), "shorter than 0.1"),
         (encode(tone(1), rate=10), "longer than 5 seconds"),
@@ -245,3 +248,18 @@ def test_audio_beyond_the_models_window_is_not_cut_in_silence(opened):
     assert ask("audio-classification", None, 2) == "2000 {}"
     assert ask("automatic-speech-recognition", 2000, 2) == "2000 {}"
     assert ask("automatic-speech-recognition", 1500, 2) == "2000 {'return_timestamps': True}"
+
+
+def test_long_speech_is_refused_by_a_model_that_cannot_take_it_in_pieces(opened, monkeypatch):
+    def ask(kind, seconds, **params):
+        monkeypatch.setattr(Echo, "type", kind)
+        model = LoadedModel(opened("automatic-speech-recognition"))
+        (answer,) = model.predict({"audio": [encode(tone(seconds))]}, params=params)["predict"]
+        return answer["text"]
+
+    monkeypatch.setattr(Echo, "model_type", "other")
+    assert ask("seq2seq", 30) == "30000 {}"
+    with pytest.raises(WrongInput, match=r"is 31\.0 seconds long, .*truncate"):
+        ask("seq2seq", 31)
+    assert ask("seq2seq", 31, truncate=True) == ask("tdt", 31) == "31000 {}"
+    assert ask("ctc", 31) == "31000 {'chunk_length_s': 30}"

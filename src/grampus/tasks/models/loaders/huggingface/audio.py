@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 from bisect import bisect_left
 from collections.abc import Iterator
-from itertools import chain, groupby
+from itertools import chain, groupby, islice
 from typing import Any
 
 import av
@@ -27,6 +27,7 @@ MAX_SAMPLES = 3600 * 2 * 96_000
 MAX_RATE = 768_000
 #: How often joined recordings may change their rate or channels. Each change builds a resampler.
 MAX_CHANGES = 1000
+_MAX_BOXES = 100_000
 MIN_SECONDS = 0.1
 #: Encoders add some silence, which doesn't count as length.
 PADDING_S = 0.1
@@ -35,11 +36,8 @@ PADDING_S = 0.1
 def read_audio(cell: object, rate: int, max_seconds: int) -> Array:
     """Returns the samples of one channel, with `rate` of them per second. Raises WrongInput."""
     data = as_bytes("audio", cell)
-    # FFmpeg would stop at the end that the first header records.
-    if data.startswith(b"RIFF") and data.startswith(
-        b"RIFF", 8 + int.from_bytes(data[4:8], "little")
-    ):
-        raise WrongInput("the audio is several WAV files in one: send each as its own row")
+    if kind := _find_joined(data):
+        raise WrongInput(f"the audio is several {kind} files in one: send each as its own row")
     content = io.BytesIO(data)
     try:
         with av.open(content, "r", container_options=_OPTIONS, metadata_errors="ignore") as file:
@@ -57,6 +55,29 @@ def read_audio(cell: object, rate: int, max_seconds: int) -> Array:
     if not np.isfinite(samples).all():
         raise WrongInput("the audio is damaged: some of its samples aren't numbers")
     return samples
+
+
+def _find_joined(data: bytes) -> str:
+    """Returns the format of joined files, of which FFmpeg would read only the first, or ""."""
+    mark, size = data[:4], data[4:8]
+    if mark == b"RIFF" and data.startswith(mark, 8 + int.from_bytes(size, "little")):
+        return "WAV"
+    if mark == b"FORM" and data.startswith(mark, 8 + int.from_bytes(size, "big")):
+        return "AIFF"
+    if data.startswith(b"ftyp", 4) and [*islice(_boxes(data), _MAX_BOXES)].count(b"moov") > 1:
+        return "M4A"
+    return ""
+
+
+def _boxes(data: bytes) -> Iterator[bytes]:
+    """Yields the types of the outermost boxes of an MP4 file."""
+    at = 0
+    while at < len(data):
+        yield data[at + 4 : at + 8]
+        size = int.from_bytes(data[at : at + 4], "big")
+        if size == 1:
+            size = int.from_bytes(data[at + 8 : at + 16], "big")
+        at += size or len(data)
 
 
 def _decode(file: Any) -> Iterator[Any]:

@@ -52,8 +52,19 @@ class SpeechModel(PipelineModel):
         self._pipeline(np.zeros(self._rate, np.float32), **short)
 
     def _answer(self, cells: list[object], params: dict[str, Any]) -> list[Any]:
-        rows = (read_audio(cell, self._rate, _MAX_SPEECH_S) for cell in cells)
-        return [self._transcribe(samples, **params) for samples in rows]
+        may_cut = params.pop(TRUNCATE, truncates_by_default())
+        return [self._transcribe(self._read(cell, may_cut), **params) for cell in cells]
+
+    def _read(self, cell: object, may_cut: bool) -> Array:
+        samples = read_audio(cell, self._rate, _MAX_SPEECH_S)
+        seconds = len(samples) / self._rate
+        # These models write a single short text, however long the recording is.
+        if self._pipeline.type == "seq2seq" and seconds > _PIECE_S + PADDING_S and not may_cut:
+            raise WrongInput(
+                f"the audio is {seconds:.1f} seconds long, and this model may skip speech beyond"
+                f' {_PIECE_S} seconds: split it, or send the param "truncate": true to accept that'
+            )
+        return samples
 
     def _transcribe(
         self, samples: Array, return_timestamps: bool = False, language: str | None = None

@@ -41,7 +41,7 @@ PARAMS: dict[str, dict[str, Any]] = {
     },
     "image-classification": _SCORES,
     "object-detection": {"threshold": _Share},
-    "automatic-speech-recognition": {"return_timestamps": bool, "language": str},
+    "automatic-speech-recognition": {"return_timestamps": bool, "language": str, TRUNCATE: bool},
     "audio-classification": {TRUNCATE: bool, **_SCORES},
 }
 
