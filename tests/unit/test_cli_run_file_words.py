@@ -85,3 +85,8 @@ def test_a_doubtful_word_keeps_its_value(read):
 def test_nothing_is_rounded_or_guessed(read, text, type):
     with pytest.raises(InvalidInput):
         read(f"p: {text}", type)
+
+
+@pytest.mark.parametrize(("word", "number"), [("0o17", 15), ("1_0e3", 10_000.0)])
+def test_it_warns_about_numbers_that_dvc_reads_but_pyyaml_does_not(read, word, number):
+    assert f'Write either {number} or "{word}"' in read(f"p: {word}")[1]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -24,6 +25,9 @@ from grampus.sdk.loading.yaml.tree import Branch, Scalar
 _TAG = "tag:yaml.org,2002:"
 _OTHER_TAGS = {_TAG + kind for kind in ("bool", "int", "float", "null")}
 _PYYAML: Any = yaml.SafeLoader("")
+#: DVC reads these as numbers, although PyYAML doesn't.
+_OCTAL = re.compile(r"[-+]?0o[0-7]+")
+_GROUPED_FLOAT = re.compile(r"[-+]?[0-9]+(_[0-9]+)+(\.[0-9]*)?[eE][-+]?[0-9]+")
 _UNTYPED = Schema("json")
 #: Above this, a float may have been rounded.
 _MAX_EXACT = 2**53
@@ -49,7 +53,9 @@ class Word(NamedTuple):
         if tag in _OTHER_TAGS:
             with suppress(ValueError, OverflowError):
                 return _PYYAML.yaml_constructors[tag](_PYYAML, yaml.ScalarNode(tag, self.text))
-        return self.text
+        if _OCTAL.fullmatch(self.text):
+            return int(self.text, 8)
+        return float(self.text) if _GROUPED_FLOAT.fullmatch(self.text) else self.text
 
 
 class _Key(str):
