@@ -525,6 +525,8 @@ export interface components {
             kind: string;
         };
         CopyReportRequest: {
+            /** @default false */
+            has_private: boolean;
             only_here: number;
             person: string;
             worker: string;
@@ -675,6 +677,8 @@ export interface components {
         Endpoint: {
             /** @default {} */
             health: components["schemas"]["HealthCheck"];
+            /** @default  */
+            leans_to: string;
             /** @default  */
             prefers: string;
             /** @default 300000 */
