@@ -128,8 +128,8 @@ class EventDriver:
             self._clock.now(), epoch, event.name, event.version, event.event,
             run_id_of_key(f"event:{event.name}:{event.event}"), params, start.outcome, start.reason,
         )  # fmt: skip
-        if start.warnings and await self._reads.query_with_retries(
-            RunQueries.has_version, TEMPLATE_WARNING_VERSION
-        ):
+        if not start.warnings:
+            return [fire]
+        if await self._reads.query_with_retries(RunQueries.has_version, TEMPLATE_WARNING_VERSION):
             return [fire, WarnRun(fire.at, fire.run, None, start.warnings)]
         return [fire]

@@ -6,6 +6,7 @@ from jupyter_client.kernelspec import KernelSpecManager
 from traitlets.config import LoggingConfigurable
 
 class ServerKernelManager(LoggingConfigurable):
+    kernel_name: str
     execution_state: str
     last_activity: datetime
     #: A `jupyter_client.session.Session`.
