@@ -1,5 +1,6 @@
 """`local()` retries the failures that a node retries."""
 
+import os
 import sys
 
 import pytest
@@ -38,3 +39,32 @@ def test_attempts(call, options, attempts):
         call(name="step", retry=Retry(1, **options))
 
     assert run_local(flow, {}, raises=False).attempts == {"step": attempts}
+
+
+def test_an_exit_code_fails_only_its_task():
+    @workflow(on_failure="continue")
+    def flow():
+        ends.options(name="step")(3)
+        ends.options(name="each", max_failed=1).map([3, 0])
+
+    run = run_local(flow, {}, raises=False)
+    assert run.outputs == {"each": [None, None]}
+    assert str(run.errors["step"]) == "step: exit code 3"
+    with pytest.raises(SystemExit, match="3"):
+        run_local(flow, {})
+
+
+@task(poll="1s")
+def look(mark):
+    if not os.path.exists(mark):
+        os.mkdir(mark)
+        sys.exit(75)
+    return "found"
+
+
+def test_exit_code_75_checks_again(tmp_path):
+    @workflow
+    def flow():
+        look(str(tmp_path / "mark"))
+
+    assert run_local(flow, {}).outputs == {"look": "found"}

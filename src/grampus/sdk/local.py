@@ -188,13 +188,26 @@ def run_local(
         for text in warnings_for(workflow, (x.removesuffix(PARAM_INPUT) for x in called.inputs)):
             worker.differences.report(text)
         scheduled = tuple(task for task in workflow.tasks if task.dynamic != "called")
-        LocalFlow(
+        tasks = LocalFlow(
             msgspec.structs.replace(workflow, tasks=scheduled),
             worker.run,
             decisions.ask,
             run.on_end,
-        ).run(raises)
+        )
+        try:
+            tasks.run(raises)
+        except _Exited as failure:
+            raise failure.exit from None
     return run
+
+
+class _Exited(TaskFailure):
+    """A task has called `sys.exit`, which must not end the other tasks."""
+
+    def __init__(self, task: str, exit: SystemExit) -> None:
+        reason = f"exit code {exit.code}" if isinstance(exit.code, int) else exit.code
+        super().__init__(f"{task}: {reason}", class_names(exit))
+        self.exit = exit
 
 
 @dataclass
@@ -272,6 +285,8 @@ class _Worker:
                     time.sleep(interval / 1000 if self.delays else min(interval / 1000, 1))
                     continue
                 if number > task.retry.max or not covers(task.retry, _failure_of(task, error)):
+                    if isinstance(error, SystemExit):
+                        raise _Exited(name, error) from error
                     raise
             if self.delays:
                 wait = min(
@@ -509,6 +524,8 @@ class _Worker:
 
 
 def _is_not_yet(error: BaseException) -> bool:
+    if isinstance(error, SystemExit):
+        return error.code == NOT_YET_EXIT
     return isinstance(error, NotYet) or (
         isinstance(error, CommandFailed) and error.exit_code == NOT_YET_EXIT
     )
