@@ -7,7 +7,7 @@ import socket
 import sqlite3
 import sys
 from contextlib import closing
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 
 import pytest
 
@@ -184,6 +184,19 @@ def test_forks(ground, code, objecting):
         module = importlib.import_module(ground.name)
     assert bool(watch.effect or watch.files_read) == ("f" in objecting), watch.effect
     assert type(module.now) is type(len)
+
+
+def test_forks_dont_share_the_seed_of_a_duckdb_connection(ground, monkeypatch):
+    library = ModuleType("duckdb")
+    exec("def connect(): ...", vars(library))
+    monkeypatch.setitem(sys.modules, "duckdb", library)
+    source = "import duckdb, sys\nsys.audit('import', 'duckdb', 'duckdb.so')\nDB = duckdb.connect()"
+    ground.write(source)
+    watch = ImportWatch(ground.name, str(ground.task.project))
+    with watch.watching():
+        importlib.import_module(ground.name)
+    assert "DuckDB connection" in str(watch.effect)
+    assert not warns(ground, f"{source}\n@workflow\ndef flow(): use(str(DB))")
 
 
 @cases(EFFECTS, FRAMES)

@@ -74,7 +74,9 @@ class CompiledCalls:
 
     def _effects_of_opening(self, library: str, name: str, texts: list[str]) -> Iterator[Effect]:
         is_driver = "paramstyle" in getattr(sys.modules.get(library), "__dict__", ())  # PEP 249
-        if is_driver and name == "connect" and library != "duckdb":  # DuckDB has no server.
+        if library == "duckdb":  # It has no server, and each connection has its own random seed.
+            yield Effect(Kind.OWN_DATABASE, "opened a DuckDB connection")
+        elif is_driver and name == "connect":
             yield Effect.of(Kind.DATABASE)
         for text in texts:
             if is_driver and mentioned_clock(text):
