@@ -10,6 +10,7 @@ import functools
 import itertools
 import json
 import logging
+import sys
 import types
 import typing
 from collections.abc import Iterator
@@ -78,7 +79,7 @@ def _call_or_record(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -
             return trace.record("method", owner, name, list(args), kwargs)
         return function(*args, **kwargs)
     if _only_stores(function, args) or not placeholders_in(given):
-        return function(*args, **kwargs)
+        return _call_from_users_line(functools.partial(function, *args, **kwargs))
     if is_join and isinstance(args[0], dict):
         return function(*args, **kwargs)
     if is_pure_method(owner, name):
@@ -88,6 +89,17 @@ def _call_or_record(trace: Trace, function: Any, /, *args: Any, **kwargs: Any) -
     if function is print or isinstance(owner, logging.Logger):
         args = tuple(repr(each) if isinstance(each, Computed) else each for each in args)
     return _call_unobserved(trace, name, functools.partial(function, *args, **kwargs))
+
+
+def _call_from_users_line(call: functools.partial[Any]) -> Any:
+    """Some libraries look at their caller's file. `load_dotenv()` starts its search there."""
+    frame = sys._getframe()
+    while frame.f_globals is globals() and frame.f_back is not None:
+        frame = frame.f_back
+    code = (lambda call: call()).__code__.replace(
+        co_filename=frame.f_code.co_filename, co_firstlineno=frame.f_lineno
+    )
+    return types.FunctionType(code, globals())(call)
 
 
 def _call_unobserved(trace: Trace, name: str, call: functools.partial[Any]) -> Any:
