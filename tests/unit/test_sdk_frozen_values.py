@@ -1,6 +1,7 @@
 """Which code of a module a graph depends on, and what publishing does about its effects."""
 
 import datetime
+import importlib
 import os
 import pickle
 import random
@@ -69,6 +70,25 @@ def publish(tmp_path):
         "def get(_): return OUT.read_text() #!\n@workflow\ndef flow():\n"
         " with ThreadPoolExecutor() as pool: texts = list(pool.map(get, [1]))\n use(texts)",
         "@workflow\ndef flow():\n with at_publish(): use(time.time())\n use(time.time()) #!",
+        "def read(): return time.time() #!\n@functools.cache\ndef get(): return read()\nB = get()\n"
+        "@workflow\ndef flow(): use(get())",
+        "@workflow\ndef flow():\n"
+        " with ThreadPoolExecutor() as pool: text = list(pool.map(Path.read_text, [OUT] * 9)) #!\n"
+        " use(text)",
+        "class C:\n at = time.time() #!\n pid = os.getpid()\n end = at + 1\nA = C.end" + FLOW,
+        "class C:\n at = time.time() #!\n @classmethod\n def get(c): return 1\nA = C.get()" + FLOW,
+        "C = {'at': time.time(), #!\n 'pid': os.getpid()}\nA = C['at']" + FLOW,
+        "C = {'at': time.time(), 'size': 1} #!\nA = C['at']" + FLOW,
+        "C = {'at': time.time(), #!\n 'size': 1}\nA = [C['size'], C]" + FLOW,
+        "C = {'at': time.time(), #!\n 'size': 1}\nC = {'a': C['at']}\nA = C['a']" + FLOW,
+        "def get(at=time.time()): return at #!\n@workflow\ndef flow(): use(get())",
+        "@task\ndef step(at=time.time()): ...\n@workflow\ndef flow(): step()",
+        "A = time.time()\n@task\ndef step(at=A): ...\n@workflow\ndef flow(): step()",
+        "A = time.time()\n@workflow\ndef flow():\n with at_publish(): use(A)",
+        "A = time.time() #!\n@workflow\ndef flow():\n def step(): use(A)\n step()",
+        "A = []\ndef fill(items): items.append(time.time()) #!\nfill(A)" + FLOW,
+        "A = [1, 2]\nrandom.shuffle(A) #!" + FLOW,
+        "if OUT:\n B = time.time() #!\n C = time.time()\n A = B" + FLOW,
         "A = time.time()\nA = 1" + FLOW,
         "B = 1\nA = B\nB = time.time()" + FLOW,
         "with open(OUT) as f: B = f.read()\nwith open(__file__) as f: A = len(f.read())" + FLOW,
@@ -101,6 +121,35 @@ def test_only_what_the_graph_depends_on_gets_a_warning(publish, source):
 def test_constants_of_other_modules(publish, source):
     assert publish(source.replace("NAME", "STAMP")) == [("settings.py", 2)]
     assert publish(source.replace("NAME", "SIZE")) == []
+
+
+@pytest.mark.parametrize(
+    ("source", "warnings"),
+    [
+        ("random.seed(1)\n@workflow\ndef flow(): use(random.random())", 0),
+        ("random.seed()\n@workflow\ndef flow(): use(random.random())", 1),
+        ("class C:\n def __init__(self): self.at = time.time()\nA = C().at" + FLOW, 1),
+        ("class C:\n default = lambda: time.time()\nA = C.__name__" + FLOW, 0),
+    ],
+)
+def test_a_module_that_was_imported_earlier(tmp_path, monkeypatch, source, warnings):
+    (tmp_path / "imported_earlier.py").write_text(HEAD + source)
+    monkeypatch.syspath_prepend(tmp_path)
+    try:
+        assert len(importlib.import_module("imported_earlier").flow.trace().notes) == warnings
+    finally:
+        del sys.modules["imported_earlier"]
+
+
+def test_a_library_sees_the_file_that_calls_it(publish, caplog):
+    """That is where `load_dotenv()` looks for its file."""
+    publish("@workflow\ndef flow(): logging.getLogger('flow').error('here'); use(1)")
+    assert [(each.filename, each.lineno) for each in caplog.records] == [("daily.py", 9)]
+
+
+def test_a_progress_bar_may_give_its_lock_a_random_name(publish):
+    library = "bar = eval('lambda: os.urandom(1)', {'__name__': 'tqdm.std', 'os': os})"
+    assert not publish(f"{library}\n@workflow\ndef flow(): bar(); use(1)")
 
 
 def test_only_strict_refuses_even_in_a_project(publish, tmp_path):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import sys
+from _thread import get_ident
+from collections.abc import Iterator
 from types import FrameType
 from typing import NamedTuple
 
@@ -32,6 +34,9 @@ _UNRELATED_FUNCTIONS = ("__del__", "_get_default_tempdir")
 #: These read the clock and the process's ID for their output. Their files and sockets do count.
 LOGGERS = frozenset(("logging", "loguru", "structlog", "rich", "tqdm", "ipykernel"))
 _BOOKKEEPING = (Kind.CLOCK, Kind.TIMER, Kind.PROCESS, Kind.MACHINE)
+#: What libraries do in threads of their own, and the modules in which their caller waits for that.
+_DELEGATED = (Kind.DATABASE, Kind.NETWORK, Kind.PROGRAM, Kind.READ)
+_THREADING = ("threading", "concurrent.futures")
 #: These look at files without telling their caller what they found.
 _PATH_FUNCTIONS = ("realpath", "resolve", "mkdir", "makedirs")
 #: Variables only change the output or the speed of these. `shutil` reads the terminal's size.
@@ -49,11 +54,11 @@ class Cause(NamedTuple):
     is_incidental: bool = False
 
 
-def find_cause(own: OwnFiles, kind: Kind, includes_grampus: bool) -> Cause | None:
-    """Returns None if the effect that is happening now isn't the user's."""
+def find_cause(own: OwnFiles, kind: Kind, includes_grampus: bool, thread: int) -> Cause | None:
+    """Returns None if the effect that is happening now isn't the user's, whose code has started in
+    `thread`."""
     distance, is_incidental = Counts.DIRECT, False
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
+    for frame in _callers(kind, thread):
         module = _module_of(frame)
         package = module.partition(".")[0]
         if module.startswith(_WATCHING) or module in _PASSING:
@@ -71,8 +76,26 @@ def find_cause(own: OwnFiles, kind: Kind, includes_grampus: bool) -> Cause | Non
         else:
             distance = max(distance, Counts.YES)
             is_incidental |= kind is Kind.LOOKUP and frame.f_code.co_name in _PATH_FUNCTIONS
-        frame = frame.f_back
     return None
+
+
+def _callers(kind: Kind, thread: int) -> Iterator[FrameType]:
+    """Yields this thread's frames, and then those of `thread` if that has handed it work, as in
+    `pool.map(requests.get, urls)`."""
+    yield from _stack(sys._getframe(1))
+    if kind in _DELEGATED and thread != get_ident():
+        modules = [_module_of(each) for each in _stack(sys._getframe(1))]
+        if any(each.startswith("grampus.") and not each.startswith(_WATCHING) for each in modules):
+            return
+        waiting = list(_stack(sys._current_frames().get(thread)))
+        if any(_module_of(each).startswith(_THREADING) for each in waiting):
+            yield from waiting
+
+
+def _stack(frame: FrameType | None) -> Iterator[FrameType]:
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
 
 
 def _is_exempt(frame: FrameType, package: str, kind: Kind) -> bool:
@@ -83,6 +106,8 @@ def _is_exempt(frame: FrameType, package: str, kind: Kind) -> bool:
         # Parsers of dates always read the clock, but only use it for what the text leaves out.
         return any(has_year(each) for each in frame.f_locals.values() if type(each) is str)
     if kind is Kind.MACHINE and package in TRANSPARENT:  # They choose a number of threads.
+        return True
+    if kind is Kind.RANDOM and package in LOGGERS:  # For the names of locks and links.
         return True
     is_loop = package == "asyncio" and function != "time"
     return kind in _BOOKKEEPING and (package in LOGGERS or is_loop)

@@ -97,7 +97,7 @@ class Watcher:
         may find that there is none, or that it has another kind."""
         if get_ident() in self._ignored:
             return
-        if cause := find_cause(self.own, kind, self._column[kind] is Counts.ALWAYS):
+        if cause := find_cause(self.own, kind, self._column[kind] is Counts.ALWAYS, self._thread):
             with self._unwatched():
                 for effect in filter(None, describe() if describe else [Effect.of(kind)]):
                     self._add_caused(effect, cause)

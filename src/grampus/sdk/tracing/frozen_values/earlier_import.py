@@ -13,8 +13,8 @@ from pathlib import PurePath
 from types import FunctionType
 from typing import Any
 
-from grampus.sdk.tracing.frozen_values.outline import walk_executed
-from grampus.sdk.tracing.frozen_values.used_lines import CallSite, look_up
+from grampus.sdk.tracing.frozen_values.outline import outline_of, walk_executed
+from grampus.sdk.tracing.frozen_values.used_lines import CallSite, Globals, look_up
 from grampus.system.clocks import CLOCK_WORDS, PARSERS, reads_clock
 from grampus.system.syntax import dotted_name, literal_arguments
 from grampus.tasks.effects.compiled_calls import OPENS, effect_of_reading
@@ -48,6 +48,15 @@ def infer_effects(call: CallSite, watcher: Watcher) -> Iterator[Effect]:
         found += [effect_of_reading(watcher.own, path) for path in paths]
     for effect in filter(None, found):
         yield effect._replace(place=Place(call.file, node.lineno))
+
+
+def infer_seeds(file: str, names: Globals, watcher: Watcher) -> None:
+    """Tells an active `watcher` which global generators the top level of a module has seeded."""
+    for statement in outline_of(file).statements:
+        if isinstance(statement, ast.Expr) and isinstance(call := statement.value, ast.Call):
+            path = path_of(look_up(dotted_name(call.func), names))
+            if path.endswith(".seed") and call.args:
+                watcher.generators.on_call(path, literal_arguments(call), {})
 
 
 def default_factories(kind: Any, positional: int, keywords: Collection[str | None]) -> list[Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ast
 import linecache
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -31,7 +31,7 @@ def outline_of(file: str) -> Outline:
     return _parse("".join(linecache.getlines(file)))
 
 
-def lines_of(node: ast.stmt) -> range:
+def lines_of(node: ast.stmt | ast.expr) -> range:
     first = min(each.lineno for each in (node, *getattr(node, "decorator_list", ())))
     return range(first, (node.end_lineno or first) + 1)
 
@@ -45,6 +45,36 @@ def walk_executed(*roots: ast.AST) -> Iterator[ast.AST]:
             todo += [*node.decorator_list, node.args]
         elif not isinstance(node, ast.Attribute) or not _is_path(node):
             todo += ast.iter_child_nodes(node)
+
+
+def unread_lines(statement: ast.stmt, read: Collection[object]) -> set[int]:
+    """Returns the lines of a class, a dict or a block that don't matter if only these of its
+    attributes, keys or variables are read."""
+    fields = list(_fields_of(statement))
+    if not {key for key, _ in fields}.issuperset(read):
+        return set()
+    names = (each for each in ast.walk(statement) if isinstance(each, ast.Name))
+    needed = {*read, *(each.id for each in names if isinstance(each.ctx, ast.Load))}
+    used, unused = set[int](), set[int]()
+    for key, value in fields:
+        (used if key in needed else unused).update(lines_of(value))
+    return unused - used
+
+
+def _fields_of(statement: ast.stmt) -> Iterator[tuple[object, ast.expr]]:
+    match statement:
+        case ast.Assign([ast.Name()], ast.Dict(keys, values)) | ast.AnnAssign(
+            ast.Name(), _, ast.Dict(keys, values)
+        ):
+            for key, value in zip(keys, values, strict=True):
+                if isinstance(key, ast.Constant):
+                    yield key.value, value
+        case ast.ClassDef() | ast.If() | ast.Try():
+            for each in walk_executed(statement):
+                if isinstance(each, ast.Assign):
+                    yield from ((dotted_name(target), each.value) for target in each.targets)
+                elif isinstance(each, ast.AnnAssign) and each.value:
+                    yield dotted_name(each.target), each.value
 
 
 def _is_path(node: ast.expr) -> bool:
@@ -72,7 +102,9 @@ def _parse(source: str) -> Outline:
             if isinstance(call, ast.Call) and (helper := helpers.get(dotted_name(call.func))):
                 inner = list(ast.walk(helper))
                 assigned.update(*(each.names for each in inner if isinstance(each, ast.Global)))
-                changed |= _changed(inner) - _assigned(inner)
+                given = zip(helper.args.args, call.args, strict=False)
+                outer = {param.arg: dotted_name(value) for param, value in given}
+                changed |= {outer.get(x, x) for x in _changed(inner) - _assigned(inner)}
         for name in assigned:
             outline.setters.setdefault(name, []).append(statement)
         for name in changed:
@@ -110,7 +142,8 @@ def _changed(nodes: list[ast.AST]) -> set[str]:
     for node in nodes:
         match node:
             case (
-                ast.Expr(ast.Call(ast.Attribute(value=owner)))
+                ast.Expr(ast.Call(ast.Attribute(attr="shuffle") | ast.Name("shuffle"), [owner]))
+                | ast.Expr(ast.Call(ast.Attribute(value=owner)))
                 | ast.Attribute(value=owner, ctx=ast.Store())
                 | ast.Subscript(value=owner, ctx=ast.Store())
             ):

@@ -13,7 +13,11 @@ from typing import Any
 
 from grampus.errors import Problem
 from grampus.sdk.at_publish import OPEN_BLOCKS
-from grampus.sdk.tracing.frozen_values.earlier_import import default_factories, infer_effects
+from grampus.sdk.tracing.frozen_values.earlier_import import (
+    default_factories,
+    infer_effects,
+    infer_seeds,
+)
 from grampus.sdk.tracing.frozen_values.messages import warnings_for
 from grampus.sdk.tracing.frozen_values.outline import outline_of
 from grampus.sdk.tracing.frozen_values.used_lines import UsedLines
@@ -90,6 +94,8 @@ class GraphEffects(_Recording):
     @contextmanager
     def building(self) -> Iterator[None]:
         with self.watcher if self._is_on else nullcontext():
+            if self._is_on and self._import is None:
+                infer_seeds(self._place.file, self._function.__globals__, self.watcher)
             yield
 
     @contextmanager
@@ -126,8 +132,7 @@ class GraphEffects(_Recording):
             ran = [(each.__code__, each.__globals__) for each in functions]
             for code, names in (*ran, *self.watcher.profiled_code()):
                 used.add_function(code, names)
-            found += [each for each in on_import if each.statement in used.statements]
-            found += self._infer(used) if self._import is None else []
+            found += used.select(on_import, self._infer(used) if self._import is None else [])
         return warnings_for((each for each in found if not _is_intended(each)), self._place)
 
     def _infer(self, used: UsedLines) -> list[Effect]:
