@@ -278,7 +278,31 @@ def test_code_that_looks_at_the_whole_request_never_answers_in_pieces(function, 
     test()
 
 
-@pytest.mark.parametrize(("most", "computed"), [(1, 9), (2, 18), (4, 18)])
+@pytest.mark.parametrize(
+    ("function", "status", "pairs"),
+    [
+        (WHOLE_REQUEST["count"], 413, 1),
+        (WHOLE_REQUEST["share"], 413, 1),
+        (lambda x: 2 * x, 200, 8),
+        (lambda x: [x.item()], 200, 1),
+        (lambda x: x[:1], 200, 1),
+    ],
+)
+def test_single_rows_are_checked_against_a_pair(function, status, pairs, monkeypatch):
+    monkeypatch.setattr("grampus.serving.main.QUIET_S", 0.01)
+
+    @looped
+    async def test():
+        async with replica(model := users_code(function), rows=1) as client:
+            for _ in range(9):
+                got = await client.post(INFER, json=rows([1, 0, 0], [1, 0, 0], [3, 0, 0]))
+                assert got.status_code == status
+        assert [each for each in model.calls if each > 1] == [2] * pairs
+
+    test()
+
+
+@pytest.mark.parametrize(("most", "computed"), [(2, 18), (4, 18)])
 def test_row_wise_code_is_split_even_if_it_reuses_its_arrays(most, computed):
     buffer = np.zeros(most)
 

@@ -17,9 +17,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from grampus.serving.batch_check import BatchCheck
+from grampus.serving.batch_check import CHECKED_BATCHES, BatchCheck
 from grampus.serving.blame import blame
-from grampus.serving.pieces import compute_in_pieces
+from grampus.serving.pieces import compute_in_pieces, is_same_in_a_pair
 from grampus.serving.refusal import Refusal
 from grampus.serving.tensors import as_output
 from grampus.serving.waiting import MAX_WAITING, Query, Result, WaitingQueries
@@ -114,6 +114,7 @@ class Computation:
         self._last_rows = 1
         #: Whether a request with more than `waiting.most_rows` may be computed in pieces.
         self.may_split = True
+        self._pairs_left = 0 if is_library else CHECKED_BATCHES
         self._recent_seconds = _AHEAD_S
 
     def warm_up(self, times: int = 3) -> None:
@@ -257,10 +258,18 @@ class Computation:
         if self.may_split:  # That can have changed while the request waited.
             most = self.waiting.most_rows
             result = compute_in_pieces(self._call, inputs, most, is_row_wise=self._is_library)
-            if result is not None:
+            if result is not None and (most > 1 or self._passes_in_a_pair(inputs, result)):
                 return result
             self.stop_batching("splitting a request changed a prediction")
         raise self._refuse_rows()
+
+    def _passes_in_a_pair(self, inputs: dict[str, Array], result: Result) -> bool:
+        """Single rows can't be divided in another way, so this check exceeds `rows: 1`."""
+        if not self._pairs_left:
+            return True
+        verdict = is_same_in_a_pair(self._call, inputs, result)
+        self._pairs_left = 0 if verdict is None else self._pairs_left - 1
+        return verdict is not False
 
     def _call_without_rows(self) -> Result:
         """Returns a result without rows. It is made from the result for the example, which has the

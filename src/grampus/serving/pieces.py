@@ -34,6 +34,18 @@ def compute_in_pieces(
     return result if again is not None and is_same(again, expected) else None
 
 
+def is_same_in_a_pair(predict: _Predict, inputs: dict[str, Array], result: Result) -> bool | None:
+    """Checks a result that was computed row by row, with its first and last row together. Returns
+    None if the model takes only single rows."""
+    pair = np.array([0, -1])
+    try:
+        together = _compute(predict, inputs, [pair])
+    except Exception:
+        return None
+    expected = {name: each[pair] for name, each in result.items()}
+    return None if together is None else is_same(together, expected)
+
+
 def _compute(predict: _Predict, inputs: dict[str, Array], pieces: Sequence[Array]) -> Result | None:
     """Joins the results for pieces with these row numbers. Returns None if they don't fit."""
     results = []
