@@ -10,7 +10,7 @@ from grampus.domain.workflow import Param, Schema, Workflow
 from grampus.errors import InvalidInput
 
 WORDS = (
-    "no No NO yes on OFF y n true False null ~ 10_000 1_0.5 0x1F 0b11 010 08 0 -3 1:30 1:30.5 .inf"
+    "no No NO yes on OFF y n true False null ~ 10_000 1_0.5 0x1F 0b11 010 0 -3 1:30 1:30.5 .inf"
     " -.inf .nan NaN Infinity 1.5 1. 1.0e+3 1.0e+999 01.5 'no' text _ 1.2.3"
 ).split()
 WORDS += ["!!str 5", "!!str no"]
@@ -50,6 +50,8 @@ def test_it_warns_exactly_if_json_reads_something_else(read):
     [
         ("no", {"type": "str"}, "no"),
         ("no", {"choices": ("no", 1)}, "no"),
+        ("08", {"type": "str"}, "08"),
+        ("08", {"type": "int"}, 8),
         ("off", {"type": "bool"}, False),
         ("10_000", {"type": "int"}, 10_000),
         ("1200.0", {"type": "int"}, 1200),
@@ -87,6 +89,9 @@ def test_nothing_is_rounded_or_guessed(read, text, type):
         read(f"p: {text}", type)
 
 
-@pytest.mark.parametrize(("word", "number"), [("0o17", 15), ("1_0e3", 10_000.0)])
+@pytest.mark.parametrize(
+    ("word", "number"),
+    [("0o17", 15), ("1_0e3", 10_000.0), ("08", 8), ("-0_9", -9), ("01e2", 100.0)],
+)
 def test_it_warns_about_numbers_that_dvc_reads_but_pyyaml_does_not(read, word, number):
     assert f'Write either {number} or "{word}"' in read(f"p: {word}")[1]

@@ -26,8 +26,9 @@ _TAG = "tag:yaml.org,2002:"
 _OTHER_TAGS = {_TAG + kind for kind in ("bool", "int", "float", "null")}
 _PYYAML: Any = yaml.SafeLoader("")
 #: DVC reads these as numbers, although PyYAML doesn't.
-_OCTAL = re.compile(r"[-+]?0o[0-7]+")
-_GROUPED_FLOAT = re.compile(r"[-+]?[0-9]+(_[0-9]+)+(\.[0-9]*)?[eE][-+]?[0-9]+")
+_OCTAL = re.compile(r"[-+]?0o[0-7][0-7_]*")
+_DECIMAL = re.compile(r"[-+]?[0-9][0-9_]*")
+_FLOAT = re.compile(r"[-+]?[0-9][0-9_]*(\.[0-9_]*)?[eE][-+]?[0-9]+")
 _UNTYPED = Schema("json")
 #: Above this, a float may have been rounded.
 _MAX_EXACT = 2**53
@@ -53,9 +54,12 @@ class Word(NamedTuple):
         if tag in _OTHER_TAGS:
             with suppress(ValueError, OverflowError):
                 return _PYYAML.yaml_constructors[tag](_PYYAML, yaml.ScalarNode(tag, self.text))
+        digits = self.text.replace("_", "")
         if _OCTAL.fullmatch(self.text):
-            return int(self.text, 8)
-        return float(self.text) if _GROUPED_FLOAT.fullmatch(self.text) else self.text
+            return int(digits, 8)
+        if _DECIMAL.fullmatch(self.text):
+            return int(digits)
+        return float(digits) if _FLOAT.fullmatch(self.text) else self.text
 
 
 class _Key(str):
