@@ -342,6 +342,8 @@ def logs(settings):
 def trials():
     fit.map(grid())
     fit.map(large())
+    for lr in (1, 2):
+        fit({"lr": lr})
     logs.map([{"lr": 0.001, "seed": 1}, {"lr": 0.002, "seed": 2}])
 """
 
@@ -360,6 +362,8 @@ def test_every_kind_of_element_reaches_its_experiment(ground, laptop):
         "fit.1": {"clip": "inf"},
         "fit_2.0": {"n": "1"},
         "fit_2.1": {"n": "2"},
+        "fit_3": {"lr": "1"},
+        "fit_4": {"lr": "2"},
         "own 1": {"lr": "1e-3", "seed": "1"},
         "own 2": {"lr": "0.002", "seed": "2"},
     }

@@ -12,9 +12,10 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.item_params import describe_items
 from grampus.domain.flow.outline import Opaque
 from grampus.domain.tracking.mlflow_address import SWEEP_TAG
-from grampus.domain.workflow import Workflow
+from grampus.domain.workflow import Python, Task, Workflow
 from grampus.ledger.experiments import element_params
 from grampus.ledger.experiments.element_params import trial_values
+from grampus.ledger.runs.graph import Graph
 from grampus.tasks.tracking.mlflow_runs import as_pairs
 from grampus.tasks.tracking.relay.mirror import _logged_params
 from tests.family import CLEAN, Family, start
@@ -22,6 +23,11 @@ from tests.unit.runs_book import Book
 
 LARGE = json.dumps("x" * 20_000).encode()
 PICKLED = b'{"params":[{"a":[1,2]},null],"pickles":["A","B","C","D"]}'
+
+
+def loop(*calls):
+    tasks = [Task(f"fit_{n}", Python("m:fit", args, ("tree",))) for n, args in enumerate(calls)]
+    return Graph(Workflow("w", (*tasks, Task("other", Python("m:other")))), Mock(), Mock())
 
 
 def test_settings_are_described_and_data_is_only_named():
@@ -68,7 +74,7 @@ def test_a_trial_has_its_values_or_a_warning(monkeypatch, version, piece, values
     tx = Mock(db=Book().ledger.database, version=version)
     tx.db.execute("INSERT INTO map_items VALUES ('r', 0, 5, ?)", (piece,))
     for number, expected in enumerate(values, 5):
-        assert trial_values(tx, "r", element_index(0, number), b"{}") == expected
+        assert trial_values(tx, loop(), "r", element_index(0, number), b"{}") == expected
     assert warn.call_count == (values.count(b"") if version == 11 else 0)
 
 
@@ -79,7 +85,27 @@ def test_a_mapped_sub_workflow_is_a_trial(items, values):
     while world.decide():
         pass
     tx = Mock(db=world.ledger.database, version=11)
-    assert trial_values(tx, world.value("SELECT child FROM sub_run"), 0, b'{"lr":1}') == values
+    run = world.value("SELECT child FROM sub_run")
+    assert trial_values(tx, loop(), run, 0, b'{"lr":1}') == values
+    both = trial_values(tx, loop({"k": 1}, {"k": 2}), run, 0, b'{"lr":1}')
+    assert json.loads(both) == json.loads(values or "{}") | {"k": 1}
+
+
+@pytest.mark.parametrize(
+    ("calls", "values"),
+    [
+        ([{"lr": 1}], [b""]),
+        ([{"lr": 1, "seed": 0}, {"lr": 2, "seed": 0}], [b'{"lr":1}', b'{"lr":2}']),
+        ([{"lr": "{{ params.lr }}"}, {}, {"lr": 2}], [b"", b"", b'{"lr":2}']),
+        ([{"c": {"lr": 1, "n": "{{ params.n }}"}}, {"c": {"lr": 2}}], [b'{"lr":1}', b'{"lr":2}']),
+        ([{"tree": ["value", 1]}, {"data": "x" * 20_000}], [b"", b""]),
+    ],
+)
+def test_the_calls_of_a_loop_are_trials(calls, values):
+    db, graph = Book().ledger.database, loop(*calls)
+    for index, expected in enumerate(values):
+        assert trial_values(Mock(db=db, version=11), graph, "r", index, b"{}") == expected
+        assert trial_values(Mock(db=db, version=10), graph, "r", index, b"{}") == b""
 
 
 @pytest.mark.parametrize(("tag", "fixed"), [('["lr"]', ["seed"]), ("7", ["lr", "seed"])])

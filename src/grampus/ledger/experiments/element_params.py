@@ -8,6 +8,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.ledger.apply_versions import ELEMENT_PARAMS_VERSION, SWEEP_PARAMS_VERSION
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.map_pieces import nth_item, read_item_json, read_piece
 
 #: Apply version 10 leaves out larger elements.
@@ -18,7 +19,7 @@ _NO_PARAMS = (
 )
 
 
-def trial_values(tx: RunTransaction, run: str, index: int, params: bytes) -> bytes:
+def trial_values(tx: RunTransaction, graph: Graph, run: str, index: int, params: bytes) -> bytes:
     """Returns JSON, or nothing if the task is no trial. `params` are those of its run."""
     db = tx.db
     if tx.version < SWEEP_PARAMS_VERSION:
@@ -30,5 +31,8 @@ def trial_values(tx: RunTransaction, run: str, index: int, params: bytes) -> byt
         return item
     if preview := db.value("SELECT preview FROM call WHERE run = ? AND idx = ?", (run, index)):
         return msgspec.json.encode({"arguments": preview})
-    sql = "SELECT 1 FROM origin WHERE run = ? AND idx >= ?"
-    return params if db.one(sql, (run, FIRST_ELEMENT)) else b""  # An element has started the run.
+    of_loop = graph.loop_params.get(index, b"")
+    if not db.one("SELECT 1 FROM origin WHERE run = ? AND idx >= ?", (run, FIRST_ELEMENT)):
+        return of_loop
+    # An element has started the run, so its params count too.
+    return b"{%b}" % b",".join(filter(None, (params[1:-1], of_loop[1:-1])))

@@ -150,11 +150,12 @@ def _add_attempt(tx: RunTransaction, key: AttemptKey, summary: bytes, stage: Sta
     )
     if found is not None:
         run, index, attempt, workflow, version, state, *times, params = found
-        if values := trial_values(tx, run, index, params):
+        graph = tx.graph(workflow, version)
+        if values := trial_values(tx, graph, run, index, params):
             params = b"[%b,%b]" % (params, values)
         elif not summary and state == AttemptState.SUCCEEDED and tx.version >= SWEEP_PARAMS_VERSION:
             return
-        task = tx.graph(workflow, version).label(index)
+        task = graph.label(index)
         tx.db.execute(
             "INSERT OR IGNORE INTO experiment_curve"
             " VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, '', ?)",

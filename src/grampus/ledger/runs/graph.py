@@ -16,6 +16,7 @@ from grampus.domain.flow.elements import (
     element_name,
     task_index,
 )
+from grampus.domain.flow.loop_params import find_loop_params
 from grampus.domain.flow.rules import FlowRules, has_rules, needs_decision
 from grampus.domain.resources.booking import is_booked
 from grampus.domain.resources.needs import Needs, needs_of
@@ -176,6 +177,11 @@ class Graph:
         """The rules for all tasks. Plain graphs need them only after a user has changed the state
         of a task."""
         return FlowRules(self.tasks)
+
+    @cached_property
+    def loop_params(self) -> dict[int, bytes]:
+        """The arguments that set a task apart from other calls of its function, as JSON."""
+        return find_loop_params(self.tasks)
 
     def task(self, index: int) -> Task:
         """Returns the task with this index. The index of an element of a `map` gives the task of
