@@ -14,6 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from unittest import TestCase
 
 import httpx
 import numpy as np
@@ -415,6 +416,9 @@ def fine_tuned():
         assert_same(served.invoke(rows, truncate=True), own(rows, truncation=True, max_length=32))
 
     tuned = save_with_adapter(transformers.RobertaModel(config), "vectors")
+    client.models.add("headless", "vectors", task="text-classification")
+    with TestCase().assertRaisesRegex(Exception, "would be random"):  # noqa: PT027
+        client.models.load("headless")
     client.models.add("vectors", "vectors", task="embeddings")
     found = client.models.load("vectors").predict({"text": [LONG]}, params={"truncate": True})
     tokens = tokenizer(LONG, truncation=True, max_length=32, return_tensors="pt")

@@ -3,6 +3,7 @@ the pipelines are stand-ins: `tests/acceptance/test_huggingface.py` has the real
 
 import io
 import sys
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import numpy as np
@@ -11,6 +12,7 @@ import pytest
 
 from grampus.domain.huggingface import HuggingFaceModel
 from grampus.sdk.models.loaded import LoadedModel
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.cells import IMAGE_FORMATS, read_image
 from grampus.tasks.models.loaders.huggingface.opening import open_pipeline
 from grampus.tasks.scoring.columns import match_columns
@@ -263,3 +265,19 @@ def test_long_speech_is_refused_by_a_model_that_cannot_take_it_in_pieces(opened,
         ask("seq2seq", 31)
     assert ask("seq2seq", 31, truncate=True) == ask("tdt", 31) == "31000 {}"
     assert ask("ctc", 31) == "31000 {'chunk_length_s': 30}"
+
+
+@pytest.mark.parametrize("excuse", [None, "loaded", "unused", "computed"])
+def test_a_model_that_would_answer_with_random_weights_is_refused(monkeypatch, excuse):
+    def watch(hook):
+        return nullcontext(None if excuse == "unused" else hook())
+
+    weight = SimpleNamespace(is_leaf=True, is_meta=False, _is_hf_initialized=excuse == "loaded")
+    weight.equal = lambda other: excuse == "computed"
+    layers = {"classifier": SimpleNamespace(weight=weight, register_forward_pre_hook=watch)}
+    pipeline = Echo(None)
+    pipeline.model.named_modules = layers.items
+    library = SimpleNamespace(pipeline=lambda *_, **__: pipeline)
+    monkeypatch.setitem(sys.modules, "transformers", library)
+    with nullcontext() if excuse else pytest.raises(TaskFailure, match="for `classifier`"):
+        open_pipeline(SimpleNamespace(files="."), HuggingFaceModel("text-classification"))

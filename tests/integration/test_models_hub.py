@@ -306,7 +306,7 @@ def test_only_known_copies_are_left_out_and_each_is_named(hub, tmp_path, monkeyp
     monkeypatch.setattr(Models, "add_prepared", lambda self, name, prepared, **_: prepared)
     model = Models(None).add("m", "hf://o/r" if is_on_hub else save(tmp_path / "m", hub.files))
     assert stored(model) - {"grampus/source"} == {*BERT, *ADAPTER, *unique.split()}
-    assert model.notes[-1].partition(": ")[2].split(", ") == sorted([*copies.split(), "onnx/"])
+    assert model.notes[-2].partition(": ")[2].split(", ") == sorted([*copies.split(), "onnx/"])
     assert "peft" in model.requires
 
 
@@ -360,7 +360,9 @@ def test_an_audio_model_of_an_earlier_release_gets_the_decoder(kind, requires, a
 def test_a_module_of_sentence_transformers_can_have_an_adapter(tmp_path):
     module = {f"0_Transformer/{name}": each for name, each in (BERT | ADAPTER).items()}
     model = prepare(save(tmp_path, module | {"modules.json": []}))
-    assert (model.notes, "peft" in model.requires) == ((), True)
+    assert "peft" in model.requires
+    (note,) = model.notes
+    assert note.endswith("into them, add a folder without 0_Transformer/adapter_config.json")
 
 
 @pytest.mark.parametrize(

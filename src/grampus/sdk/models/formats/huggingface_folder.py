@@ -136,7 +136,7 @@ def _check_code_is_here(folder: Path) -> None:
 
 
 def _check_adapters(folder: Path, chosen: set[str]) -> list[str]:
-    """Refuses an adapter that can't be applied. Returns a note for those that won't be."""
+    """Refuses an adapter that can't be applied. Returns notes on what happens to the others."""
     applied = applied_adapters(chosen)
     for each in applied:
         place = display(folder / each / ADAPTER_CONFIG)
@@ -148,12 +148,17 @@ def _check_adapters(folder: Path, chosen: set[str]) -> list[str]:
             raise InvalidInput([Problem(text, place)])
         if f"{each}config.json" not in chosen:
             raise InvalidInput([Problem(NEEDS_BASE, place)])
+    notes = [
+        "the adapter is applied on top of the weights next to it. If you have already merged it"
+        f" into them, add a folder without {each}{ADAPTER_CONFIG}"
+        for each in applied
+    ]
     if others := [each for each in find_adapters(chosen) if each not in applied]:
-        return [
+        notes.append(
             f"transformers doesn't apply adapters in subfolders ({_listed(others)}). To serve one,"
             " move its files next to config.json"
-        ]
-    return []
+        )
+    return notes
 
 
 def _check_shards(folder: Path, chosen: set[str]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 import msgspec
 
@@ -17,6 +18,7 @@ from grampus.tasks.models.loaders.huggingface.pipelines import (
     ImageModel,
     TextModel,
 )
+from grampus.tasks.models.loaders.huggingface.random_weights import refuse_random_weights
 from grampus.tasks.models.model import Model, ModelFolder
 
 
@@ -44,10 +46,18 @@ def open_huggingface(version: ModelFolder) -> Model:
 def open_pipeline(version: ModelFolder, description: HuggingFaceModel) -> Model:
     import transformers
 
-    task = description.task
-    pipeline = transformers.pipeline(
-        task, str(version.files), trust_remote_code=description.trust_remote_code
-    )
+    def load() -> Any:
+        return transformers.pipeline(
+            description.task, str(version.files), trust_remote_code=description.trust_remote_code
+        )
+
+    pipeline = load()
+    with refuse_random_weights(pipeline.model, lambda: load().model):
+        return _try_pipeline(description.task, pipeline)
+
+
+def _try_pipeline(task: str, pipeline: Any) -> Model:
+    """Returns the model, which has answered a few made-up rows."""
     if task == "text-generation":
         return GenerationModel(task, pipeline)
     match TASKS[task].takes:
