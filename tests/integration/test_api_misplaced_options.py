@@ -67,6 +67,11 @@ def test_a_retry_follows_its_body(tmp_path):
         assert "the query has it too" in both.headers[WARNING]
         for body in b"[1]", b"\xff", b"x" * 70_000:
             assert "body is ignored" in (await retry(body)).headers[WARNING]
+        part = b'--b\r\nContent-Disposition: form-data; name="dry_run"\r\nA: b\r\n\r\n%b\r\n--b--'
+        long = b"x" * 300_000
+        for body in part, b"{'dryRun': %b}", b"dry_run=%b&a=" + long, long + b"&dry_run=%b":
+            assert "no dry run" in (await retry(body % b"true")).text
+            assert (await retry(body % b"false")).status_code == 409
         for body in b"{}", b"null\n", {"from": None}, {"from": ""}, {"dependents": False}:
             answer = await retry(body)
             assert (answer.status_code, answer.headers.get(WARNING)) == (409, None)

@@ -33,6 +33,14 @@ SPARE_BODY = "grampus.spare_body"
 IGNORED_BODY = "the body is ignored, because this request takes none"
 _DRY_RUN = re.compile(r"dry[-_]?run|validate[-_]?only|preview|plan", re.IGNORECASE)
 _TRUE = {"true", "1", "yes", "on", "all"}
+#: A dry run in JSON, a form or multipart data, for a body that is too large or odd to parse.
+_DRY_RUN_FIELD = re.compile(
+    rf"""(?<![\w-])({_DRY_RUN.pattern})["']?"""
+    r"(?:\s{0,99}[:=]|\r?\n(?:[^\r\n]{1,200}\r?\n){0,5}\r?\n)"
+    rf"""[\s"'\[]{{0,99}}(?:{"|".join(sorted(_TRUE))})\b""",
+    re.IGNORECASE,
+)
+_MAX_FIELD_BYTES = 2048
 
 
 class OptionsRoute(LazyRoute):
@@ -66,17 +74,29 @@ async def read_spare_body(request: Request) -> bytes:
 
 
 async def _read(request: Request) -> bytes:
-    body = bytearray()
+    """Of a body that is too large, only the field that asks for a dry run is returned."""
+    body, size, dry_run = bytearray(), 0, ""
     try:
         async with asyncio.timeout(_TIMEOUT_S):
             async for piece in request.stream():
                 body += piece
-                if len(body) > MAX_BYTES:
-                    add_warning(request.scope, f"the body is ignored: it exceeds {MAX_BYTES} bytes")
-                    return b""
+                size += len(piece)
+                if size > MAX_BYTES:
+                    if request.method in ("GET", "HEAD") or (dry_run := _find_dry_run(body)):
+                        break
+                    del body[:-_MAX_FIELD_BYTES]
     except (TimeoutError, ClientDisconnect):
         raise HttpProblem("request-timeout", "the end of the body didn't arrive") from None
-    return bytes(body)
+    if size <= MAX_BYTES:
+        return bytes(body)
+    add_warning(request.scope, f"the body is ignored: it exceeds {MAX_BYTES} bytes")
+    return dry_run.encode()
+
+
+def _find_dry_run(body: bytes | bytearray) -> str:
+    """Returns the field as a form, or ""."""
+    found = _DRY_RUN_FIELD.search(body.decode("latin-1"))
+    return f"{found[1]}=true" if found else ""
 
 
 def _move_options(request: Request, body: bytes) -> None:
@@ -84,7 +104,7 @@ def _move_options(request: Request, body: bytes) -> None:
     scope, route = request.scope, request.scope["route"]
     if (fields := _parse(body)) is None:
         add_warning(scope, IGNORED_BODY)
-        return
+        fields = parse_qs(_find_dry_run(body))
     known, prefixes = query_names(route), open_prefixes(route.openapi_extra)
     takes = ", ".join([*known, *(f"{prefix}NAME" for prefix in prefixes)]) or "no options"
     query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
