@@ -13,15 +13,17 @@ import os
 import signal
 import subprocess
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
+from grampus.domain.spark import DEFAULT_WAREHOUSE
 from grampus.tasks.failure import TaskFailure
-from grampus.tasks.run_warnings import warn
 from grampus.tasks.spark_server import launch, tunnel
 
 MIN_SPARK, MIN_JAVA = launch.MIN_SPARK, launch.MIN_JAVA
 _CHECK_INTERVAL_S = 0.25
+_TABLE_FOLDERS = ("metastore_db", "spark-warehouse")
+_CATALOG = "spark.sql.catalogImplementation"
 
 
 def serve(
@@ -35,7 +37,8 @@ def serve(
     `memory`: the heap of its driver, which with a `local` master does all the work.
     `master`: where Spark runs its work, such as `spark://host:7077`.
     `conf`: further settings of Spark, such as {"spark.sql.shuffle.partitions": 8}.
-    `warehouse`: the absolute path of a folder that keeps tables and their catalog.
+    `warehouse`: the absolute path of a folder that keeps tables and their catalog. By default, it
+    is in the worker's data folder.
 
     They take precedence over Spark's `spark-defaults.conf`, which applies otherwise.
     """
@@ -44,12 +47,16 @@ def serve(
     if warehouse is not None:
         # Hive's catalog is a Derby database in the working directory.
         folder = _open_warehouse(warehouse)
-        settings["spark.sql.catalogImplementation"] = "hive"
+        settings[_CATALOG] = "hive"
         settings["spark.sql.warehouse.dir"] = f"file:{folder}/spark-warehouse"
+    elif DEFAULT_WAREHOUSE in os.environ:
+        folder = _open_warehouse(os.environ[DEFAULT_WAREHOUSE])
+        _link_files(scratch, folder)
+        # Executors on other machines couldn't write a table into this folder.
+        if master.startswith("local") and not launch.has_default(_CATALOG):
+            settings[_CATALOG] = "hive"
     token = os.environ.get("SPARK_CONNECT_AUTHENTICATE_TOKEN", "")
     server = launch.prepare(scratch, token, master, {**settings, **(conf or {})})
-    if server.is_exposed:
-        warn(launch.OPEN_DRIVER)
     with subprocess.Popen(server.command, env=server.env, cwd=folder) as process:
         try:
             asyncio.run(_attend(process, server.port, token))
@@ -72,27 +79,29 @@ def _open_warehouse(path: str) -> Path:
     return Path(path)
 
 
-def _temporary_output() -> Path | None:
-    """Returns the marker of a finished write in the attempt's folder, which is otherwise tiny."""
-    return next(Path().rglob("_SUCCESS"), None)
+def _link_files(source: Path, folder: Path) -> None:
+    """Lets relative paths find the service's own files, such as JARs. Folders aren't linked,
+    because whatever Spark wrote into them would be deleted with the attempt."""
+    for path in folder.rglob("*"):
+        if path.is_symlink() and not path.is_dir():
+            path.unlink(missing_ok=True)
+    for file in source.rglob("*"):
+        name = file.relative_to(source)
+        if file.is_file() and name.parts[0] not in _TABLE_FOLDERS:
+            with suppress(FileExistsError, NotADirectoryError):  # Spark has written this path.
+                (folder / name).parent.mkdir(parents=True, exist_ok=True)
+                (folder / name).symlink_to(file)
 
 
 async def _attend(process: subprocess.Popen[bytes], spark_port: int, token: str) -> None:
     """Opens the service's port once Spark listens, and returns when Spark has ended."""
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, process.terminate)
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, process.terminate)
     # The service's `ready_within` is the deadline.
     while not launch.is_listening(spark_port):
         if process.poll() is not None:
             return
         await asyncio.sleep(_CHECK_INTERVAL_S)
     port, secret = int(os.environ["PORT"]), os.environ.get("GRAMPUS_SERVICE_SECRET", "")
-    has_warned = False
     with closing(await tunnel.open_entrance(port, spark_port, secret, token)):
-        while process.poll() is None:
-            if not has_warned and (written := _temporary_output()):
-                has_warned = True
-                warn(
-                    f"a task wrote {written.parent} into Spark's temporary folder, which is deleted"
-                    " when Spark ends. To keep such data, set the service's `warehouse` argument"
-                )
-            await asyncio.sleep(_CHECK_INTERVAL_S)
+        await asyncio.to_thread(process.wait)

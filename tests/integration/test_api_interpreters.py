@@ -7,12 +7,16 @@ import base64
 import json
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 from urllib.parse import quote
 
+import msgspec
 import pytest
 
 from grampus.api.backend import WorkerLoad
+from grampus.api.notes.kernels import idlest_workers
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
+from grampus.cluster.monitor import About, worker_key
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.copy_status import COPY_KEYS
 from grampus.domain.run import AttemptState
@@ -350,6 +354,18 @@ def test_a_kernel_starts_where_it_is_installed_and_near_spark(
     replicas = [SimpleNamespace(workflow="spark", worker="w3")]
     monkeypatch.setattr("grampus.api.notes.interpreters.list_endpoints", lambda _: replicas)
     play(tmp_path, scenario)
+
+
+def test_of_the_workers_that_have_a_kernel_the_idlest_are_chosen():
+    loads = {"busy": (90, 100), "full": (0, 10), "idle": (5, 100), "close": (12, 100)}
+    stored = {}
+    for name, (cpu, free) in loads.items():
+        about = About(name, "", 1, 0, 0, cpu, free, total_memory=100)
+        stored[worker_key("default", name)] = SimpleNamespace(value=msgspec.json.encode(about))
+    keys = SimpleNamespace(
+        get=AsyncMock(side_effect=lambda key: SimpleNamespace(item=stored.get(key)))
+    )
+    assert asyncio.run(idlest_workers(keys, "default", [*loads, "silent"])) == ["idle", "close"]
 
 
 def test_the_key_has_the_latest_heartbeat_and_a_lost_interpreter_ends(tmp_path):

@@ -26,6 +26,7 @@ import os, socket, sys
 conf = dict(line.strip().split("=", 1) for line in open(sys.argv[8]))
 assert "spark.wrong" not in conf, "invalid setting"
 open("_SUCCESS", "w").write(str(os.getpid()))
+open("udf-path", "w").write(os.environ.get("PYTHONPATH", ""))
 server = socket.create_server(("127.0.0.1", int(conf["spark.connect.grpc.binding.port"])))
 while True:
     with server.accept()[0] as client:
@@ -68,10 +69,10 @@ def echo(port):
             return answer.read()
 
 
-def test_a_local_spark_starts_in_the_folder_and_again_after_a_crash(tmp_path):
+def test_a_local_spark_starts_in_the_folder_and_again_after_a_crash(tmp_path, monkeypatch):
     server = servers.LocalServer(tmp_path)
     for name, why in (("spark.wrong", "invalid setting"), ("spark.master", "spark.authenticate")):
-        server.conf[name] = "yarn"
+        server.conf[name] = "spark://big:7077"
         with pytest.raises(Refused, match=why):
             port_of(server)
     assert port_of(server) == port_of(server)
@@ -79,7 +80,9 @@ def test_a_local_spark_starts_in_the_folder_and_again_after_a_crash(tmp_path):
     assert os.getpgid(pid) != os.getpgrp(), "interrupting a cell would end Spark"
     os.kill(pid, 9)
     until(lambda: not server.is_running)
+    monkeypatch.delenv("PYTHONPATH")
     assert echo(port_of(server)) == GREETING
+    assert (tmp_path / "udf-path").read_text() == str(tmp_path)
     server.stop()
     assert not server.is_running
 
@@ -112,7 +115,7 @@ def test_the_service_admits_its_own_machine_and_authors_through_the_gateway(tmp_
     env = {"GRAMPUS_SERVICE_SECRET": "s", "SPARK_CONNECT_AUTHENTICATE_TOKEN": "t0ken"}
     with subprocess.Popen(
         [sys.executable, "-c", "from grampus.spark import serve; serve()"], cwd=tmp_path,
-        env={**os.environ, **env, "PORT": str(port)}, stderr=subprocess.PIPE,
+        env={**os.environ, **env, "PORT": str(port)},
     ) as service:  # fmt: skip
         try:
             until(lambda: launch.is_listening(port))
@@ -120,7 +123,6 @@ def test_the_service_admits_its_own_machine_and_authors_through_the_gateway(tmp_
             asyncio.run(scenario())
         finally:
             service.terminate()
-        assert service.stderr.read().count(b"temporary folder") == 1
 
 
 @pytest.mark.workbench

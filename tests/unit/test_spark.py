@@ -6,11 +6,12 @@ import socket
 from pathlib import Path
 from unittest.mock import Mock
 
+import msgspec
 import pytest
 
 from grampus import spark
 from grampus.domain.spark import SPARK_SERVER, spark_for_note
-from grampus.domain.workflow import Notebook, Shell, Task
+from grampus.domain.workflow import Notebook, Python, Shell, Task
 from grampus.ledger.runs.events import EndpointNeeds
 from grampus.scheduler.core.booking.spread import pick_worker
 from grampus.scheduler.core.inputs import LiveAttempt
@@ -57,7 +58,6 @@ def serve(tmp_path, monkeypatch):
     monkeypatch.setenv("JAVA_HOME", str(java(tmp_path, "17.0.15")))
     monkeypatch.setenv("SPARK_CONNECT_AUTHENTICATE_TOKEN", "t0ken")
     monkeypatch.setattr(launch, "_find_spark", lambda: tmp_path)
-    monkeypatch.setattr(spark, "warn", Mock())
     program = tmp_path / "bin" / "spark-submit"
     program.write_text(f'#!/bin/sh\n(pwd; echo "$@"; env; cat "$8") > {tmp_path}/seen; kill -9 $$')
     program.chmod(0o755)
@@ -79,16 +79,40 @@ def test_spark_reads_its_own_defaults_but_takes_no_token_from_them(serve) -> Non
 def test_a_local_master_needs_only_the_loopback_address(serve) -> None:
     names = ("SPARK_LOCAL_IP", "spark.driver.bindAddress", "spark.connect.grpc.binding.address")
     assert {f"{name}=127.0.0.1" for name in names} | {"spark.ui.enabled=false"} <= set(serve())
-    spark.warn.assert_not_called()
 
 
-def test_a_driver_without_authentication_is_reported(serve, tmp_path) -> None:
-    serve(master="yarn")
-    serve(master="yarn", conf={"spark.authenticate": True})
+def test_a_driver_that_other_machines_reach_authenticates_them(serve, tmp_path) -> None:
+    for master in ("yarn", "k8s://https://big"):
+        assert "spark.authenticate=true" in serve(master=master)
+    assert "spark.driver.bindAddress=127.0.0.1" in serve(master="spark://localhost:7077")
+    with pytest.raises(TaskFailure, match="without authentication"):
+        serve(master="spark://big:7077")
+    for choice in (True, False):
+        serve(master="spark://big:7077", conf={"spark.authenticate": choice})
     (tmp_path / "conf").mkdir()
     (tmp_path / "conf" / "spark-defaults.conf").write_text("spark.authenticate  true\n")
-    serve(master="yarn")
-    spark.warn.assert_called_once_with(launch.OPEN_DRIVER)
+    serve(master="spark://big:7077")
+
+
+def test_the_default_warehouse_is_in_the_workers_folder(serve, tmp_path, monkeypatch) -> None:
+    replica = Mock(workflow="big", spec=["spec", "workflow"])
+    replica.spec = msgspec.json.encode(Task("big", Python(call=SPARK_SERVER)))
+    for name, value in SparkServers(tmp_path).environment(replica, 0).items():
+        monkeypatch.setenv(name, value)
+    code, kept = tmp_path / "code", tmp_path / "spark" / "big"
+    (code / "data").mkdir(parents=True)
+    (code / "data" / "old.csv").write_text("1")
+    monkeypatch.chdir(code)
+    serve()
+    (kept / "data" / "out.csv").write_text("2")
+    (code / "data" / "old.csv").rename(code / "data" / "new.csv")
+    seen, hive = serve(), "spark.sql.catalogImplementation=hive"
+    assert (seen[0], hive in seen) == (str(kept), True)
+    found = {file.name: file.read_text() for file in (kept / "data").iterdir()}
+    assert found == {"new.csv": "1", "out.csv": "2"}
+    assert not (code / "data" / "out.csv").exists()
+    assert not [line for line in seen if line.startswith("spark.sql.warehouse.dir")]
+    assert hive not in serve(master="yarn"), "its executors can't see the folder"
 
 
 def test_the_warehouse_has_the_catalog_and_the_working_directory(serve, tmp_path) -> None:

@@ -56,7 +56,6 @@ def server(monkeypatch, tmp_path):
         ("spark-local", OWN, "sc://own:2/"),
         ("spark-service", {}, SERVICE),
         ("spark-service", {"spark.master": "local[1]"}, "sc://local/"),
-        ("", {}, SERVICE),
     ],
 )
 def test_which_spark_a_kernel_uses(server, kernel, options, expected, is_offered):
@@ -82,10 +81,12 @@ def test_a_python_kernel_keeps_the_spark_that_it_asks_for(server):
         server.kernel()().sql("select 1")
 
 
-def test_a_python_kernel_says_when_it_cannot_use_the_service(server, monkeypatch, capsys):
-    monkeypatch.setattr(servers.ServiceServer, "find", Mock(side_effect=OSError("stopped")))
+def test_a_python_kernel_only_gets_the_service_that_its_worker_offers(server):
     assert server.kernel("")() == "Spark's own choice"
-    assert "doesn't use the Spark service: stopped" in capsys.readouterr().err
+    os.environ["SPARK_REMOTE"] = "sc://localhost:9/;token=earlier"
+    spark = server.kernel("")()
+    spark.sql("select 1")
+    assert spark.client.remote == SERVICE
 
 
 def test_the_builder_configures_a_local_spark(server, monkeypatch, capsys):

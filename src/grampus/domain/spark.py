@@ -19,6 +19,8 @@ DEFAULT_SPARK = "spark"
 #: Variable with the path of a file that contains `SPARK_REMOTE` while this service runs on the
 #: worker. Kernels that started before the service read the file.
 SPARK_FILE = "GRAMPUS_SPARK_FILE"
+#: Variable with the folder in which a Spark service without a `warehouse` keeps its data.
+DEFAULT_WAREHOUSE = "GRAMPUS_SPARK_WAREHOUSE"
 #: The launcher's Spark kernels. Both run the Python kernel, with their name in KERNEL_VARIABLE.
 LOCAL_KERNEL, SERVICE_KERNEL = "spark-local", "spark-service"
 SPARK_KERNELS = {LOCAL_KERNEL: "Spark (local)", SERVICE_KERNEL: "Spark (service)"}

@@ -8,13 +8,13 @@ well, because that keeps its runs out of the lists of runs."""
 
 from __future__ import annotations
 
-import random
+from collections import Counter
 
 import msgspec
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import AppState
-from grampus.api.notes.kernels import list_kernels
+from grampus.api.notes.kernels import idlest_workers, list_kernels
 from grampus.api.notes.working_copies import linked_folder, list_copies
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.run_notifier import MAX_STREAMS
@@ -152,7 +152,13 @@ async def _preferred_workers(
     usable = (each for each in copies if each.worker in suited)
     best = max(usable, key=lambda each: (each.has_own_files, each.at), default=None)
     if suited != present:  # The scheduler doesn't know which workers have a kernel.
-        return best.worker if best else random.choice(sorted(suited)), ""
+        idlest = await idlest_workers(backend.keys, group, sorted(suited))
+        if best and (best.has_own_files or best.worker in idlest):
+            return best.worker, ""
+        # Averages lag, so kernels that start together would all get the same worker.
+        live = await backend.reads.query(list_interpreters)
+        counts = Counter(each.worker or each.setup.worker for each in live)
+        return min(idlest, key=lambda worker: counts[worker]), ""
     if best is None:
         return "", ""
     can_lean = await backend.reads.query(RunQueries.has_version, INTERPRETER_VERSION)

@@ -3,10 +3,16 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
+from contextlib import suppress
+
 import msgspec
 
 from grampus.api.schemas.workbench.interpreters import KernelAnswer
+from grampus.cluster.monitor import About, worker_key
 from grampus.cluster.server_side.server import ClusterServer
+from grampus.domain.resources.booking import SIMILAR_LOAD_PERCENT
 from grampus.domain.workbench import KERNEL_KEYS, WorkerKernel, WorkerKernels
 
 #: Maximum number of workers that are read at a time, and of such pages.
@@ -46,3 +52,19 @@ async def list_kernels(keys: ClusterServer) -> list[KernelAnswer]:
         )
         for (group, name), (kernel, workers) in sorted(found.items(), key=lambda item: item[0])
     ]  # fmt: skip
+
+
+async def idlest_workers(keys: ClusterServer, group: str, workers: Sequence[str]) -> list[str]:
+    """Returns those of the workers whose averaged load is the smallest, or close to it."""
+    loads = await asyncio.gather(*(_load_percent(keys, group, worker) for worker in workers))
+    limit = min(loads) + SIMILAR_LOAD_PERCENT
+    return [worker for worker, load in zip(workers, loads, strict=True) if load <= limit]
+
+
+async def _load_percent(keys: ClusterServer, group: str, worker: str) -> float:
+    if item := (await keys.get(worker_key(group, worker))).item:
+        with suppress(msgspec.MsgspecError):
+            about = msgspec.json.decode(item.value, type=About)
+            free = about.memory / about.total_memory if about.total_memory else 1
+            return max(about.cpu, 100 * (1 - free))
+    return float("inf")

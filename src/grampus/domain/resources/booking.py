@@ -12,6 +12,8 @@ from grampus.domain.workflow import Resources, Task
 BOOKING_VERSION = 8
 #: `Resources.gpu` of one whole device, and of the smallest share.
 WHOLE_GPU, MIN_GPU_SHARE = 1_000, 50
+#: Loads that differ by at most so many percentage points count as equal.
+SIMILAR_LOAD_PERCENT = 10
 #: Maximum number of members of a gang.
 MAX_NODES = 256
 #: Maximum notice before a preemption, in ms.

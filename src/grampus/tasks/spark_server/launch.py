@@ -29,10 +29,14 @@ _OWN = (
 LOOPBACK = "127.0.0.1"
 #: The setting that tells clients which folder is deleted when the server ends.
 SCRATCH_SETTING = "spark.grampus.scratch"
-OPEN_DRIVER = (
-    "with this master, Spark's driver opens ports to other machines without authentication. Set"
-    " spark.authenticate to true and, for a standalone cluster, spark.authenticate.secret to its"
-    " secret"
+_AUTHENTICATE = "spark.authenticate"
+#: Masters with which Spark creates a secret and hands it to its executors.
+_SHARES_SECRET = ("yarn", "k8s:")
+_ON_THIS_MACHINE = re.compile(r"local|spark://(localhost|127\.0\.0\.1):\d+$")
+_OPEN_DRIVER = (
+    "with this master, Spark's driver would open ports to other machines without authentication."
+    " Set spark.authenticate to true and spark.authenticate.secret to your Spark cluster's secret."
+    " If it has none and you trust the network, set spark.authenticate to false"
 )
 
 
@@ -40,8 +44,6 @@ class Launch(NamedTuple):
     command: list[str]
     env: dict[str, str]
     port: int
-    #: True if other machines can use the driver's own ports without a secret.
-    is_exposed: bool
 
 
 def prepare(scratch: Path, token: str, master: str, conf: Mapping[str, object]) -> Launch:
@@ -63,10 +65,14 @@ def prepare(scratch: Path, token: str, master: str, conf: Mapping[str, object]) 
         "spark.connect.session.manager.defaultSessionTimeout": "12h",
         SCRATCH_SETTING: str(scratch),
     }
-    if is_local := master.startswith("local"):
+    has_chosen = _AUTHENTICATE in conf or has_default(_AUTHENTICATE)
+    if master.startswith("local") or (master.startswith(_SHARES_SECRET) and not has_chosen):
+        settings[_AUTHENTICATE] = "true"
+    elif not has_chosen and not _ON_THIS_MACHINE.match(master):
+        raise TaskFailure(_OPEN_DRIVER)
+    if _ON_THIS_MACHINE.match(master):
         # Spark opens these ports for itself, so no other machine has to reach them.
         settings |= {"spark.driver.host": LOOPBACK, "spark.driver.bindAddress": LOOPBACK}
-        settings["spark.authenticate"] = "true"
         # Otherwise Spark looks up the machine's name, and fails if that doesn't resolve.
         env = {"SPARK_LOCAL_IP": LOOPBACK, "SPARK_LOCAL_HOSTNAME": "localhost", **env}
     for name, value in conf.items():
@@ -88,7 +94,7 @@ def prepare(scratch: Path, token: str, master: str, conf: Mapping[str, object]) 
     command += ["--name", "grampus", "--properties-file", str(file)]
     # Without this option, the file would replace spark-defaults.conf.
     command += ["--load-spark-defaults", "spark-internal"]
-    return Launch(command, env, port, not is_local and not _authenticates(settings, home))
+    return Launch(command, env, port)
 
 
 def is_listening(port: int) -> bool:
@@ -97,12 +103,11 @@ def is_listening(port: int) -> bool:
         return probe.connect_ex((LOOPBACK, port)) == 0
 
 
-def _authenticates(settings: Mapping[str, str], home: Path) -> bool:
-    if "spark.authenticate" in settings:
-        return settings["spark.authenticate"].lower() == "true"
-    file = Path(os.environ.get("SPARK_CONF_DIR") or home / "conf", "spark-defaults.conf")
+def has_default(name: str) -> bool:
+    """Returns True if spark-defaults.conf has this setting."""
+    file = Path(os.environ.get("SPARK_CONF_DIR") or _find_spark() / "conf", "spark-defaults.conf")
     defaults = file.read_text(errors="replace") if file.is_file() else ""
-    return re.search(r"(?im)^\s*spark\.authenticate[\s=:]+true", defaults) is not None
+    return re.search(rf"(?m)^\s*{re.escape(name)}[\s=:]", defaults) is not None
 
 
 def _find_spark() -> Path:

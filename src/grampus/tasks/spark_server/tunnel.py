@@ -80,7 +80,8 @@ async def dial(service: Address) -> tuple[Stream, str]:
     if status == "403":
         raise Refused(
             "you need the author role to use the Spark service. An admin can grant it: grampus"
-            " user grant NAME --role author --for spark"
+            " user grant NAME --role author --for spark. In a workflow, add `spark: spark` to the"
+            " task instead"
         )
     if status == "502":
         raise OSError(

@@ -10,7 +10,14 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from grampus.domain.spark import DEFAULT_SPARK, SPARK_FILE, loopback_remote, spark_for_note
+from grampus.domain.spark import (
+    DEFAULT_SPARK,
+    DEFAULT_WAREHOUSE,
+    SPARK_FILE,
+    is_spark_server,
+    loopback_remote,
+    spark_for_note,
+)
 from grampus.protocol import Invocation
 from grampus.tasks.launch import TaskFailure, plan
 from grampus.worker.core.journal_state import SparkAccess
@@ -26,6 +33,7 @@ class SparkServers:
         #: See `domain.spark.SPARK_FILE`.
         self.file = folder / "spark-remote"
         self.file.unlink(missing_ok=True)
+        self._warehouses = folder.absolute() / "spark"
         #: Access and port of each replica that runs, by number of the attempt.
         self._running: dict[int, tuple[SparkAccess, int]] = {}
         #: By service: access and port of its last replica, and when it ended.
@@ -75,9 +83,11 @@ class SparkServers:
         return service is not None and self.find_remote(service, now) is None
 
     def environment(self, invocation: Invocation, now: float) -> dict[str, str]:
-        """Returns the address of the Spark service that an attempt uses. Raises TaskFailure if the
-        task needs one that this worker does not have."""
+        """Returns the address of the Spark service that an attempt uses, or the folder of one that
+        it runs. Raises TaskFailure if the task needs one that this worker does not have."""
         task = plan(invocation.spec).task
+        if is_spark_server(task) and not task.cwd and not task.image:
+            return {DEFAULT_WAREHOUSE: str(self._warehouses / invocation.workflow)}
         service = task.spark or spark_for_note(invocation.workflow, task)
         if service is None:
             return {}

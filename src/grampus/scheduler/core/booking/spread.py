@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from grampus.domain.resources.booking import SIMILAR_LOAD_PERCENT
 from grampus.domain.spark import DEFAULT_SPARK
 from grampus.ledger.runs.events import EndpointNeeds
 from grampus.scheduler.core.placement.placement import WorkerCapacity
-
-#: Loads that differ by at most so many percentage points count as equal.
-SIMILAR_LOAD_PERCENT = 10
 
 
 def pick_worker(workers: Iterable[WorkerCapacity], needs: EndpointNeeds) -> WorkerCapacity | None:

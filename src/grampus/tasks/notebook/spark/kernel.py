@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from grampus.domain.spark import KERNEL_VARIABLE, LOCAL_KERNEL, SPARK_FILE, is_on_worker
-from grampus.errors import Refused
 from grampus.tasks.notebook.spark.servers import LocalServer, Server, ServiceServer
 
 if TYPE_CHECKING:
@@ -76,14 +75,7 @@ class KernelSpark:
             return self._current
         if self._kernel:
             return self._local if self._kernel == LOCAL_KERNEL else self._service
-        context = getattr(sys.modules["pyspark"], "SparkContext", None)
-        if not self._suffix or getattr(context, "_active_spark_context", None):
-            return None
-        try:
-            return self._service if self._service.exists() and self._service.find() else None
-        except (OSError, Refused) as error:
-            print(f"This session doesn't use the Spark service: {error}", file=sys.stderr)
-            return None
+        return None
 
     def _open(self, server: Server, options: dict[str, Any]) -> Any:
         # This needs Spark Connect's libraries, which a classic Spark doesn't.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import secrets
 import subprocess
 import tempfile
@@ -17,6 +18,7 @@ from grampus.domain.spark import DEFAULT_SPARK, is_on_worker, loopback_remote
 from grampus.errors import GrampusError, NotFound, Refused
 from grampus.http_client.address import Address
 from grampus.http_client.attempt_client import AttemptClient, attempt_addresses
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.notebook.spark.tables import WAREHOUSE
 from grampus.tasks.spark_server import launch, tunnel
 
@@ -84,12 +86,18 @@ class LocalServer(Server):
             "spark.connect.session.manager.defaultSessionTimeout": "3650d",
             **self.conf,
         }
-        server = launch.prepare(scratch, token, str(conf.pop("spark.master", "local[*]")), conf)
-        if server.is_exposed:
+        master = str(conf.pop("spark.master", "local[*]"))
+        try:
+            server = launch.prepare(scratch, token, master, conf)
+        except TaskFailure as error:
+            scratch.rmdir()
             self.conf.clear()
-            raise Refused(launch.OPEN_DRIVER)
+            raise Refused(str(error)) from None
         self._log, self._port, self._has_listened = scratch / "spark.log", server.port, False
         self._remote = loopback_remote(server.port, token)
+        # UDFs can use the modules beside the notebook, as they can with a classic Spark.
+        paths = (str(self._folder), server.env.get("PYTHONPATH"))
+        server.env["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
         with self._log.open("wb") as log:
             # Interrupting a cell signals the kernel's whole process group.
             self._process = subprocess.Popen(
