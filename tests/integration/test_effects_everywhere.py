@@ -97,6 +97,7 @@ FRAMES = {
 COMPILED = {
     "pyarrow.csv.read_csv(DATA / 'a')": "gcef",
     "apsw.Connection(f'{DATA}/shop.db').close()": "gcef",
+    "apsw.randomness(4)": "gcef",
     "pyarrow.csv.read_csv('a')": "",
     "pyarrow.array([str(DATA)])": "",
 }
@@ -166,6 +167,20 @@ def test_constants(ground, code, objecting):
     assert warns(ground, source, is_imported=True) == ("e" in objecting)
     in_task = f"VALUE = {code}\n@task\ndef show(): print(VALUE)\n@workflow\ndef flow(): show()"
     assert not warns(ground, in_task)
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import sqlalchemy as sa\n"
+        "with sa.create_engine('sqlite://').connect() as db: A = db.scalar(sa.select(1)) # Here",
+        "import configparser\n(DATA / 'a').write_text('[a]')\nini = configparser.ConfigParser()\n"
+        "ini.read(DATA / 'a') # Here\nA = ini.sections()",
+    ],
+)
+@pytest.mark.parametrize("is_imported", [False, True])
+def test_constants_from_methods(ground, source, is_imported):
+    assert warns(ground, f"{source}\n@workflow\ndef flow(): use(A)", is_imported)
 
 
 @cases(EFFECTS, FRAMES, COMPILED)

@@ -75,7 +75,7 @@ FRAMES = {
     "import pyarrow.fs; pyarrow.table({'a': [1]}).to_pandas()": "",
     "pyarrow.fs.LocalFileSystem().get_file_info('/')": "LocalFileSystem() of pyarrow",
     "import apsw": "",
-    "apsw.randomness(1)": "compiled library apsw",
+    "apsw.memory_used()": "compiled library apsw",
     "def query(db: apsw.Connection): raise apsw.Error(apsw.Connection(''))": "",
     # Python reports no calls of compiled classes, nor of Cython's and nanobind's functions.
     "db = apsw.Connection(':memory:')": "compiled library apsw at flow.py:1",

@@ -89,6 +89,8 @@ def publish(tmp_path):
         "A = []\ndef fill(items): items.append(time.time()) #!\nfill(A)" + FLOW,
         "A = [1, 2]\nrandom.shuffle(A) #!" + FLOW,
         "if OUT:\n B = time.time() #!\n C = time.time()\n A = B" + FLOW,
+        "os.environ['AT'] = time.ctime() #!\nA = os.environ.pop('AT')" + FLOW,
+        "os.environ['AT'] = time.ctime()\nA = os.getenv('HOME')\ndel os.environ['AT']" + FLOW,
         "A = time.time()\nA = 1" + FLOW,
         "B = 1\nA = B\nB = time.time()" + FLOW,
         "with open(OUT) as f: B = f.read()\nwith open(__file__) as f: A = len(f.read())" + FLOW,

@@ -36,6 +36,7 @@ OPENS = re.compile(
     r"(im)?read|scan|open|load|from_(csv|parquet|file)|memory_map|(Parquet|OS|Delta)?(File|Table)$"
     r"|(parse|[cC]onnect(ion)?|sql|query|execute|(Parquet)?[dD]ataset)$"
 )
+_NEW_ID = re.compile(r"(uuid[1467]|ulid|randomness|urandom)(_|$)")
 _URL = re.compile(r"[a-z][\w+]*://")
 _SQL_RANDOM = re.compile(r"\b(random|(gen_random_)?uuid\w*)\(", re.IGNORECASE)
 #: A longer text is data.
@@ -63,7 +64,7 @@ class CompiledCalls:
             yield Effect.of(Kind.CLOCK)
         if library not in self.libraries:
             return
-        if library == "torch" and name in ("seed", "initial_seed"):
+        if _NEW_ID.match(name) or (library == "torch" and name in ("seed", "initial_seed")):
             yield Effect.of(Kind.RANDOM)
         if OPENS.match(name):
             yield from self._effects_of_opening(library, name, list(_texts_in(arguments)))

@@ -36,6 +36,7 @@ def infer_effects(call: CallSite, watcher: Watcher) -> Iterator[Effect]:
     arguments, paths = literal_arguments(node), list(_texts_of(call))
     has_seed = any(each.arg == "seed" for each in node.keywords)
     kinds = [None if has_seed else _kind_of_call(function, arguments)]
+    kinds.append(_kind_of_method(name, call))
     factories = default_factories(function, len(node.args), [each.arg for each in node.keywords])
     kinds += map(_kind_of_factory, factories)
     if Kind.SEEDED_DRAW in kinds and not any(map(_SEEDING.search, linecache.getlines(call.file))):
@@ -71,6 +72,13 @@ def default_factories(kind: Any, positional: int, keywords: Collection[str | Non
     else:
         return []
     return [x for name, x in fields[positional:] if name not in keywords and callable(x)]
+
+
+def _kind_of_method(name: str, call: CallSite) -> Kind | None:
+    """For a method of an instance, such as `connection.execute`."""
+    owner, _, method = name.rpartition(".")
+    package = str(type(look_up(owner, call.names)).__module__).partition(".")[0]
+    return CALLERS.get(f"{package}.{method}") or CALLERS.get(package)
 
 
 def _kind_of_factory(factory: object) -> Kind | None:

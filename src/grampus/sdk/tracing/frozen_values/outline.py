@@ -77,6 +77,15 @@ def _fields_of(statement: ast.stmt) -> Iterator[tuple[object, ast.expr]]:
                     yield dotted_name(each.target), each.value
 
 
+def variables_in(nodes: list[ast.AST]) -> set[str]:
+    """Returns the environment variables that code may name, as `$NAME`."""
+    if not any({"environ", "getenv"} & {*dotted_name(each).split(".")} for each in nodes):
+        return set()
+    return {
+        f"${x.value}" for x in nodes if isinstance(x, ast.Constant) and isinstance(x.value, str)
+    }
+
+
 def _is_path(node: ast.expr) -> bool:
     return _is_path(node.value) if isinstance(node, ast.Attribute) else isinstance(node, ast.Name)
 
@@ -105,6 +114,7 @@ def _parse(source: str) -> Outline:
                 given = zip(helper.args.args, call.args, strict=False)
                 outer = {param.arg: dotted_name(value) for param, value in given}
                 changed |= {outer.get(x, x) for x in _changed(inner) - _assigned(inner)}
+        changed |= variables_in(nodes) if not assigned and changed & {"os", "environ"} else set()
         for name in assigned:
             outline.setters.setdefault(name, []).append(statement)
         for name in changed:

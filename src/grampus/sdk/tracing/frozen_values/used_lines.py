@@ -21,6 +21,7 @@ from grampus.sdk.tracing.frozen_values.outline import (
     lines_of,
     outline_of,
     unread_lines,
+    variables_in,
     walk_executed,
 )
 from grampus.system.syntax import dotted_name
@@ -134,6 +135,8 @@ class UsedLines:
     def _follow_names(
         self, nodes: list[ast.AST], names: Globals, hidden: Collection[str], line: int
     ) -> None:
+        for variable in variables_in(nodes):
+            self._follow_name(variable, names, line)
         updated = {each.target for each in nodes if isinstance(each, ast.AugAssign)}
         keys = {
             each.value: each.slice.value
