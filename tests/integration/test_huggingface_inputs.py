@@ -267,7 +267,7 @@ def test_long_speech_is_refused_by_a_model_that_cannot_take_it_in_pieces(opened,
     assert ask("ctc", 31) == "31000 {'chunk_length_s': 30}"
 
 
-@pytest.mark.parametrize("excuse", [None, "loaded", "unused", "computed"])
+@pytest.mark.parametrize("excuse", [None, "loaded", "unused", "computed", "quantized"])
 def test_a_model_that_would_answer_with_random_weights_is_refused(monkeypatch, excuse):
     def watch(hook):
         return nullcontext(None if excuse == "unused" else hook())
@@ -277,6 +277,7 @@ def test_a_model_that_would_answer_with_random_weights_is_refused(monkeypatch, e
     layers = {"classifier": SimpleNamespace(weight=weight, register_forward_pre_hook=watch)}
     pipeline = Echo(None)
     pipeline.model.named_modules = layers.items
+    pipeline.model.is_quantized = excuse == "quantized"
     library = SimpleNamespace(pipeline=lambda *_, **__: pipeline)
     monkeypatch.setitem(sys.modules, "transformers", library)
     with nullcontext() if excuse else pytest.raises(TaskFailure, match="for `classifier`"):

@@ -12,7 +12,7 @@ from grampus.domain.flow.elements import element_index
 from grampus.domain.flow.item_params import describe_items
 from grampus.domain.flow.outline import Opaque
 from grampus.domain.tracking.mlflow_address import SWEEP_TAG
-from grampus.domain.workflow import Python, Task, Workflow
+from grampus.domain.workflow import Python, Shell, Task, Workflow
 from grampus.ledger.experiments import element_params
 from grampus.ledger.experiments.element_params import trial_values
 from grampus.ledger.runs.graph import Graph
@@ -27,7 +27,8 @@ PICKLED = b'{"params":[{"a":[1,2]},null],"pickles":["A","B","C","D"]}'
 
 def loop(*calls):
     tasks = [Task(f"fit_{n}", Python("m:fit", args, ("tree",))) for n, args in enumerate(calls)]
-    return Graph(Workflow("w", (*tasks, Task("other", Python("m:other")))), Mock(), Mock())
+    tasks += [Task("other", Python("m:other")), Task("shell", Shell("true"))]
+    return Graph(Workflow("w", tuple(tasks)), Mock(), Mock())
 
 
 def test_settings_are_described_and_data_is_only_named():
