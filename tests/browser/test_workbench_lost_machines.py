@@ -17,11 +17,11 @@ SESSION = "jupyterapp.shell.currentWidget.context.sessionContext"
 
 
 def open_workbench(cluster, browser):
-    servers = ",".join(f"https://{cluster.address(name)}" for name in "abc")
+    """The command has to find the other servers by itself."""
     folder = cluster.folder_of("a")
     options = [
         "--server",
-        servers,
+        f"https://{cluster.address('a')}",
         "--token-file",
         f"{folder}/token",
         "--ca",

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Annotated, TypedDict
 import typer
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from grampus.http_client.address import Address
     from grampus.http_client.transport import Transport
 
@@ -35,9 +37,15 @@ def ask_for_link(transport: Transport, name: str, page: str = "", life: int = 60
 
 
 def open_by_server(
-    transport: Transport, name: str, page: str, print_only: bool, command: str
+    transport: Transport,
+    name: str,
+    page: str,
+    print_only: bool,
+    command: str,
+    spare: Sequence[Address] = (),
 ) -> bool:
-    """Opens a link that a server makes. Returns True if it has served the page until a signal."""
+    """Opens a link that a server makes. Returns True if it has served the page until a signal.
+    The `spare` gateways take over if that server is lost."""
     from urllib.parse import urlsplit
 
     from msgspec.structs import replace
@@ -66,7 +74,8 @@ def open_by_server(
         return f"{base}{parts.path}?{parts.query}".removesuffix("?")
 
     port = WORKBENCH_RELAY_PORT if name == WORKBENCH else RELAY_PORT
-    return open_page([gateway], link, print_only, command, port)
+    gateways = [gateway, *(each for each in spare if each.url != gateway.url)]
+    return open_page(gateways, link, print_only, command, port)
 
 
 def gateway_at(server: Address, origin: str) -> Address:

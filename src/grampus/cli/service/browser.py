@@ -53,8 +53,10 @@ def open_service(
     addresses = connect.addresses()
     with closing(Transport(addresses, TIMEOUT)) as transport:
         if read_secret(addresses[0].token or "") or _has_own_host(transport, addresses, name):
-            return open_by_server(transport, name, page, print_only, command)
+            spare = _spare_gateways(transport, name, asked=())
+            return open_by_server(transport, name, page, print_only, command, spare)
         gateways, now = _find_gateways(transport, addresses, name)
+        gateways = [*gateways, *_spare_gateways(transport, name, asked=transport.urls)]
         is_old = _has_old_servers(transport)
     if is_old:
         note(
@@ -68,6 +70,32 @@ def open_service(
         return make_link(base, token, now, life, name, page)
 
     return open_page(gateways, link, print_only, command, RELAY_PORT)
+
+
+def _spare_gateways(transport: Transport, name: str, asked: Sequence[str]) -> list[Address]:
+    """Returns the gateways through which this process can keep the Workbench open, even of servers
+    that the user hasn't named. It skips the servers at the URLs in `asked`."""
+    from contextlib import closing, suppress
+
+    from msgspec.structs import replace
+
+    from grampus.domain.service import WORKBENCH
+    from grampus.errors import GrampusError
+    from grampus.http_client.transport import Transport
+    from grampus.sdk.answers import ClusterInfo
+    from grampus.sdk.client import TIMEOUT
+    from grampus.sdk.http.documents import Documents
+
+    known, urls = transport.address, transport.urls
+    if name != WORKBENCH or known.ca is None or not known.url.startswith("https:"):
+        return []
+    with suppress(GrampusError):
+        if len(members := Documents(transport).get("/cluster", ClusterInfo).members) > 1:
+            urls = [*urls, *(f"https://{each.address}" for each in members)]
+    if servers := [replace(known, url=url) for url in dict.fromkeys(urls) if url not in asked]:
+        with suppress(GrampusError), closing(Transport(servers, TIMEOUT)) as others:
+            return [each for each in _find_gateways(others, servers, name)[0] if each.ca]
+    return []
 
 
 def _has_own_host(transport: Transport, addresses: Sequence[Address], name: str) -> bool:
