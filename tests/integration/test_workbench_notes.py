@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import base64
+import io
 import json
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from urllib.parse import quote
 
 import httpx
@@ -13,16 +14,27 @@ import pytest
 from cli_node import TOKEN, Node
 from notebook_servers import Page, notebook_server
 
+from grampus.domain.note_sync import Edit
+from grampus.http_client.address import Address
+from grampus.http_client.transport import Transport
+from grampus.sdk.operations.note_sync import NoteSync
+
 pytestmark = pytest.mark.workbench
 
 EMPTY = {"cells": [], "metadata": {}, "nbformat": 4, "nbformat_minor": 5}
 
 
 @pytest.fixture(scope="module")
-def pages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Page]]:
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    with Node(tmp_path_factory.mktemp("node")) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pages(node: Node, tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Page]]:
     """The pages of two users at two notebook servers of one cluster."""
     folder = tmp_path_factory.mktemp("workbench")
-    with Node(folder) as node, ExitStack() as stack:
+    with ExitStack() as stack:
         env = {"GRAMPUS_SERVER": node.url, "GRAMPUS_TOKEN": TOKEN}
         made = []
         for user in ("ada", "bob"):
@@ -80,6 +92,26 @@ def test_trusted_output_stays_trusted_at_each_server(pages: list[Page]) -> None:
     assert bob.open("foreign.ipynb")["content"]["cells"][0]["metadata"]["trusted"] is False
     assert ada.ask("POST", "foreign.ipynb/trust")[0] == 201
     assert bob.open("foreign.ipynb")["content"]["cells"][0]["metadata"]["trusted"] is True
+
+
+@pytest.mark.parametrize("was_trusted", [True, False])
+def test_a_program_keeps_only_the_trust_of_output_that_it_leaves_alone(
+    node: Node, pages: list[Page], was_trusted: bool
+) -> None:
+    ada, path = pages[0], f"late-{was_trusted}.ipynb"
+    output = {"output_type": "display_data", "data": {"text/html": "<b>1</b>"}, "metadata": {}}
+    cell = {"cell_type": "code", "source": "1", "execution_count": 1, "outputs": [output]}
+    cells = [cell | {"id": id, "metadata": {"trusted": was_trusted}} for id in "ab"]
+    _, saved = ada.ask("PUT", path, {"type": "notebook", "content": {**EMPTY, "cells": cells}})
+    stored = ada.download(path).json()
+    stored["metadata"].setdefault("signature", "made up")
+    stored["cells"][1]["outputs"][0]["data"]["text/html"] = "<b>2</b>"
+    with closing(Transport([Address(node.url, TOKEN)], 30)) as transport:
+        store = NoteSync(transport)
+        digest, size = store.upload(io.BytesIO(json.dumps(stored).encode()))
+        store.change([Edit(path, "save", saved["revision"], digest, size)], author="ada")
+    shown = ada.open(path)["content"]["cells"]
+    assert [each["metadata"]["trusted"] for each in shown] == [was_trusted, False]
 
 
 def test_files_and_folders(pages: list[Page]) -> None:
