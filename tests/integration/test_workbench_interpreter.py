@@ -167,6 +167,7 @@ def test_a_corrected_clock_does_not_end_it(monkeypatch: pytest.MonkeyPatch) -> N
 
     class Kernels(dict[str, Any]):
         follow_note = replace_process = None
+        kernel_spec_manager = SimpleNamespace(find_kernel_specs=lambda: {"python3": ""})
 
         async def start_kernel(self, *, kernel_id: str, kernel_name: str) -> None:
             self[kernel_id] = kernel
@@ -183,7 +184,7 @@ def test_a_corrected_clock_does_not_end_it(monkeypatch: pytest.MonkeyPatch) -> N
         server: Any = SimpleNamespace(
             kernel_manager=kernels, init_httpserver=lambda: None, files=SimpleNamespace(copy=None)
         )
-        server.packages = Mock()
+        server.packages = server.io_loop = server.saver = Mock()
         monkeypatch.setattr(interpreter_module.PageConnection.gate, "conditions", [])
         monkeypatch.setattr(interpreter_module, "CHECK_INTERVAL_S", 0)
         now = interpreter_module.CLOCK.now() + 24 * 3_600_000
