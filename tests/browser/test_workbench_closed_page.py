@@ -2,8 +2,10 @@
 
 import json
 import re
+from contextlib import suppress
 
 import pytest
+from playwright.sync_api import TimeoutError as PageTimeout
 
 from tests.browser.conftest import PICTURES
 from tests.browser.test_workbench import PATIENCE, Notebook, ground, notebook, start  # noqa: F401
@@ -20,6 +22,12 @@ for i, name in enumerate("abc"):
     print(f"\\r50 %\\r<{{i}}> done\\n", end="0 %", flush=True)
     while not os.path.exists("{folder}/" + name): time.sleep(0.05)
     shown.update("after " + name)"""
+WIDGET = """import ipywidgets, IPython
+display(label := ipywidgets.Label("made"))
+for name in "de":
+    label.value = "before " + name
+    while not os.path.exists("{folder}/" + name): time.sleep(0.05)
+IPython.display.HTML("<p id=late></p><script>late.textContent = 'trusted'</script>")"""
 CONTEXT = "jupyterapp.shell.currentWidget.context"
 CELLS = f"{CONTEXT}.model.sharedModel"
 
@@ -68,8 +76,10 @@ def test_output_and_edits_belong_to_the_notebook(ground, browser):  # noqa: F811
         second.page.wait_for_selector(".jp-InputPrompt >> text=[*]")
         second.page.wait_for_selector("#jp-main-statusbar >> text=| Busy")
         (ground.tmp / "b").touch()
-        shown = second.wait_for(0, "<2>")
-        assert re.sub(r"\s+", " ", shown) == "'after b'<0> done <1> done <2> done 0 %"
+        second.wait_for(0, "<2>")
+        # JupyterLab draws each output in its own time.
+        expected = "'after b'<0> done <1> done <2> done 0 %"
+        until(lambda: re.sub(r"\s+", " ", second.output(0)) == expected)
 
         # The page merges a save when it notices it, and before its own.
         second.type(3, " # mine")
@@ -90,6 +100,29 @@ def test_output_and_edits_belong_to_the_notebook(ground, browser):  # noqa: F811
         assert display["data"] == {"text/plain": ["'after c'"]}
         assert "".join(stream["text"]) == "<0> done\n<1> done\n<2> done\n0 %"
         assert sources() == [code, "print('queued')", "b = 1 # mine!", "b = 2", "c = 2"]
+
+        # A busy kernel can't tell a new page about its widgets, nor sign what it saves.
+        as_colleague(lambda cells: cells[1].update(source=WIDGET.format(folder=ground.tmp)))
+        third = open_page()
+        third.wait_until_idle()
+        reopen = "() => void jupyterapp.commands.execute('docmanager:open', {path: 'a.ipynb'})"
+        close = "jupyterapp.shell.currentWidget.dispose()"
+        third.run(1)
+        third.wait_for(1, "before d")
+        for _ in range(3):  # ipywidgets gives up if a busy machine stalls the page for 4 s.
+            third.page.reload()
+            third.page.wait_for_selector("#jp-main-statusbar >> text=| Busy")
+            with suppress(PageTimeout):
+                third.page.wait_for_selector(".widget-label", timeout=20_000)
+                break
+        third.wait_for(1, "before d")
+        (ground.tmp / "d").touch()
+        third.wait_for(1, "before e")
+        third.page.evaluate(close)
+        (ground.tmp / "e").touch()
+        until(lambda: len(stored()["cells"][1]["outputs"]) == 2)
+        third.page.evaluate(reopen)
+        third.wait_for(1, "trusted")
         assert errors == []
         node.stop()
     except BaseException:

@@ -7,7 +7,7 @@ import pytest
 
 from grampus.workbench.kernels.kernel_messages import DELIMITER
 from grampus.workbench.merging.cell_ids import add_cell_ids
-from grampus.workbench.outputs import executions
+from grampus.workbench.outputs import executions, widget_states
 from grampus.workbench.outputs.cell_output import LEFT_OUT, CellOutput, stream_output
 from grampus.workbench.outputs.followers import FOLLOW, SAVED, Followers
 from grampus.workbench.outputs.late_output import OTHER_CODE, Result, with_results
@@ -174,3 +174,30 @@ def test_all_readers_give_cells_the_same_unique_ids():
         add_cell_ids({"cells": cells})
         found.append([cell["id"] for cell in cells])
     assert (found[0], len(set(found[0])), found[0][2]) == (found[1], 4, "x")
+
+
+def test_widgets_are_described_completely_or_not_at_all(monkeypatch):
+    monkeypatch.setattr(widget_states, "LIMIT", 100)
+    kernel = Kernel().run(Page())
+    widgets = kernel.executions.widgets
+    for id, paths in (("bar", []), ("image", [["value"]])):
+        data = {"state": {"max": 99, "value": 0}, "buffer_paths": paths}
+        kernel.say("comm_open", comm_id=id, target_name="jupyter.widget", data=data)
+    assert widgets.reply() is None
+    kernel.say("comm_close", comm_id="image")
+    for value in range(50):
+        kernel.say("comm_msg", comm_id="bar", data={"state": {"value": value}})
+    assert [x["state"] for x in widgets.reply()["states"].values()] == [{"max": 99, "value": 49}]
+    kernel.say("comm_msg", comm_id="bar", data={"state": {"value": "x" * 100}})
+    assert widgets.reply() is None
+    kernel.on_kernel_end("restarted")
+    assert kernel.executions.widgets.reply()["states"] == {}
+
+
+def test_a_closed_progress_bar_leaves_nothing_behind():
+    kernel = Kernel().run(Page())
+    views = [{"application/vnd.jupyter.widget-view+json": {"model_id": id}} for id in "xy"]
+    for view in views:
+        kernel.say("display_data", data=view)
+    kernel.say("comm_close", comm_id="y")
+    assert kernel.kept() == views[:1]

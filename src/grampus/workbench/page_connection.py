@@ -166,7 +166,11 @@ class Page:
         if near:
             _, fields = self._session.feed_identities(near)
             parent = {"header": self._session.unpack(fields[2])}
-        parts: list[bytes] = self._session.serialize(self._session.msg(kind, content, parent))
+        message = self._session.msg(kind, content, parent)
+        if kind == "comm_msg":
+            # JupyterLab takes another session for a restart, and drops the messages in its queue.
+            message["header"]["session"] = PageConnection.followers.executions.session
+        parts: list[bytes] = self._session.serialize(message)
         return parts
 
 
@@ -236,7 +240,7 @@ class PageConnection(ZMQChannelsWebsocketConnection):
             return
         channel, kind = read_request(incoming_msg, self.subprotocol == KERNEL_PROTOCOL)
         page = self.pages.get(self.session_key)
-        if page is not None and kind in ("execute_request", FOLLOW, SAVED):
+        if page is not None and kind in ("execute_request", "comm_msg", FOLLOW, SAVED):
             self.followers.on_request(page, kind, read_fields(incoming_msg))
         if kind not in (FOLLOW, SAVED):
             self.gate.add(channel, kind, partial(self._pass_on, incoming_msg))

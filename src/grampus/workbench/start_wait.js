@@ -49,7 +49,10 @@
   // A kernel only announces its state when it changes, which a page that was away has missed.
   window.addEventListener('grampus-state', ({ detail: { id, state } }) => {
     for (const { session } of sessionsOf(id)) {
-      if (state === 'busy' && session.kernel.status === 'unknown') session.kernel._updateStatus(state);
+      if (state !== 'busy' || session.kernel.status !== 'unknown') continue;
+      session.kernel._updateStatus(state);
+      // JupyterLab would first wait 3 s for a reply from the kernel, and widgets give up after 4 s.
+      session.kernel._sendPending();
     }
   });
 

@@ -15,7 +15,7 @@ _CONTROL = re.compile("(\r|\n|\b)")
 LEFT_OUT = "\n[Some output was left out here, because there was too much to keep]\n"
 
 
-@dataclass
+@dataclass(eq=False)
 class _Display:
     output: Output
     size: int
@@ -87,6 +87,11 @@ class CellOutput:
             self.size += size + _OVERHEAD - display.size
             display.output, display.size = output, size + _OVERHEAD
         return display_id in self._displays
+
+    def remove(self, display_id: str) -> None:
+        for display in self._displays.pop(display_id, ()):
+            self._items.remove(display)
+            self.size -= display.size
 
     def clear(self) -> None:
         self._items, self._displays, self.size = [], {}, 0

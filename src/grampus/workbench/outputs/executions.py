@@ -16,6 +16,7 @@ import msgspec
 
 from grampus.workbench.kernels.kernel_messages import fields_of
 from grampus.workbench.outputs.cell_output import CellOutput, Output, stream_output
+from grampus.workbench.outputs.widget_states import WidgetStates
 
 #: The characters that are kept for one cell, and for all. A notebook can have 64 MiB.
 CELL_LIMIT, TOTAL_LIMIT = 16 << 20, 40 << 20
@@ -31,6 +32,7 @@ Step = dict[str, Any]
 class _Header(msgspec.Struct):
     msg_id: str = ""
     msg_type: str = ""
+    session: str = ""
 
 
 _decode_header = msgspec.json.Decoder(_Header).decode
@@ -70,6 +72,9 @@ class Execution:
 class Executions:
     def __init__(self) -> None:
         self.by_request: dict[str, Execution] = {}
+        self.widgets = WidgetStates()
+        #: The session that the kernel names in its messages.
+        self.session = ""
         self._by_cell: dict[str, Execution] = {}
         self._steps: list[tuple[object, Step]] = []
         #: The request whose output each `ipywidgets.Output` is capturing.
@@ -97,6 +102,7 @@ class Executions:
     def end_all(self, reason: str) -> None:
         """Call it when the kernel's process has ended. The cell that was running shows `reason`."""
         self._captures.clear()
+        self.widgets = WidgetStates()
         for execution in self.by_request.values():
             if execution.is_running:
                 if execution.count is not None:
@@ -107,13 +113,18 @@ class Executions:
         """A message that violates the protocol comes from a user's program, and has no effect."""
         with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
             header, parent, _, content = fields_of(message)[:4]
-            kind = _decode_header(header).msg_type
+            head = _decode_header(header)
+            kind, self.session = head.msg_type, head.session
             execution = self.by_request.get(_decode_header(parent).msg_id)
             if kind == "update_display_data":
                 self._update(json.loads(content), len(content))
-            elif kind == "comm_msg":
-                if b'"msg_id"' in content:
-                    self._on_widget(json.loads(content))
+            elif kind in ("comm_open", "comm_msg", "comm_close"):
+                self.widgets.read(kind, fields := json.loads(content))
+                if kind == "comm_msg" and b'"msg_id"' in content:
+                    self._on_widget(fields)
+                elif kind == "comm_close" and execution is not None:
+                    # A new page would show an error in place of a closed widget.
+                    execution.output.remove(fields["comm_id"])
             elif execution is not None:
                 self._on_message(execution, kind, json.loads(content), len(content))
             self._size += len(content) + len(header)
@@ -138,7 +149,7 @@ class Executions:
             output, display_id = _output_of(kind, content), _display_id(content)
             self._clear_if_due(execution)
             self._update(content, size)
-            execution.output.add(output, size, display_id)
+            execution.output.add(output, size, display_id or _widget_id(output))
             self._change(execution, "add", output=output, display=display_id)
 
     def _on_widget(self, content: Any) -> None:
@@ -196,6 +207,11 @@ class Executions:
 def _output_of(kind: str, content: Any) -> Output:
     fields = {**content, "metadata": content.get("metadata") or {}}
     return {"output_type": kind, **{name: fields[name] for name in _FIELDS[kind]}}
+
+
+def _widget_id(output: Output) -> str:
+    view = output.get("data", {}).get("application/vnd.jupyter.widget-view+json", {})
+    return str(view.get("model_id", ""))
 
 
 def _display_id(content: Any) -> str:

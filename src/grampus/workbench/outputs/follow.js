@@ -5,6 +5,14 @@
   // A cell that runs for longer is saved, so that its output has a place in the stored notebook.
   const SAVE_AFTER_MS = 500;
 
+  const richData = (cell) => (cell.outputs?.toJSON() ?? []).flatMap((output) => output.data ?? []);
+
+  // JupyterLab hides widgets, SVG and scripts in output that isn't trusted. `data` comes from the page's own
+  // kernel, like the output of a running cell.
+  const trustIfSame = (cell, data) => {
+    if (cell && window.grampusMerge.same(richData(cell), data)) cell.trusted = true;
+  };
+
   class Follower {
     #sync;
     #context;
@@ -12,6 +20,9 @@
     // The latest execution of each cell, by cell ID. Those of other pages have `displays`: the positions of
     // their outputs, by display ID.
     #executions = new Map();
+    // An interpreter of an older release has no heartbeat. It would pass our messages on to its kernel, whose
+    // reaction makes a running cell look idle.
+    #hasHeartbeat = false;
     #hasSkipped = false;
     #saveTimer = null;
 
@@ -23,8 +34,15 @@
         if (!this.#kernel || !detail.url.includes(this.#kernel.clientId)) return;
         for (const step of detail.steps) this.#take(step);
       };
-      window.addEventListener('grampus-steps', onSteps);
-      this.#context.disposed.connect(() => window.removeEventListener('grampus-steps', onSteps));
+      const onHeartbeat = ({ detail }) => {
+        if (this.#hasHeartbeat || detail.id !== this.#kernel?.id) return;
+        this.#hasHeartbeat = true;
+        this.#follow();
+      };
+      for (const [name, listener] of [['grampus-steps', onSteps], ['grampus-state', onHeartbeat]]) {
+        window.addEventListener(name, listener);
+        this.#context.disposed.connect(() => window.removeEventListener(name, listener));
+      }
       session.kernelChanged.connect(() => this.#attach());
       session.connectionStatusChanged.connect(() => this.#follow());
       sync.onLoaded = () => this.#follow();
@@ -40,22 +58,23 @@
         if (cell) cell.executionState = 'idle';
       }
       this.#executions.clear();
+      this.#hasHeartbeat = false;
       this.#kernel = this.#context.sessionContext.session?.kernel;
       this.#kernel?.anyMessage.connect((_, { msg, direction }) => {
         if (direction === 'send' && msg.header.msg_type === 'execute_request') this.#onRun(msg);
       });
-      this.#follow();
     }
 
     #follow() {
       if (this.#kernel?.connectionStatus !== 'connected') return;
       this.#hasSkipped = false;
-      this.#send('grampus_follow', {});
+      const untrusted = [...this.#context.model.cells].filter((cell) => !cell.trusted && richData(cell).length);
+      this.#send('grampus_follow', { untrusted: untrusted.map((cell) => cell.id) });
     }
 
     #send(type, content) {
       const kernel = this.#kernel;
-      if (!kernel || kernel.isDisposed || kernel.status === 'dead') return;
+      if (!this.#hasHeartbeat || kernel.isDisposed || kernel.status === 'dead') return;
       const id = crypto.getRandomValues(new Uint32Array(3)).join('-');
       const header = { msg_id: id, msg_type: type, session: kernel.clientId, username: '', version: '5.3' };
       header.date = new Date().toISOString();
@@ -86,6 +105,7 @@
     #take(step) {
       const cell = this.#cell(step.cell);
       if (step.do === 'begin') return this.#begin(cell, step);
+      if (step.do === 'trust') return trustIfSame(cell, step.data);
       const { request, displays } = this.#executions.get(step.cell) ?? {};
       if (!cell || !displays || request !== step.request) return;
       const { outputs } = cell;

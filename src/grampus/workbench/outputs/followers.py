@@ -31,6 +31,10 @@ class Followers:
         with suppress(LookupError, TypeError):
             if kind == FOLLOW:
                 self._follow(page)
+                self._vouch(page, set(request["content"]["untrusted"]))
+            elif kind == "comm_msg":
+                if request["content"]["data"]["method"] == "request_states":
+                    self._send_widgets(page, request["content"]["comm_id"])
             elif kind == SAVED:
                 for id in request["content"]["requests"]:
                     execution = self.executions.by_request.get(id)
@@ -69,6 +73,18 @@ class Followers:
         for execution in self.executions.by_request.values():
             if execution.owner is not page and (execution.is_running or not execution.is_saved):
                 page.notify(STEPS, {"steps": list(execution.replay())})
+
+    def _vouch(self, page: Viewer, cells: set[str]) -> None:
+        """An interpreter can't sign what it saves, so it tells the page which output is its own."""
+        for execution in self.executions.by_request.values():
+            if execution.cell in cells and execution.is_saved:
+                data = [each["data"] for each in execution.output.stored() if "data" in each]
+                page.notify(STEPS, {"steps": [execution.step("trust", data=data)]})
+
+    def _send_widgets(self, page: Viewer, comm: str) -> None:
+        is_busy = any(each.is_running for each in self.executions.by_request.values())
+        if is_busy and (reply := self.executions.widgets.reply()):
+            page.notify("comm_msg", {"comm_id": comm, "data": reply})
 
     def _send_steps(self) -> None:
         steps = self.executions.take_steps()
