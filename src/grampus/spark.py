@@ -18,12 +18,17 @@ from pathlib import Path
 
 from grampus.domain.spark import DEFAULT_WAREHOUSE
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 from grampus.tasks.spark_server import launch, tunnel
 
 MIN_SPARK, MIN_JAVA = launch.MIN_SPARK, launch.MIN_JAVA
 _CHECK_INTERVAL_S = 0.25
 _TABLE_FOLDERS = ("metastore_db", "spark-warehouse")
 _CATALOG = "spark.sql.catalogImplementation"
+_NO_WAREHOUSE = (
+    "this Spark has no lasting warehouse, so tables and relative paths that tasks write can be lost"
+    " when it restarts. To keep them, set the argument `warehouse` to a folder such as /data/spark"
+)
 
 
 def serve(
@@ -56,7 +61,10 @@ def serve(
         if master.startswith("local") and not launch.has_default(_CATALOG):
             settings[_CATALOG] = "hive"
     token = os.environ.get("SPARK_CONNECT_AUTHENTICATE_TOKEN", "")
-    server = launch.prepare(scratch, token, master, {**settings, **(conf or {})})
+    settings |= conf or {}
+    server = launch.prepare(scratch, token, master, settings, is_service=True)
+    if folder == scratch or not (_CATALOG in settings or launch.has_default(_CATALOG)):
+        warn(_NO_WAREHOUSE)
     with subprocess.Popen(server.command, env=server.env, cwd=folder) as process:
         try:
             asyncio.run(_attend(process, server.port, token))

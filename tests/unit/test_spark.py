@@ -81,17 +81,33 @@ def test_a_local_master_needs_only_the_loopback_address(serve) -> None:
     assert {f"{name}=127.0.0.1" for name in names} | {"spark.ui.enabled=false"} <= set(serve())
 
 
-def test_a_driver_that_other_machines_reach_authenticates_them(serve, tmp_path) -> None:
+def test_a_driver_that_other_machines_reach_authenticates_them(
+    serve, tmp_path, monkeypatch
+) -> None:
+    monkeypatch.setattr(launch, "warn", warn := Mock())
     for master in ("yarn", "k8s://https://big"):
         assert "spark.authenticate=true" in serve(master=master)
     assert "spark.driver.bindAddress=127.0.0.1" in serve(master="spark://localhost:7077")
     with pytest.raises(TaskFailure, match="without authentication"):
-        serve(master="spark://big:7077")
+        launch.prepare(tmp_path, "", "spark://big:7077", {})
+    serve(master="spark://big:7077")
     for choice in (True, False):
         serve(master="spark://big:7077", conf={"spark.authenticate": choice})
     (tmp_path / "conf").mkdir()
     (tmp_path / "conf" / "spark-defaults.conf").write_text("spark.authenticate  true\n")
     serve(master="spark://big:7077")
+    warn.assert_called_once()
+
+
+def test_a_service_that_would_lose_tables_says_so(serve, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(spark, "warn", warn := Mock())
+    serve()
+    monkeypatch.setenv(spark.DEFAULT_WAREHOUSE, f"{tmp_path}-kept")
+    serve(master="yarn")
+    assert warn.call_count == 2
+    serve()
+    serve(master="yarn", warehouse=f"{tmp_path}-kept")
+    assert warn.call_count == 2
 
 
 def test_the_default_warehouse_is_in_the_workers_folder(serve, tmp_path, monkeypatch) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from grampus.tasks.failure import TaskFailure
+from grampus.tasks.run_warnings import warn
 
 #: Minimum versions: the first Spark that checks tokens, and the first Java that Spark 4 runs on.
 MIN_SPARK, MIN_JAVA = 4, 17
@@ -34,7 +35,7 @@ _AUTHENTICATE = "spark.authenticate"
 _SHARES_SECRET = ("yarn", "k8s:")
 _ON_THIS_MACHINE = re.compile(r"local|spark://(localhost|127\.0\.0\.1):\d+$")
 _OPEN_DRIVER = (
-    "with this master, Spark's driver would open ports to other machines without authentication."
+    "with this master, Spark's driver opens ports to other machines without authentication."
     " Set spark.authenticate to true and spark.authenticate.secret to your Spark cluster's secret."
     " If it has none and you trust the network, set spark.authenticate to false"
 )
@@ -46,7 +47,9 @@ class Launch(NamedTuple):
     port: int
 
 
-def prepare(scratch: Path, token: str, master: str, conf: Mapping[str, object]) -> Launch:
+def prepare(
+    scratch: Path, token: str, master: str, conf: Mapping[str, object], is_service: bool = False
+) -> Launch:
     """Writes the server's settings into the folder `scratch`. Raises TaskFailure."""
     home = _find_spark()
     java = _find_java(os.environ)
@@ -69,7 +72,9 @@ def prepare(scratch: Path, token: str, master: str, conf: Mapping[str, object]) 
     if master.startswith("local") or (master.startswith(_SHARES_SECRET) and not has_chosen):
         settings[_AUTHENTICATE] = "true"
     elif not has_chosen and not _ON_THIS_MACHINE.match(master):
-        raise TaskFailure(_OPEN_DRIVER)
+        if not is_service:
+            raise TaskFailure(_OPEN_DRIVER)
+        warn(_OPEN_DRIVER)  # Services of earlier releases have to keep running.
     if _ON_THIS_MACHINE.match(master):
         # Spark opens these ports for itself, so no other machine has to reach them.
         settings |= {"spark.driver.host": LOOPBACK, "spark.driver.bindAddress": LOOPBACK}
