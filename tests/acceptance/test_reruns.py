@@ -118,6 +118,7 @@ def commands_in(text):
 both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
 
 
+@pytest.mark.rotates("dynamic")
 @both_kinds
 @pytest.mark.parametrize(
     "seed",
