@@ -18,6 +18,7 @@ from grampus.clock import Clock
 from grampus.cluster import locks
 from grampus.cluster.client_side.messages import NOW, Got, Seen, View
 from grampus.cluster.server_side.compaction import HistoryCompactor
+from grampus.cluster.server_side.read_batcher import ReadBatcher
 from grampus.cluster.server_side.session_driver import SessionDriver
 from grampus.cluster.server_side.watch import IDLE_INTERVAL_S, OnResult, PendingWatch, WatchHub
 from grampus.cluster.server_side.write_batcher import WriteBatcher, encoded
@@ -87,6 +88,7 @@ class ClusterServer:
         )
         self.sessions = SessionDriver(replica, reads, clock)
         self._compactor = HistoryCompactor(replica, clock)
+        self._read_batcher = ReadBatcher(self._read_barrier)
         self.writes = WriteBatcher(replica, clock)
         #: Instances of sessions that are being opened, by node.
         self._opening: dict[str, Counter[str]] = {}
@@ -254,7 +256,7 @@ class ClusterServer:
                 )
             await self.watch_hub.wait_for_revision(view.seen.revision, CATCH_UP_TIMEOUT_S)
         if not view.stale:
-            await self._read_barrier()
+            await self._read_batcher.wait()
 
     async def _check_majority(self) -> None:
         """Raises NoQuorum or Stopped unless this server learns of commits, now or within the last
