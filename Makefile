@@ -1,4 +1,4 @@
-# Everything is set up in .venv; nothing else has to be installed by hand but Python >= 3.11 on Linux and, for clusters, Rust.
+# Everything is set up in .venv; nothing else has to be installed by hand but Python >= 3.11 on Linux and, for clusters, a C compiler.
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
@@ -11,12 +11,13 @@ UV     ?= $(or $(shell command -v uv),$(BIN)/uv)
 into    = sh -c '$(if $(UV),$(UV) pip install -q --python $(1)/bin/python "$$@" || )$(PIP) --python $(1)/bin/python install --no-compile "$$@"' install -c constraints.txt
 INSTALL = $(call into,$(VENV))
 export PYTHONDONTWRITEBYTECODE :=
-# Without Rust the tests of clusters are skipped, and pytest says so; CI insists on it.
+# Building grampus_raft downloads Rust if needed. Tests only do that in CI or after `make raft`, and otherwise skip clusters.
 RUST   := 1.85
 CARGO  := $(shell for c in `command -v cargo` "$$HOME/.cargo/bin/cargo"; do \
 	"$$c" --version 2>/dev/null | awk -v want=$(RUST) '{split($$2, has, "."); split(want, w, "."); \
 	ok = has[1] > w[1] || has[1] == w[1] && has[2] + 0 >= w[2] + 0} END {exit !ok}' && echo "$$c" && break; done)
-RAFT   := $(if $(CARGO)$(filter true,$(CI)),$(VENV)/raft.stamp)
+RAFT   := $(if $(CARGO)$(filter true,$(CI))$(wildcard $(VENV)/raft.stamp),$(VENV)/raft.stamp)
+WITH_RUST := "$(abspath $(BIN))/python" "$(CURDIR)/raft/backend/rust_toolchain.py"
 # Likewise tests of the web console without Chromium (CHROMIUM=path for one that is not on PATH) or Node.js.
 CHROMIUM := $(or $(CHROMIUM),$(shell for c in chromium-headless-shell chromium chromium-browser google-chrome google-chrome-stable; do \
 	command -v $$c && break; done))
@@ -36,12 +37,12 @@ DOCS_VENV := $(VENV)/docs
 
 help: ## this list
 	@echo "make demo   run the flights example on a one-node Grampus, with live progress, and show its report"
-	@echo "make demo-cluster  the same on three servers and two workers, with the leader killed in the middle (needs Rust)"
+	@echo "make demo-cluster  the same on three servers and two workers, with the leader killed in the middle"
 	@echo "make test   ruff and the quick tests, in three minutes (ONLY=word for matching tests of every tier, JOBS=number of processes)"
 	@echo "make test-all  everything that CI runs: make test, then make test-slow; resumes an interrupted run"
 	@echo "make test-slow  types, imports, docs and the slow tests: crashes, clusters, browsers, models, Airflow"
 	@echo "make test-peers  the tests with large third-party programs, such as Spark, and all rotating variants (needs Java; ONLY=word for some)"
-	@echo "make test-platforms  the manual's systemd units, the compose file and the chart's pods in virtual machines (needs root; ONLY=word for some)"
+	@echo "make test-platforms  grampus setup under systemd, the compose file and the chart's pods in virtual machines (needs root; ONLY=word for some)"
 	@echo "make costs  measure new test files and put them into a tier (ONLY=word to measure files again)"
 	@echo "make lowest  the lowest version of each library that is allowed, together (CI does it too)"
 	@echo "make raft   build and test grampus_raft, the part in Rust that clusters need (make test-all does it too)"
@@ -50,7 +51,7 @@ help: ## this list
 	@echo "make console-dev  serve that page with a node on this machine while you work on it (SERVER=address TOKEN=file)"
 	@echo "make docs   build the documentation site into build/docs; a broken link fails the build"
 	@echo "make picture  take the picture of the web console for the README (needs Chromium)"
-	@echo "make dist   wheels of grampus and grampus_raft for other machines, which then need no Rust, into dist/"
+	@echo "make dist   wheels of grampus and grampus_raft for other machines, which then compile nothing, into dist/"
 	@echo "make lint   ruff, mypy, import-linter"
 	@echo "make format write the code in its one format"
 	@echo "make bench  speed, side by side with the limits of this machine (BENCH=name for one)"
@@ -205,15 +206,14 @@ $(VENV)/windows.stamp: pyproject.toml | $(VENV)/dev.stamp
 export WINDOWS_PYTHON ?= $(abspath $(VENV))/windows/python/python.exe
 
 $(VENV)/raft.stamp: $(wildcard raft/src/*.rs raft/src/*/*.rs) raft/Cargo.toml raft/pyproject.toml raft/grampus_raft.pyi | $(BIN)/python
-	@test -n "$(CARGO)" || { echo "grampus_raft needs Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make raft" >&2; exit 2; }
-	@echo "Building grampus_raft (a minute or two, once) ..."
-	@PATH="$(dir $(CARGO)):$$PATH" $(PIP) install --force-reinstall --no-deps ./raft
+	@echo "Building grampus_raft$(if $(CARGO),, with a downloaded Rust) (a minute or two, once) ..."
+	@$(PIP) install --force-reinstall --no-deps ./raft
 	@touch $@
 
 # The release profile reuses the libraries that the build has just compiled.
-$(VENV)/raft-tests.stamp: $(VENV)/raft.stamp
+$(VENV)/raft-tests.stamp: $(VENV)/raft.stamp | $(VENV)/dev.stamp
 	@echo "Testing the Rust code of grampus_raft ..."
-	@cd raft && PATH="$(dir $(CARGO)):$$PATH" cargo test -q --no-default-features --release \
+	@cd raft && $(WITH_RUST) cargo test -q --no-default-features --release \
 		$(foreach check,debug-assertions overflow-checks,--config profile.release.package.grampus-raft.$(check)=true)
 	@touch $@
 
@@ -272,13 +272,12 @@ picture: $(VENV)/demo.stamp $(VENV)/browser.stamp
 # zig links against the glibc that the name says, 2.17, not against the one of this machine. That build has
 # a folder of its own: with another linker cargo would compile everything again, here and for `make raft`.
 dist: | $(BASE)
-	@test -n "$(CARGO)" || { echo "grampus_raft needs Rust $(RUST) or newer, and there is none: get it from https://rustup.rs, then run: make dist" >&2; exit 2; }
 	@echo "Building the wheels of grampus and grampus_raft (two minutes or three, once) ..."
-	@$(INSTALL) 'maturin[zig]'
+	@$(INSTALL) 'maturin[zig]' puccinialin
 	@rm -f "$(DIST)"/grampus-*.whl "$(DIST)"/grampus_raft-*.whl
 	@$(PIP) wheel --no-deps -w "$(DIST)" .
-	@PATH="$(CURDIR)/$(BIN):$(dir $(CARGO)):$$PATH" CARGO_TARGET_DIR="$(CURDIR)/raft/target/dist" \
-		maturin build -q --release --zig --compatibility manylinux2014 -m raft/Cargo.toml -o "$(DIST)"
+	@PATH="$(abspath $(BIN)):$$PATH" MATURIN_NO_MISSING_BUILD_BACKEND_WARNING=1 CARGO_TARGET_DIR="$(CURDIR)/raft/target/dist" \
+		$(WITH_RUST) maturin build -q --release --zig --compatibility manylinux2014 -m raft/Cargo.toml -o "$(DIST)"
 	@ls "$(DIST)"/grampus-*.whl "$(DIST)"/grampus_raft-*.whl
 
 # Each process takes one file at a time, the longest first. Quick tests keep a core busy. Slow ones

@@ -130,7 +130,7 @@ REQUIREMENTS = {
     "raft": Requirement(
         _missing_raft,
         "tests of clusters",
-        "Get Rust 1.85 or newer from https://rustup.rs, then run: make raft",
+        "Run: make raft",
         "grampus_raft",
     ),
     "browser": Requirement(

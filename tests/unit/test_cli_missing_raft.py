@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import platform
 import shlex
 from pathlib import Path
 
 import pytest
 
+from grampus.cli import missing_raft
 from grampus.cli.missing_raft import install_command
 
 PIP = ["/opt/my env/bin/python", "-m", "pip", "install"]
@@ -25,7 +27,7 @@ def test_from_a_git_url_the_same_commit_is_taken(url: str) -> None:
     }
     advice = install_command(origin, PIP)
     assert words(advice) == [*PIP, f"git+{url}@0a1b#subdirectory=raft"]
-    assert "Rust 1.85" in advice
+    assert "Rust" not in advice
 
 
 def test_from_a_folder_its_sources_are_built(tmp_path: Path) -> None:
@@ -34,7 +36,7 @@ def test_from_a_folder_its_sources_are_built(tmp_path: Path) -> None:
     (sources / "raft/Cargo.toml").touch()
     advice = install_command({"url": sources.as_uri(), "dir_info": {}}, PIP)
     assert words(advice) == [*PIP, str(sources / "raft")]
-    assert "Rust 1.85" in advice
+    assert "Rust" not in advice
 
 
 def test_from_a_wheel_the_one_beside_it_is_taken(tmp_path: Path) -> None:
@@ -62,3 +64,13 @@ def test_from_elsewhere_both_ways_are_told(origin: dict[str, object]) -> None:
     assert f"{shlex.join(PIP)} grampus_raft-*.whl" in advice
     assert "`make dist`" in advice
     assert f"{shlex.join(PIP)} ./raft" in advice
+
+
+def test_another_environment_gets_the_same_wheels_by_their_paths(tmp_path, monkeypatch) -> None:
+    names = ["grampus-1-any", f"grampus_raft-1-{platform.machine()}", "grampus_raft-1-z80"]
+    wheels = [tmp_path / f"{name}.whl" for name in names]
+    for wheel in wheels:
+        wheel.touch()
+    monkeypatch.setattr(missing_raft, "_origin", lambda: {"url": wheels[0].as_uri()})
+    assert missing_raft.installed_sources(with_raft=True) == [str(wheels[0]), str(wheels[1])]
+    assert missing_raft.installed_sources(with_raft=False) == [str(wheels[0])]

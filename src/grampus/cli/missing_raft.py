@@ -7,6 +7,7 @@ itself was installed; installers record it in `direct_url.json` (PEP 610).
 from __future__ import annotations
 
 import json
+import platform
 import shlex
 from collections.abc import Mapping, Sequence
 from importlib.metadata import PackageNotFoundError, distribution
@@ -14,8 +15,6 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from grampus.tasks import extras
-
-_RUST = "with Rust 1.85 or newer (https://rustup.rs)"
 
 
 def install_advice(python: str) -> str:
@@ -25,24 +24,41 @@ def install_advice(python: str) -> str:
 
 def install_command(origin: Mapping[str, object], installer: Sequence[str]) -> str:
     """Returns the command for one origin. `origin` is the content of direct_url.json, or empty."""
+    if raft := find_sources(origin)[1:]:
+        no_index = ["--no-index"] if "--find-links" in raft else []
+        return f"run: {shlex.join([*installer, *no_index, *raft])}"
+    return (
+        f"run: {shlex.join(installer)} grampus_raft-*.whl, with the file that `make dist` creates"
+        f" in the sources of Grampus; or there: {shlex.join(installer)} ./raft"
+    )
+
+
+def installed_sources(with_raft: bool) -> list[str]:
+    """Returns the arguments with which pip installs this Grampus into another environment."""
+    grampus, *raft = find_sources(_origin()) or ["YOUR_CHECKOUT", "YOUR_CHECKOUT/raft"]
+    if "--find-links" in raft:
+        # Grampus's dependencies need the index, where this name could be a stranger's package.
+        wheels = sorted(Path(raft[1]).glob(f"grampus_raft-*{platform.machine()}.whl"))
+        raft = [str(wheel) for wheel in wheels[-1:]]
+    return [grampus, *raft] if with_raft else [grampus]
+
+
+def find_sources(origin: Mapping[str, object]) -> list[str]:
+    """Returns pip's argument for Grampus, then those for grampus_raft, as far as they are known."""
     url = str(origin.get("url", ""))
     match origin:
         case {"vcs_info": {"vcs": str(system), "commit_id": str(commit)}}:
             # `grampus-raft @ URL` fails with pip before 24.1 if it is a git+file: URL.
-            wanted = f"{system}+{url}@{commit}#subdirectory=raft"
-            return f"{_RUST}, run: {shlex.join([*installer, wanted])}"
-    if url.startswith("file:"):
-        place = Path(unquote(urlsplit(url).path))
-        if (place / "raft/Cargo.toml").is_file():
-            return f"{_RUST}, run: {shlex.join([*installer, str(place / 'raft')])}"
-        if any(place.parent.glob("grampus_raft-*.whl")):
-            # pip chooses the wheel for this platform.
-            found = ["--no-index", "--find-links", str(place.parent), "grampus-raft"]
-            return f"run: {shlex.join([*installer, *found])}"
-    return (
-        f"run: {shlex.join(installer)} grampus_raft-*.whl, with the file that `make dist` creates"
-        f" in the sources of Grampus; or there, {_RUST}: {shlex.join(installer)} ./raft"
-    )
+            return [f"{system}+{url}@{commit}", f"{system}+{url}@{commit}#subdirectory=raft"]
+    if not url.startswith("file:"):
+        return [url] if url else []
+    place = Path(unquote(urlsplit(url).path))
+    if (place / "raft/Cargo.toml").is_file():
+        return [str(place), str(place / "raft")]
+    if any(place.parent.glob("grampus_raft-*.whl")):
+        # pip chooses the wheel for this platform.
+        return [str(place), "--find-links", str(place.parent), "grampus-raft"]
+    return [str(place)] if place.exists() else []
 
 
 def _origin() -> Mapping[str, object]:
