@@ -18,6 +18,7 @@ from grampus.cli.login.commands import login, logout
 from grampus.cli.options import Authority, Server, TokenFile
 from grampus.cli.project.deploy import deploy
 from grampus.cli.project.init import init
+from grampus.cli.setup.command import SetupCommand, setup
 from grampus.cli.submit.command import SubmitCommand, submit
 from grampus.cli.workbench.command import workbench
 
@@ -44,6 +45,7 @@ app.command(name="workbench", cls=LeafCommand)(with_connection(workbench))
 app.command(name="login", cls=LeafCommand)(login)
 app.command(name="logout", cls=LeafCommand)(logout)
 app.command(name="whoami", cls=LeafCommand)(with_connection(whoami))
+app.command(name="setup", cls=SetupCommand)(setup)
 app.command(name="doctor", cls=LeafCommand)(command.doctor)
 
 

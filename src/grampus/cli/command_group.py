@@ -35,7 +35,15 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 #: The commands that use what only Linux has.
-_ONLY_LINUX = ("up", "server start", "worker start", "doctor", "cluster restore", "cluster recover")
+_ONLY_LINUX = (
+    "up",
+    "setup",
+    "server start",
+    "worker start",
+    "doctor",
+    "cluster restore",
+    "cluster recover",
+)
 _NEEDS_LINUX = (
     "runs only on Linux. Use WSL 2 on Windows, or build the image (see Install in the manual) and"
     " run: docker run -v grampus:/data -p 127.0.0.1:8470-8479:8470-8479 grampus. Then"

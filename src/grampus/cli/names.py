@@ -48,7 +48,7 @@ SECTIONS = {
     "Workflows": "deploy workflow run schedule backfill event webhook alert secret connection"
     " variable packages pool spark",
     "Machine learning": "submit workbench notebook kernel experiment model service",
-    "Operate": "doctor worker server cluster user quota token audit kv config",
+    "Operate": "setup doctor worker server cluster user quota token audit kv config",
 }
 #: The sections of the commands of large groups, and of the options of large commands.
 COMMAND_SECTIONS = {

@@ -1,0 +1,1 @@
+"""`grampus setup`: `survey` looks at the machine, `plan` decides, and `driver` acts."""

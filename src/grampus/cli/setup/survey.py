@@ -1,0 +1,52 @@
+"""Collects the facts for a plan. It opens no ledger, because even that would change a folder."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from grampus.cli.setup.machine import Machine
+from grampus.cli.setup.plan import Content, Facts
+from grampus.cli.setup.unit import Service
+
+#: What may be in a folder before a node's first start.
+_PREPARED = {"lost+found", "grampus.toml"}
+#: The first of these paths that exists tells what has used a data folder.
+_SIGNS: dict[str, Content] = {
+    "joined": "worker",
+    "trail": "server",
+    "introduction": "server",
+    "worker-credential": "node",
+    "generation": "restored",
+    "ledger/*": "node",
+    "node.toml": "unused",
+    "state": "unused",
+}
+
+
+def read_units(machine: Machine) -> dict[str, str]:
+    files = sorted(machine.units.glob("grampus*.service"))
+    return {
+        file.stem: file.read_text("utf-8", "replace") if file.exists() else "" for file in files
+    }
+
+
+def read_facts(machine: Machine, service: Service) -> Facts:
+    owner = ""
+    if service.data.exists():
+        uid = service.data.stat().st_uid
+        account = machine.account(uid)
+        owner = account.name if account else str(uid)
+    state = machine.state(service.unit)
+    has_account = machine.account(service.user) is not None
+    content = read_content(service.data)
+    units = read_units(machine)
+    return Facts(units, has_account, content, owner, state.is_enabled, state.is_running)
+
+
+def read_content(data: Path) -> Content:
+    if not data.is_dir():
+        nearest = next(each for each in (data, *data.parents) if each.is_symlink() or each.exists())
+        return "missing" if nearest.is_dir() else "foreign"
+    if {each.name for each in data.iterdir()} <= _PREPARED:
+        return "empty"
+    return next((content for sign, content in _SIGNS.items() if any(data.glob(sign))), "foreign")

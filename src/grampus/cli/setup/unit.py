@@ -1,0 +1,108 @@
+"""Writes the systemd unit of a node, and reads it back. The unit is the only record of a set-up."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec import Struct
+
+from grampus.config import read_duration
+
+#: The command that each role runs, and the default name of its unit.
+COMMANDS = {"node": ("up",), "server": ("server", "start"), "worker": ("worker", "start")}
+UNITS = {"node": "grampus", "server": "grampus-server", "worker": "grampus-worker"}
+_HEADER = "# Written by `grampus setup`, which may replace it. To customize it: systemctl edit"
+_STOP_TIMEOUT_S = 60
+
+
+class Service(Struct, frozen=True):
+    """A node under systemd."""
+
+    role: str
+    unit: str
+    user: str
+    data: Path
+    program: Path
+    #: Options of every start, each as `--name=value` or `--flag`.
+    options: tuple[str, ...] = ()
+
+
+def option_name(option: str) -> str:
+    return option.partition("=")[0]
+
+
+def option_value(options: Sequence[str], name: str) -> str | None:
+    """Returns "" for a flag, and None for an option that is missing."""
+    return next((each.partition("=")[2] for each in options if option_name(each) == name), None)
+
+
+def render_unit(service: Service) -> str:
+    drain_s = read_duration(option_value(service.options, "--drain") or 0) // 1000
+    lines = [
+        f"{_HEADER} {service.unit}",
+        "[Unit]",
+        f"Description=Grampus {service.role}",
+        "Wants=network-online.target",
+        "After=network-online.target remote-fs.target",
+        f"RequiresMountsFor={_quote(str(service.data))}",
+        "StartLimitIntervalSec=0",
+        "",
+        "[Service]",
+        f"User={service.user}",
+        f"Environment={_quote(f'GRAMPUS_DATA={service.data}')}",
+        _exec_start(service, ()),
+        "Restart=always",
+        "RestartSec=2",
+        f"TimeoutStopSec={_STOP_TIMEOUT_S + drain_s}",
+        "LimitNOFILE=65536",
+    ]
+    if service.role != "server":
+        lines += ["KillMode=process", "OOMPolicy=continue", "Delegate=yes"]
+    if service.role == "worker":
+        lines.append(f"RuntimeDirectory={service.unit}")
+    return "\n".join([*lines, "", "[Install]", "WantedBy=multi-user.target", ""])
+
+
+def render_first_start(service: Service, options: Sequence[str]) -> str:
+    """Returns a drop-in that adds options to a single start. With `--init` in the unit itself, a
+    server whose disk comes back empty would create a second cluster."""
+    return f"[Service]\nExecStart=\n{_exec_start(service, options)}\nRestart=no\n"
+
+
+def is_generated(text: str) -> bool:
+    return text.startswith(_HEADER)
+
+
+def parse_unit(unit: str, text: str) -> Service | None:
+    """Also reads handwritten units. Returns None unless it starts a node with `--data`."""
+    settings = dict(re.findall(r"^(\w+)=(.*)$", text.replace("\\\n", " "), re.MULTILINE))
+    line = settings.get("ExecStart", "").replace("%%", "%").replace("$$", "$")
+    try:
+        program, *words = shlex.split(line)
+        at = words.index("--data")
+        data = Path(words[at + 1])
+    except (ValueError, IndexError):
+        return None
+    options = tuple(each for each in words[at + 2 :] if option_name(each) != "--ready-file")
+    for role, command in COMMANDS.items():
+        if tuple(words[: len(command)]) == command:
+            return Service(role, unit, settings.get("User", "root"), data, Path(program), options)
+    return None
+
+
+def _exec_start(service: Service, more: Sequence[str]) -> str:
+    arguments = [*COMMANDS[service.role], "--data", str(service.data), *service.options, *more]
+    words = [_quote(str(service.program)), *(_quote(each.replace("$", "$$")) for each in arguments)]
+    if service.role == "worker":
+        words.append(f"--ready-file=%t/{service.unit}/ready")
+    return f"ExecStart={' '.join(words)}"
+
+
+def _quote(word: str) -> str:
+    if re.fullmatch(r"[\w@+=:,./-]+", word, re.ASCII):
+        return word
+    escaped = word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%")
+    return f'"{escaped}"'
