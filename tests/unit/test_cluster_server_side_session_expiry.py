@@ -13,6 +13,7 @@ from grampus.cluster.server_side.session_expiry import (
     LeadershipBegan,
     LeadershipEnded,
     Reply,
+    Revoked,
     SessionAdded,
     SessionExpiry,
     SessionRemoved,
@@ -153,3 +154,22 @@ def test_many_sessions_share_a_barrier_after_a_pause_and_do_not_expire_in_it() -
     assert office.pass_until(TTL) == [Expire(session) for session in range(4, 1001)]
     assert office.pass_until(TTL + 90) == [StartBarrier(2)]
     assert office.step(BarrierEnded(2, True)) == [Reply(2, "alive"), Reply(3, "alive")]
+
+
+def test_a_revoked_session_is_refused_but_keeps_its_time() -> None:
+    office = Office()
+    office.pass_until(1_000)
+    office.step(KeepAliveReceived(1, 1))
+    assert office.step(Revoked(1), BarrierEnded(1, True)) == [Reply(1, "revoked")]
+    assert office.pass_until(TTL - 1) == []
+    assert office.step(KeepAliveReceived(2, 1)) == [Reply(2, "revoked")]
+    assert office.pass_until(TTL) == [Expire(1), Expire(2)]
+
+
+def test_a_new_leader_refuses_a_revoked_session_and_gives_it_its_full_time() -> None:
+    office = Office()
+    office.pass_until(1_000)
+    began = LeadershipBegan(9, ((1, TTL),), revoked=(1,))
+    assert office.step(began, KeepAliveReceived(1, 1)) == [Reply(1, "revoked")]
+    assert office.pass_until(1_000 + TTL - 1) == []
+    assert office.pass_until(1_000 + TTL) == [Expire(1)]

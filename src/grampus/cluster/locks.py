@@ -4,7 +4,7 @@ The queue of a lock consists of ephemeral keys, `/locks/NAME/SESSION`, which are
 session whose place has the lowest create revision holds the lock. That revision is the fencing
 token: it increases with every holder, so that a resource can reject writes of former holders.
 `release` or the end of the session deletes the place. Each session waits only for the one before
-it.
+it. `ledger.keys.lock_keys` says what happens when somebody else changes a place.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Protocol
 
+from grampus.domain.cluster.key_names import BROKEN, LOCKS, place_in
 from grampus.errors import LockLost, Refused
 from grampus.ledger.keys.commands import (
     Compare,
@@ -28,7 +29,7 @@ from grampus.ledger.keys.limits import check_name
 from grampus.ledger.keys.queries import HistoryPage, Page
 from grampus.ledger.keys.values import KeyValue
 
-PREFIX = b"/locks/"
+PREFIX = LOCKS
 
 
 def queue_prefix(name: str) -> bytes:
@@ -38,7 +39,7 @@ def queue_prefix(name: str) -> bytes:
 
 def place_key(name: str, session: int) -> bytes:
     """Returns the key of a session's place."""
-    return queue_prefix(name) + b"%016x" % session
+    return place_in(queue_prefix(name), session)
 
 
 class SessionKeys(Protocol):
@@ -69,16 +70,18 @@ async def acquire(keys: SessionKeys, name: str, patience: float) -> int:
     """
     check_name(name, "lock")
     key = place_key(name, keys.session)
-    token = _token(
-        await keys.txn((Compare(key, "version", "=", 0),), (PutOp(key, b"", True),), (GetOp(key),))
-    )
+    is_ours = Compare(key, "session", "=", keys.session)
+    token = _token(await keys.txn((is_ours,), (GetOp(key),), (PutOp(key, b"", True), GetOp(key))))
     predecessor: KeyValue | None = None
     try:
         async with asyncio.timeout(patience):
             while True:
                 revision, found = await _places(keys, name)
-                if not any(each.created == token for each in found):
-                    raise LockLost(f"the place in line for lock {name} is lost, its session over")
+                if not any((each.key, each.created) == (key, token) for each in found):
+                    raise LockLost(
+                        f"the place in line for lock {name} is lost: its session is over, or its"
+                        " key was deleted"
+                    )
                 predecessor = _predecessor(found, token)
                 if predecessor is None:
                     return token
@@ -98,7 +101,10 @@ async def release(keys: SessionKeys, name: str) -> None:
     any more.
     """
     check_name(name, "lock")
-    if not (await keys.delete(place_key(name, keys.session))).count:
+    key = place_key(name, keys.session)
+    if not (await keys.delete(key)).count:
+        # If the lock was broken, the next in line need not wait any longer.
+        await keys.delete(key + BROKEN)
         raise LockLost(f"session {keys.session} does not hold lock {name} any more")
 
 
@@ -130,9 +136,7 @@ async def _wait_for_release(
 
 def _token(done: TxnDone) -> int:
     """Returns the create revision of the place."""
-    if done.succeeded:
-        return done.revision
-    (got,) = done.results
+    got = done.results[-1]
     assert isinstance(got, GetDone)
     return got.items[0].created
 

@@ -98,3 +98,5 @@ TEMPLATE_WARNING_VERSION = 11  # Runs get the warnings of the templates that the
 SWEEP_PARAMS_VERSION = 11  # Every kind of trial passes its values on to its experiment.
 CATCH_UP_VERSION = 11  # `overlap` drops none of the ticks that `missed` asks for.
 INTERPRETER_VERSION = 11  # Interpreters go by load, and have no key while their worker is silent.
+HOLDER_VERSION = 11  # Changing a lock's key revokes its holder. Sessions record their user.
+DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell who is listening.

@@ -192,7 +192,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.expiry", "schema_10.sql"),
         ("grampus.ledger.lineage", "schema_10.sql"),
     ),
-    11: (),
+    11: (("grampus.ledger.keys", "schema_11.sql"),),
 }
 
 

@@ -201,7 +201,7 @@ CREATE TABLE cluster_result (
 CREATE TABLE cluster_session (
     id INTEGER PRIMARY KEY, instance TEXT NOT NULL UNIQUE, name TEXT NOT NULL,
     ttl INTEGER NOT NULL, opened INTEGER NOT NULL, acked INTEGER NOT NULL, keys INTEGER NOT NULL
-);
+, user TEXT NOT NULL DEFAULT '', revoked INTEGER NOT NULL DEFAULT 0);
 
 CREATE TABLE data (
     name TEXT NOT NULL, tick INTEGER NOT NULL, revision INTEGER NOT NULL, run TEXT NOT NULL,
@@ -299,6 +299,8 @@ CREATE TABLE former_author (
     PRIMARY KEY (person, pattern)
 ) WITHOUT ROWID;
 
+CREATE TABLE gateway (url TEXT PRIMARY KEY) WITHOUT ROWID;
+
 CREATE TABLE heartbeat_failure (
     connection TEXT PRIMARY KEY, since INTEGER NOT NULL, error TEXT NOT NULL
 ) WITHOUT ROWID;
@@ -350,6 +352,10 @@ CREATE TABLE lineage_run (
     FOREIGN KEY (model, version) REFERENCES model_version (model, version) ON DELETE CASCADE
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX lineage_run_by_run ON lineage_run (run);
+
+CREATE TABLE lock_holder (
+    queue BLOB PRIMARY KEY, token INTEGER NOT NULL, since INTEGER NOT NULL
+) WITHOUT ROWID;
 
 CREATE TABLE look (
     run TEXT NOT NULL, idx INTEGER NOT NULL, due INTEGER NOT NULL, seen TEXT NOT NULL,

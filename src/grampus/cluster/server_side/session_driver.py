@@ -21,6 +21,7 @@ from grampus.cluster.server_side.session_expiry import (
     LeadershipBegan,
     LeadershipEnded,
     Reply,
+    Revoked,
     SessionAdded,
     SessionExpiry,
     SessionRemoved,
@@ -28,9 +29,10 @@ from grampus.cluster.server_side.session_expiry import (
 )
 from grampus.consensus.interfaces import Replica
 from grampus.errors import GrampusError, NoQuorum, NotLeader, Overloaded, SessionUnknown
+from grampus.ledger.keys.apply_sessions import revoked_text
 from grampus.ledger.keys.commands import EndSession, encode_command
 from grampus.ledger.keys.reader_pool import KeyReaders
-from grampus.ledger.keys.values import SessionBegan, SessionOver
+from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 
 log = logging.getLogger("grampus.cluster")
 
@@ -64,12 +66,14 @@ class SessionDriver:
         self._ticket = 0
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
-        """Passes begun and ended sessions to the core."""
+        """Passes begun, revoked and ended sessions to the core."""
         for event in events:
             if isinstance(event, SessionBegan):
                 self._inbox.append(SessionAdded(event.session, event.ttl))
             elif isinstance(event, SessionOver):
                 self._inbox.append(SessionRemoved(event.revision, event.session))
+            elif isinstance(event, SessionRevoked):
+                self._inbox.append(Revoked(event.session))
 
     async def keep_alive(self, session: int) -> None:
         """Prolongs a session. Raises SessionUnknown when it is over, NotLeader, and NoQuorum when
@@ -94,6 +98,8 @@ class SessionDriver:
                 raise SessionUnknown(
                     f"session {session} is over: its keys and locks are gone; begin a new one"
                 )
+            case "revoked":
+                raise SessionUnknown(revoked_text(session))
             case "not-leader":
                 raise NotLeader("this server does not lead, so it keeps no session: ask the leader")
             case "busy":
@@ -142,11 +148,11 @@ class SessionDriver:
             return
         revision, sessions = await self._reads.sessions()
         self._term = term
+        ttls = tuple((each.id, each.ttl) for each in sessions)
+        revoked = tuple(each.id for each in sessions if each.revoked)
         # This must precede the events that arrived meanwhile. The core skips those that are
         # included.
-        self._inbox.insert(
-            0, LeadershipBegan(revision, tuple((each.id, each.ttl) for each in sessions))
-        )
+        self._inbox.insert(0, LeadershipBegan(revision, ttls, revoked))
 
     async def _barrier(self, round: int) -> None:
         """Runs a read barrier and reports its result to the core."""

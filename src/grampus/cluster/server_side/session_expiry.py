@@ -9,6 +9,8 @@
   arrive while it runs wait for the next one. With many sessions there is a pause between barriers.
 - A session whose keep-alive is waiting does not expire. One whose end was proposed is never
   confirmed again, whether the proposal succeeds or not.
+- A revoked session is never confirmed again either, but it keeps the time that it has: its holder
+  may not get the refusal.
 
 It is always safe to end a session too late, and never safe to end it too early.
 """
@@ -34,6 +36,7 @@ class LeadershipBegan(Struct, frozen=True):
 
     revision: int
     sessions: tuple[tuple[int, int], ...]
+    revoked: tuple[int, ...] = ()
 
 
 class LeadershipEnded(Struct, frozen=True):
@@ -51,6 +54,12 @@ class SessionRemoved(Struct, frozen=True):
     """A session was ended by a committed command."""
 
     revision: int
+    session: int
+
+
+class Revoked(Struct, frozen=True):
+    """A session was revoked by a committed command."""
+
     session: int
 
 
@@ -79,6 +88,7 @@ Input = (
     | LeadershipEnded
     | SessionAdded
     | SessionRemoved
+    | Revoked
     | KeepAliveReceived
     | BarrierEnded
     | EndFailed
@@ -92,7 +102,7 @@ class StartBarrier(Struct, frozen=True):
 
 
 class Reply(Struct, frozen=True):
-    """The answer to a keep-alive: `alive`, `over`, `unconfirmed`, `not-leader` or `busy`."""
+    """Answers a keep-alive: `alive`, `over`, `revoked`, `unconfirmed`, `not-leader` or `busy`."""
 
     ticket: int
     answer: str
@@ -117,6 +127,7 @@ class SessionExpiry:
         self._deadline: dict[int, int] = {}
         #: Sessions whose end was proposed during this leadership.
         self._ending: dict[int, None] = {}
+        self._revoked: set[int] = set()
         #: Keep-alives that wait for the next barrier, and those of the current one: (ticket,
         #: session).
         self._waiting: list[tuple[int, int]] = []
@@ -158,11 +169,12 @@ class SessionExpiry:
 
     def _handle(self, now: int, input: Input, instructions: list[Instruction]) -> None:
         match input:
-            case LeadershipBegan(revision, sessions):
+            case LeadershipBegan(revision, sessions, revoked):
                 self._reset(instructions)
                 self.leading = True
                 self._revision = revision
                 self._ttl = dict(sessions)
+                self._revoked = set(revoked)
                 self._restart_deadlines(now)
             case LeadershipEnded():
                 self._reset(instructions)
@@ -173,6 +185,9 @@ class SessionExpiry:
             case SessionRemoved(revision, session):
                 if revision > self._revision:
                     self._forget(session)
+            case Revoked(session):
+                if session in self._ttl:
+                    self._revoked.add(session)
             case KeepAliveReceived(ticket, session):
                 self._on_keep_alive(now, ticket, session, instructions)
             case BarrierEnded(round, passed):
@@ -188,6 +203,8 @@ class SessionExpiry:
     ) -> None:
         if not self.leading:
             instructions.append(Reply(ticket, "not-leader"))
+        elif session in self._revoked:
+            instructions.append(Reply(ticket, "revoked"))
         elif len(self._waiting) + len(self._served) >= MAX_KEEP_ALIVES:
             instructions.append(Reply(ticket, "busy"))
         else:
@@ -204,6 +221,8 @@ class SessionExpiry:
                 instructions.append(Reply(ticket, "unconfirmed"))
             elif session not in self._ttl or session in self._ending:
                 instructions.append(Reply(ticket, "over"))
+            elif session in self._revoked:
+                instructions.append(Reply(ticket, "revoked"))
             else:
                 self._deadline[session] = now + self._ttl[session]
                 instructions.append(Reply(ticket, "alive"))
@@ -247,6 +266,7 @@ class SessionExpiry:
         self._ttl.pop(session, None)
         self._deadline.pop(session, None)
         self._ending.pop(session, None)
+        self._revoked.discard(session)
 
     def _reset(self, instructions: list[Instruction]) -> None:
         """Answers all keep-alives and removes all sessions, because a leadership begins or ends."""

@@ -50,7 +50,9 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
     before = len(tx.batch.events)
     tx.actor = actor
     if handle_keys := keys.get(type(inner)):
+        tx.space.user = actor.user
         answer, events = handle_keys(tx.space, inner), []
+        tx.space.user = ""
     else:
         answer, events = handlers[type(inner)](tx, inner), tx.batch.events[before:]
     tx.actor = None

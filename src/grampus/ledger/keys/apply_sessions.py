@@ -19,7 +19,7 @@ from grampus.ledger.keys.commands import (
 )
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.keys.limits import MAX_SESSIONS, MAX_UNACKED_BYTES, MAX_UNACKED_REQUESTS
-from grampus.ledger.keys.values import SessionBegan, SessionOver
+from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 
 
 def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
@@ -39,6 +39,33 @@ def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
     )
     batch.events.append(SessionBegan(session, command.at, command.name, command.ttl))
     return session
+
+
+def begin_with_user(space: Keyspace, command: BeginSession) -> int | Refusal:
+    """Like `begin`, and records who has opened a new session."""
+    before = space.batch.revision
+    answer = begin(space, command)
+    if isinstance(answer, int) and answer > before:
+        space.db.execute("UPDATE cluster_session SET user = ? WHERE id = ?", (space.user, answer))
+    return answer
+
+
+def revoke(space: Keyspace, at: int, session: int) -> None:
+    """Marks a session, so that the leader lets it expire."""
+    if refuse_revoked(space, session) is None:
+        space.db.execute("UPDATE cluster_session SET revoked = 1 WHERE id = ?", (session,))
+        space.batch.revision += 1
+        space.batch.events.append(SessionRevoked(space.batch.revision, at, session))
+
+
+def refuse_revoked(space: Keyspace, session: int) -> Refusal | None:
+    if not space.db.value("SELECT revoked FROM cluster_session WHERE id = ?", (session,)):
+        return None
+    return Refusal("no-session", revoked_text(session))
+
+
+def revoked_text(session: int) -> str:
+    return f"session {session} is over, because somebody broke one of its locks: begin a new one"
 
 
 def end(space: Keyspace, command: EndSession) -> str | Refusal:

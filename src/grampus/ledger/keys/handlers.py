@@ -10,12 +10,15 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Any
 
+from grampus.domain.cluster.key_names import LOCKS, SERVERS
 from grampus.ledger.keys import (
     apply_keys,
     apply_sessions,
     endpoint_keys,
     join_tokens,
+    lock_keys,
     reusable_tokens,
+    service_addresses,
 )
 from grampus.ledger.keys.apply_sessions import once
 from grampus.ledger.keys.commands import BeginSession, Compact, Delete, EndSession, Put, Txn
@@ -29,6 +32,7 @@ from grampus.ledger.keys.join_token_commands import (
     UseToken,
 )
 from grampus.ledger.keys.keyspace import Keyspace
+from grampus.ledger.keys.values import KeysChanged
 
 Handler = Callable[[Keyspace, Any], object]
 
@@ -36,6 +40,53 @@ Handler = Callable[[Keyspace, Any], object]
 def _once(handler: Callable[[Keyspace, Any], Any]) -> Handler:
     """Makes a repeated request of a session get its stored answer."""
     return wraps(handler)(lambda space, c: once(space, c.origin, lambda: handler(space, c)))
+
+
+def _guarding_locks(handler: Handler) -> Handler:
+    """Revokes the sessions whose locks a write breaks. They can still release what they hold."""
+
+    @wraps(handler)
+    def handle(space: Keyspace, command: Put | Delete | Txn) -> object:
+        writer = 0 if command.origin is None else command.origin.session
+        needs_session = writer and not isinstance(command, Delete)
+        if needs_session and (refusal := apply_sessions.refuse_revoked(space, writer)):
+            return refusal
+        guard = space.guard = lock_keys.LockGuard(space, writer)
+        answer = handler(space, command)
+        space.guard = None
+        for session in guard.broken:
+            apply_sessions.revoke(space, command.at, session)
+        return answer
+
+    return handle
+
+
+def _observed(handler: Handler) -> Handler:
+    """Updates what follows from the keys of locks and servers."""
+
+    @wraps(handler)
+    def handle(space: Keyspace, command: Put | Delete | Txn | EndSession) -> object:
+        before = len(space.batch.events)
+        answer = handler(space, command)
+        for event in space.batch.events[before:]:
+            if isinstance(event, KeysChanged):
+                lock_keys.record_holders(space.db, event)
+                if any(change.key.startswith(SERVERS) for change in event.changes):
+                    service_addresses.follow_servers(space, event.at)
+        return answer
+
+    return handle
+
+
+_any_put = _observed(_guarding_locks(endpoint_keys.put))
+
+
+@wraps(endpoint_keys.put)
+def _put(space: Keyspace, command: Put) -> object:
+    """Spares an ordinary put the cost of rules that can't concern it."""
+    if command.origin is None and not command.key.startswith((LOCKS, SERVERS)):
+        return endpoint_keys.put(space, command)
+    return _any_put(space, command)
 
 
 _VERSION_1: dict[type[Any], Handler] = {
@@ -70,6 +121,15 @@ _VERSION_9: dict[type[Any], Handler] = {
     AdmitEphemeral: reusable_tokens.admit_ephemeral,
 }
 
+_VERSION_11: dict[type[Any], Handler] = {
+    **_VERSION_9,
+    Put: _once(_put),
+    Delete: _once(_observed(_guarding_locks(endpoint_keys.delete))),
+    Txn: _once(_observed(_guarding_locks(endpoint_keys.txn))),
+    BeginSession: apply_sessions.begin_with_user,
+    EndSession: _observed(apply_sessions.end),
+}
+
 HANDLERS: dict[int, dict[type[Any], Handler]] = {
     1: _VERSION_1,
     2: _VERSION_1,
@@ -81,5 +141,5 @@ HANDLERS: dict[int, dict[type[Any], Handler]] = {
     8: _VERSION_8,
     9: _VERSION_9,
     10: _VERSION_9,
-    11: _VERSION_9,
+    11: _VERSION_11,
 }

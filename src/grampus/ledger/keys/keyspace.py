@@ -9,6 +9,7 @@ the history exceeds its limits (`limits`).
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Protocol
 
 from grampus.ledger.batch import Batch
 from grampus.ledger.keys.limits import (
@@ -42,6 +43,16 @@ _OLDEST = (
 HISTORY_ROWS_PER_CLEANUP = 2_000
 
 
+class Guard(Protocol):
+    """Is told about changes to keys that belong to a session; see `lock_keys`."""
+
+    def keeps_owner(self, key: bytes, owner: int, created: int) -> bool:
+        """Returns True if a key that is being overwritten has to stay with its session."""
+        ...
+
+    def on_deleted(self, key: bytes, owner: int, created: int) -> None: ...
+
+
 class Keyspace:
     """The key space within one log entry. It reads its counters at the first change."""
 
@@ -53,6 +64,9 @@ class Keyspace:
         self._history: list[tuple[object, ...]] = []
         #: Ranges of keys that `delete_range` skips, in order; see `endpoint_keys`.
         self.guarded: tuple[tuple[bytes, bytes], ...] = ()
+        self.guard: Guard | None = None
+        #: The user on whose behalf the current command is applied, or "".
+        self.user = ""
         #: Changes and revision of the current command.
         self._changes: list[KeyChange] = []
         self._revision = 0
@@ -106,6 +120,8 @@ class Keyspace:
         else:
             created, version, size, owner = row
             version += 1
+            if owner and self.guard and self.guard.keeps_owner(key, owner, created):
+                session = owner
             self.db.execute(_UPDATE, (value, self._revision, version, session, key))
             self._bytes += len(value) - size
         if owner != session:
@@ -113,16 +129,34 @@ class Keyspace:
             self._own(session, 1)
         self._changes.append(KeyChange(key, value, created, version, session))
 
+    def put_backdated(self, key: bytes, session: int, created: int) -> None:
+        """Creates an empty key with an earlier create revision, in place of any that exists."""
+        self._remove(key)
+        self.db.execute(_INSERT, (key, b"", created, self._revision, session))
+        self._bytes += len(key) + KEY_OVERHEAD_BYTES
+        self._own(session, 1)
+        self._changes.append(KeyChange(key, b"", created, 1, session))
+
     def delete(self, key: bytes) -> bool:
         """Deletes a key. Returns False if it does not exist."""
+        removed = self._remove(key)
+        if removed is None:
+            return False
+        owner, created = removed
+        if owner and self.guard:
+            self.guard.on_deleted(key, owner, created)
+        return True
+
+    def _remove(self, key: bytes) -> tuple[int, int] | None:
+        """Returns the session and the create revision that the key had, if it existed."""
         row = self.db.one(_LOOK, (key,))
         if row is None:
-            return False
+            return None
         self.db.execute("DELETE FROM kv WHERE key = ?", (key,))
         self._bytes -= len(key) + row[2] + KEY_OVERHEAD_BYTES
         self._own(row[3], -1)
         self._changes.append(KeyChange(key, None))
-        return True
+        return row[3], row[0]
 
     def delete_range(self, start: bytes, end: bytes) -> int:
         """Deletes at most MAX_KEYS_PER_COMMAND keys of a range. Returns the number of deleted

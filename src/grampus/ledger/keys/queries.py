@@ -7,6 +7,8 @@ from __future__ import annotations
 from msgspec import Struct
 
 from grampus.errors import Compacted
+from grampus.ledger.apply_versions import HOLDER_VERSION
+from grampus.ledger.keys.limits import MAX_SESSIONS
 from grampus.ledger.keys.values import KeyChange, KeysChanged, KeyValue, SessionInfo
 from grampus.storage.sqlite import Database
 
@@ -57,6 +59,15 @@ class KeyQueries:
 
     def __init__(self, db: Database) -> None:
         self._db = db
+
+    @property
+    def database(self) -> Database:
+        return self._db
+
+    def records_holders(self) -> bool:
+        """Returns True if the ledger has the tables and columns of HOLDER_VERSION."""
+        version: int = self._db.value("SELECT value FROM meta WHERE key = 'apply_version'")
+        return version >= HOLDER_VERSION
 
     def revision(self) -> int:
         """Returns the newest revision of the ledger."""
@@ -130,8 +141,21 @@ class KeyQueries:
     def sessions(self) -> tuple[int, list[SessionInfo]]:
         """Returns the revision of the ledger, and all live sessions."""
         with self._db.transaction():
-            rows = self._db.query("SELECT id, name, ttl, opened FROM cluster_session ORDER BY id")
-            return self.revision(), [SessionInfo(*row) for row in rows]
+            return self.revision(), self.sessions_after(0, MAX_SESSIONS)
+
+    def sessions_after(self, after: int, limit: int) -> list[SessionInfo]:
+        """Returns live sessions in the order of their IDs."""
+        return self._select_sessions("id > ? ORDER BY id LIMIT ?", after, limit)
+
+    def _select_sessions(self, condition: str, *values: int) -> list[SessionInfo]:
+        newer = "user, revoked" if self.records_holders() else "'', 0"
+        rows = self._db.query(
+            f"SELECT id, name, ttl, opened, {newer} FROM cluster_session WHERE {condition}", values
+        )
+        return [
+            SessionInfo(id, name, ttl, opened, user, bool(revoked))
+            for id, name, ttl, opened, user, revoked in rows
+        ]
 
     def session_instances(self, owner: str, limit: int) -> list[str]:
         """Returns the `instance` of each session of a node."""
@@ -149,8 +173,7 @@ class KeyQueries:
 
     def session(self, id: int) -> SessionInfo | None:
         """Returns the live session, or None."""
-        row = self._db.one("SELECT id, name, ttl, opened FROM cluster_session WHERE id = ?", (id,))
-        return None if row is None else SessionInfo(*row)
+        return next(iter(self._select_sessions("id = ?", id)), None)
 
 
 def _events(rows: list[tuple[int, int, bytes, bytes | None, int, int, int]]) -> list[KeysChanged]:

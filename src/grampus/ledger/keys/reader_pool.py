@@ -43,6 +43,15 @@ class KeyReaders:
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._pool, lambda: query(self._queries()))
 
+    async def query(self, query: Callable[[KeyQueries], T]) -> T:
+        """Runs a function on a thread. All its reads see one state of the ledger."""
+
+        def read(queries: KeyQueries) -> T:
+            with queries.database.transaction():
+                return query(queries)
+
+        return await self._run(read)
+
     def revision(self) -> int:
         return self._loop_queries.revision()
 

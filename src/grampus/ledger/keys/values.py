@@ -63,6 +63,14 @@ class SessionOver(Struct, frozen=True, array_like=True):
     reason: str
 
 
+class SessionRevoked(Struct, frozen=True, array_like=True):
+    """Event: a lock of the session was broken, so the session can't be kept alive any longer."""
+
+    revision: int
+    at: int
+    session: int
+
+
 class SessionInfo(Struct, frozen=True, array_like=True):
     """A live session. `ttl` is in ms."""
 
@@ -70,3 +78,6 @@ class SessionInfo(Struct, frozen=True, array_like=True):
     name: str
     ttl: int
     opened: int
+    #: Who opened it, or "" if that wasn't a user.
+    user: str = ""
+    revoked: bool = False

@@ -9,7 +9,8 @@ import msgspec
 
 from grampus.domain.run import RunState
 from grampus.domain.service import INTERPRETER_KEYS, SERVICE_KEYS
-from grampus.ledger.apply_versions import INTERPRETER_VERSION
+from grampus.ledger.apply_versions import DISCOVERY_VERSION, INTERPRETER_VERSION
+from grampus.ledger.keys.service_addresses import address_field
 from grampus.ledger.runs.apply.endpoints import STEADY_MS, withdraw_key
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import EndpointChanged
@@ -74,6 +75,8 @@ def report_health(tx: RunTransaction, command: ReportHealth) -> str:
             update_interpreter_keys(tx, at, session, changed=n)
     elif state == RunState.RUNNING and (is_changed or port != command.port):
         value = {"worker": worker, "port": command.port, "version": version, "token": token}
+        if tx.version >= DISCOVERY_VERSION:
+            value |= address_field(db, workflow, token)
         _put_key(tx, at, (session, n), _key(graph, run, params), msgspec.json.encode(value))
     is_visible = is_changed or reason != command.reason
     tx.emit(
