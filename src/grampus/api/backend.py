@@ -16,6 +16,7 @@ from msgspec import Struct
 from grampus.api.opened_ports import OpenedPorts, Visit, no_visits
 from grampus.api.run_counts import RunCounts
 from grampus.api.service_calls import ServiceCall, ServiceReply
+from grampus.api.topic_listeners import TopicListeners
 from grampus.clock import Clock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
@@ -474,6 +475,7 @@ class Backend:
     #: Sends a request to the worker of a running attempt.
     visit: Visit = no_visits
     opened_ports: OpenedPorts = field(default_factory=OpenedPorts)
+    listeners: TopicListeners = field(default_factory=TopicListeners)
     #: Returns what a task of a run gets, without secrets and credentials.
     read_invocation: Callable[[str, str], Awaitable[Invocation]] = _no_invocation
     #: The runs and attempts that this server has seen end.

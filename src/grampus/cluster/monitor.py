@@ -28,6 +28,8 @@ from grampus.cluster.machine_load import LoadAverage
 from grampus.cluster.registrations import Registrations
 from grampus.config import Listen
 from grampus.domain.cluster.history import Histories
+from grampus.domain.cluster.key_names import SERVERS as SERVERS
+from grampus.domain.cluster.key_names import WORKERS as WORKERS
 from grampus.domain.cluster.pace import slowdown
 from grampus.protocol import Hello
 from grampus.system.side_work import contained
@@ -46,8 +48,6 @@ CPU_CHANGE_PERCENT, MEMORY_CHANGE_PART = 5, 0.05
 SESSION_TTL_MS = 10_000
 #: TTL of a worker's session in a large cluster, and the number of workers from which on it is used.
 LONG_SESSION_TTL_MS, LONG_SESSION_WORKERS = 120_000, 150
-
-SERVERS, WORKERS = b"/servers/", b"/workers/"
 
 
 class About(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -82,6 +82,13 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     copies_logs: bool = False
     #: For a server: ids of the servers among which all of its logs had two copies the last time.
     log_holders: tuple[str, ...] = ()
+    #: For a server: the URL of its API. For a worker, which has no port of its own: its machine's
+    #: address on the network that leads to the servers.
+    address: str | None = None
+    #: For a server: the URL of its gateway, unless that has a problem.
+    gateway: str | None = None
+    #: True for `grampus up`, which doesn't update `heartbeat`, `cpu` and `memory`.
+    standalone: bool = False
 
 
 def is_significant(published: About, now: About, workers: int = 0) -> bool:
@@ -198,13 +205,13 @@ async def keep_registered(
 
 
 def api_urls(values: Iterable[bytes], scheme: str) -> list[str]:
-    """Returns the URLs of the API from the values of the keys below SERVERS."""
+    """Returns the URLs of a cluster's API from the values of the keys below SERVERS."""
     urls = []
     for value in values:
         try:
             about = msgspec.json.decode(value, type=About)
         except msgspec.MsgspecError:
             continue  # Any user may write this key.
-        if about.port:
+        if about.port and not about.standalone:
             urls.append(f"{scheme}://{Listen(about.host, about.port)}")
     return urls

@@ -17,11 +17,12 @@ from typing import TYPE_CHECKING, Any
 from grampus.api.backend import Backend, BlobStore, Cluster, Expiries, Storage
 from grampus.api.run_counts import RunCounts
 from grampus.api.run_notifier import RunNotifier
+from grampus.api.topic_listeners import TopicListeners
 from grampus.auth.node_token import NodeToken
 from grampus.clock import SystemClock
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.server_side.server import ClusterServer
-from grampus.config import Config
+from grampus.config import Config, Listen
 from grampus.consensus.interfaces import Listener, Replica
 from grampus.gateway.core.forwarded import Sender, TrustedProxies
 from grampus.ledger.apply_versions import PARTIAL_VERSION, WARNING_VERSION
@@ -160,6 +161,7 @@ class LeaderServices:
         self._peers = log_peers
         self.clock = TrustedClock(SystemClock(), config.data / "clock.json", boot_id())
         self.run_notifier = RunNotifier()
+        self.listeners = TopicListeners(config.name)
         self._run_counts = RunCounts()
         #: Why the leader cannot do its work for tasks.
         self._work_delays: dict[WorkKey, str] = {}
@@ -375,6 +377,7 @@ class LeaderServices:
             unheard=leader_silence_ms,
             gateway=self._gateway.status,
             visit=visit,
+            listeners=self.listeners,
             opened_ports=self._gateway.opened_ports,
             ask_service=self._gateway.ask,
             traffic=lambda: self._gateway.traffic,
@@ -419,6 +422,15 @@ class LeaderServices:
                     await in_background("deleting old logs", partial(store.run, reads, barrier))
             finally:
                 store.close()
+
+    def gateway_at(self, host: str) -> str | None:
+        """Returns the URL of this server's gateway, or None if it has none that works. Call
+        `make_api` first."""
+        status = self._gateway.status()
+        if status.problem or not status.port:
+            return None
+        scheme = "https" if status.tls else "http"
+        return status.public_url or f"{scheme}://{Listen(host, status.port)}"
 
     def log_problems(self) -> dict[str, object]:
         """Returns the fields of `monitor.About` about copies of logs on this server."""

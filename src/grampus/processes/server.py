@@ -81,6 +81,7 @@ from grampus.server.node_port.keep_alive_forwarding import KeepAliveForwarder
 from grampus.server.node_port.leader_client import MemberDirectory, PeerLeaderClient
 from grampus.server.node_port.leader_handler import LeaderHandler
 from grampus.server.node_port.peer_handler import PeerHandler
+from grampus.server.node_port.peer_listeners import ask_peers
 from grampus.server.task_logs.peers import ServerLogPeers
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.generation import Generation
@@ -167,6 +168,7 @@ class ClusterNode:
             directory=MemberDirectory(replica),
             log_peers=ServerLogPeers(replica, peers),
         )  # fmt: skip
+        self._services.listeners.ask_others = partial(ask_peers, replica, peers)
         self._bucket_handover = BucketHandover(
             identity.me.name, replica, self._controller, partial(transfers.query, read_problems)
         )
@@ -263,7 +265,7 @@ class ClusterNode:
                 services.traffic, self._handover.answer, services.workers.visit,
             ),
             KeyHandler(self._keys, MemberDirectory(replica)),
-            services.log_copies, services.advice_on_kept,
+            services.log_copies, services.advice_on_kept, services.listeners,
         )  # fmt: skip
 
     async def run(
@@ -331,7 +333,7 @@ class ClusterNode:
             *([] if encryption is None else [encryption.run()]),
         )
         (registration,) = self._tasks.start(
-            lifecycle.keep_registered(self._blob_repair, services.log_problems)
+            lifecycle.keep_registered(self._blob_repair, services.log_problems, services.gateway_at)
         )
         try:
             await self._tasks.wait_for_failure()

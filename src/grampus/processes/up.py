@@ -68,6 +68,7 @@ from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
 from grampus.server.maintenance.disk_alert import DiskAlert
 from grampus.server.maintenance.expiry_watch import ExpiryWatch
+from grampus.server.maintenance.standalone_listing import StandaloneListing
 from grampus.storage import secret_file
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.data_folder import ENTROPY, DataFolder
@@ -128,6 +129,7 @@ class StandaloneNode:
         self._replica = replica
         self._connections = connections
         self._keys = keys
+        self._version: Callable[[], int] = lambda: ledger.apply_version
         self._blobs = LocalBlobStore(config.data / "blobs")
         # Shown by the worker of this node, and by workers that join with a copy of the file.
         self._credential = read_or_create_secret(config.data / WORKER_CREDENTIAL)
@@ -222,6 +224,9 @@ class StandaloneNode:
         # Published before the tasks start, so that a failure to write the file stops nothing else.
         ca = None if encryption is None else encryption.ca
         keep_stored(self._token, partial(discovery.publish, state, api.url, pid=os.getpid(), ca=ca))
+        listing = StandaloneListing(
+            self._keys, self._config, api.url, listener.port, services.gateway_at, self._version
+        )
         tasks = SupervisedTasks(group)
         running = tasks.start(
             self._replica.wait_failed(),
@@ -236,6 +241,7 @@ class StandaloneNode:
             in_background("maintaining the bucket", self._bucket.run),
             in_background("watching the disk", self._disk_alert.run),
             in_background("watching what expires", self._expiries.run),
+            in_background("listing this node", listing.run),
             in_background("sending alerts", services.alert_sender.run),
             *([] if encryption is None else [encryption.run()]),
         )
@@ -250,6 +256,8 @@ class StandaloneNode:
                 await self._end_former_sessions()
                 with contained("listing Jupyter kernels"):
                     await self._publish_kernels()
+                with contained("listing this node"):
+                    await listing.refresh()
                 remember_options(self._config)
                 forget_founder(self._config.data)
                 garbage_collector.end_start()

@@ -225,8 +225,15 @@ async def _present(
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(FIRST_REGISTRATION_S):
             await worker.registered.wait()
+    address = socket.gethostname()
+
+    def newest_address() -> dict[str, str]:
+        nonlocal address
+        address = worker.local_host() or address
+        return {"address": address}
+
     await keep_registered(
         worker_key(config.group, config.name), about, servers, lambda: hello, SystemClock(),
         os.urandom, access.tls, histories=histories, more_keys=more, workers=worker.cluster_size,
-        shared=worker.shared_connection,
+        shared=worker.shared_connection, also=newest_address,
     )  # fmt: skip

@@ -53,6 +53,7 @@ from grampus.protocol.leader_questions import (
     TakeOver,
     WorkersCutOff,
 )
+from grampus.protocol.listeners import GetListeners, Listeners
 from grampus.protocol.logs import (
     CopyLogs,
     LogPart,
@@ -152,6 +153,7 @@ __all__ = [
     "GetClockStatus",
     "GetConnectedWorkers",
     "GetExplanation",
+    "GetListeners",
     "GetStanding",
     "GetToken",
     "GetTraffic",
@@ -169,6 +171,7 @@ __all__ = [
     "Kill",
     "Leave",
     "Left",
+    "Listeners",
     "Load",
     "LogChunk",
     "LogPart",
@@ -296,6 +299,8 @@ Message = (
     | TrafficCounted
     | GetTraffic
     | ServiceTraffic
+    | GetListeners
+    | Listeners
     | PutLogs
     | LogsStored
     | CopyLogs

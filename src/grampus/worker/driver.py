@@ -259,7 +259,7 @@ class Worker:
         )
         self._relay = RelaySupply(
             make_relay,
-            lambda: "" if self._link is None else self._link.local_host,
+            self.local_host,
             self._start_task,
             lambda: self._handle_inputs(RelayChanged()),
         )
@@ -416,6 +416,10 @@ class Worker:
         """Starts using the certificate that the worker's folder has now."""
         tls.reload()
         self._relay.renew_certificate()
+
+    def local_host(self) -> str:
+        """Returns this machine's address on its connection to the leader, or "" without one."""
+        return "" if self._link is None else self._link.local_host
 
     def cluster_size(self) -> int:
         """Returns the number of workers in the cluster; 0 if it is not known."""

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from grampus.clock import SystemClock
 from grampus.cluster.monitor import keep_registered, server_key
 from grampus.cluster.server_side.key_handler import KEYS
+from grampus.config import Listen
 from grampus.consensus.members import LEFT_BEHIND, ROLLED_BACK, NotMember
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.membership.status import BEHIND_ENTRIES
@@ -87,23 +88,27 @@ class ServerLifecycle:
             await asyncio.sleep(1.0)
 
     async def keep_registered(
-        self, blob_repair: BlobRepair, log_problems: Callable[[], dict[str, object]]
+        self,
+        blob_repair: BlobRepair,
+        log_problems: Callable[[], dict[str, object]],
+        gateway_at: Callable[[str], str | None],
     ) -> None:
         """Keeps this server in the list of servers that clients see, by an ephemeral key. It also
         publishes the number of missing blobs, whether this server leads, and problems with copies
         of logs."""
         identity, clock, encryption = self._identity, SystemClock(), self._encryption
         me, replica = identity.me, self._replica
+        scheme = "http" if encryption is None else "https"
         about = {
             "name": me.name, "host": me.host, "port": me.port, "node_port": me.node_port,
-            "pid": os.getpid(),
+            "pid": os.getpid(), "address": f"{scheme}://{Listen(me.host, me.port)}",
         }  # fmt: skip
         await keep_registered(
             server_key(me.name), about, [(me.host, me.node_port)], lambda: identity.hello(KEYS),
             clock, os.urandom, None if encryption is None else encryption.nodes,
             lambda: {
                 "lacks": blob_repair.missing, "leads": replica.term if replica.is_leader else 0,
-                **log_problems(),
+                "gateway": gateway_at(me.host), **log_problems(),
             },
         )  # fmt: skip
 

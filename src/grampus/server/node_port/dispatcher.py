@@ -13,6 +13,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from grampus.api.topic_listeners import TopicListeners
 from grampus.cluster.admission import JOIN, Admission
 from grampus.cluster.join_handler import JOIN_FRAME, JoinHandler
 from grampus.cluster.server_side.key_handler import KEYS, KeyHandler
@@ -23,6 +24,7 @@ from grampus.protocol import (
     PROTOCOL_VERSION,
     CopyLogs,
     GetBlob,
+    GetListeners,
     Goodbye,
     HasBlob,
     HasBlobs,
@@ -103,6 +105,7 @@ class NodePort:
         keys: KeyHandler,
         logs: LogCopies | None = None,
         advice_on_name: Callable[[str], list[str]] = lambda name: [],
+        listeners: TopicListeners | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -121,7 +124,7 @@ class NodePort:
         self._handlers: dict[str, _ClientHandler] = {
             WORKER: workers,
             JOIN: joins,
-            SERVER: _ServerHandler(peers, blobs, leader, logs),
+            SERVER: _ServerHandler(peers, blobs, leader, logs, listeners or TopicListeners()),
             KEYS: keys,
         }
 
@@ -273,7 +276,9 @@ class _ServerHandler:
         blobs: BlobHandler,
         leader: LeaderHandler,
         logs: LogCopies | None,
+        listeners: TopicListeners,
     ) -> None:
+        self._listeners = listeners
         self._logs = logs
         self._peers = peers
         self._blobs = blobs
@@ -298,6 +303,9 @@ class _ServerHandler:
         if isinstance(message, CopyLogs | ReadLogCopy) and self._logs is not None:
             self._check_member(hello)
             return await self._logs.answer(message)
+        if isinstance(message, GetListeners):
+            self._check_member(hello)
+            return self._listeners.here(message.topic)
         if isinstance(message, LeaderRequest):
             self._check_member(hello)
             return await self._leader.answer(message)
