@@ -21,7 +21,7 @@ EXTRAS = {
         *("alembic>=1.13", "flask>=3", "flask-cors>=5", f"mlflow-skinny{_MLFLOW}"),
         *("pandas>=2.2", "scipy>=1.13"),
     ),
-    "serving": ("numpy>=2", "onnxruntime>=1.20", "pyarrow>=18", "uvloop>=0.21"),
+    "serving": ("av>=14", "numpy>=2", "onnxruntime>=1.20", "pyarrow>=18", "uvloop>=0.21"),
     "workbench": (
         *("ipykernel>=7.3,<8", "ipywidgets>=8.1.9,<9", "jupyter_client>=8.10,<8.11"),
         *("jupyter_server>=2.21,<2.22", "jupyterlab>=4.7,<4.8", "nbclient>=0.11,<0.12"),
