@@ -71,7 +71,7 @@ def test_commands_that_wait_survive_a_server_that_is_away_for_a_moment(
         elif "/backfills" in request.path:
             state = "RUNNING" if number < 12 else "SUCCEEDED"
             request.json(200, backfill | {"state": state})
-        elif "/kv" in request.path:
+        elif "/kv" in request.path or "/interpreters" in request.path:
             request.json(200, {"revision": 1, "items": []})
         else:
             now = worker | {"busy": int(number < 12)}
