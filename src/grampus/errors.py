@@ -23,6 +23,7 @@ GrampusError
 │       ├── WrongCluster     4   the server belongs to another cluster
 │       ├── WrongHistory     4   the server has another cluster history than the client has seen
 │       └── VersionMismatch  4   one side is too old for the other
+├── WritesNotSent         3   a retry queue has writes that are not confirmed: see `writes`
 ├── NotFound              6   the requested object does not exist
 │   └── SecretMissing     6   there is no such secret or connection for the workflow
 ├── FolderError           4   this process must not use that data folder
@@ -260,6 +261,17 @@ NOT_ADMITTED: dict[str, type[NotAdmitted]] = {
 def name_of(error: GrampusError) -> str:
     """Returns the name of the error in NOT_ADMITTED, or "" for any other error."""
     return next((name for name, kind in NOT_ADMITTED.items() if isinstance(error, kind)), "")
+
+
+class WritesNotSent(GrampusError):
+    """A retry queue has writes that the servers have refused, or have not confirmed in time."""
+
+    exit_code = 3
+
+    def __init__(self, message: str, writes: Sequence[Any] = ()) -> None:
+        #: In their order, each with its `key`, `value`, `reason` and `may_be_applied`.
+        self.writes = list(writes)
+        super().__init__(message)
 
 
 class NotFound(GrampusError):

@@ -1,9 +1,4 @@
-"""Keeps the ephemeral keys up to date that list this process in the cluster.
-
-Only the newest value of each key matters. It is written until that succeeds, so the amount of
-waiting data is bounded by the number of keys. When the session is lost, all keys are written again
-in the next one.
-"""
+"""Keeps the ephemeral keys up to date that list this process in the cluster."""
 
 from __future__ import annotations
 
@@ -13,15 +8,13 @@ import random
 
 from grampus.cluster.client import ClusterClient
 from grampus.cluster.held_session import HeldSession
-from grampus.errors import GrampusError, Refused, SessionUnknown
+from grampus.domain.cluster.registered_keys import RegisteredKeys, retry_pause
+from grampus.errors import GrampusError, SessionUnknown
 
 log = logging.getLogger("grampus.cluster")
 
-#: Maximum number of keys of one process.
-MAX_KEYS = 64
-#: First and longest pause after a failure, in seconds. It doubles; a random part of up to half is
-#: subtracted.
-FIRST_RETRY_S, MAX_RETRY_S = 0.2, 10.0
+#: The longest pause after a failure, in seconds.
+MAX_RETRY_S = 10.0
 
 
 class Registrations:
@@ -33,29 +26,23 @@ class Registrations:
         self._client = client
         self._name = name
         self.ttl = self._session_ttl = ttl
-        self._values: dict[bytes, bytes] = {}
-        #: Changes that are not confirmed yet; None deletes a key.
-        self._waiting: dict[bytes, bytes | None] = {}
+        self._keys = RegisteredKeys()
         self._wake = asyncio.Event()
         self._session: HeldSession | None = None
 
     def set(self, key: bytes, value: bytes) -> None:
         """Sets a key. Raises Refused when there are too many."""
-        if key not in self._values and len(self._values) >= MAX_KEYS:
-            raise Refused(f"a process has at most {MAX_KEYS} keys of its own")
-        self._values[key] = value
-        self._waiting[key] = value
+        self._keys.set(key, value)
         self._wake.set()
 
     def remove(self, key: bytes) -> None:
         """Deletes a key. Does nothing if it is not set."""
-        if self._values.pop(key, None) is not None:
-            self._waiting[key] = None
-            self._wake.set()
+        self._keys.remove(key)
+        self._wake.set()
 
     async def run(self) -> None:
         """Runs until it is cancelled. Then it deletes the keys if a server answers in time."""
-        pause, logged = FIRST_RETRY_S, ""
+        failures, logged = 0, ""
         try:
             while True:
                 try:
@@ -65,10 +52,10 @@ class Registrations:
                     if str(error) != logged and not isinstance(error, SessionUnknown):
                         logged = str(error)
                         log.info("this node cannot publish its load for now: %s", error)
-                    await asyncio.sleep(pause * random.uniform(0.5, 1.0))
-                    pause = min(2 * pause, MAX_RETRY_S)
+                    failures += 1
+                    await asyncio.sleep(retry_pause(failures, MAX_RETRY_S, random.random()))
                 else:
-                    pause, logged = FIRST_RETRY_S, ""
+                    failures, logged = 0, ""
                     await self._wait_for_work()
         finally:
             await self._close_session()
@@ -78,24 +65,24 @@ class Registrations:
         session, ttl = self._session, self.ttl
         if session is None or not session.lives or ttl != self._session_ttl:
             old, session = session, await self._client.open_session(self._name, ttl)
-            self._session, self._session_ttl, self._waiting = session, ttl, dict(self._values)
+            self._session, self._session_ttl = session, ttl
+            self._keys.write_all_again()
             if old is not None:
                 # It expires by itself, and until then it keeps the keys that have not moved yet.
                 old.leave()
         # If `ttl` changes during a write, the next call writes the rest, in a new session.
-        while self._waiting and self.ttl == ttl:
-            key, value = next(iter(self._waiting.items()))
+        while (write := self._keys.next_write()) and self.ttl == ttl:
+            key, value = write
             if value is None:
                 await session.delete(key)
             else:
                 await session.put(key, value, ephemeral=True)
-            if self._waiting.get(key) == value:  # else there is a newer value
-                self._waiting.pop(key, None)
+            self._keys.on_written(key, value)
 
     async def _wait_for_work(self) -> None:
         """Waits until a key has changed or the session is over."""
         self._wake.clear()
-        if self._waiting or self._session is None:
+        if self._keys.next_write() or self._session is None:
             return
         async with asyncio.TaskGroup() as group:
             news = [

@@ -13,11 +13,11 @@ from __future__ import annotations
 import io
 import ssl
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
-from socket import socket
+from socket import SHUT_RDWR, socket
 from threading import Lock
 from typing import Any, cast
 from urllib.parse import urlsplit
@@ -107,8 +107,9 @@ class ConnectionPool:
             all_headers["Content-Length"] = str(len(content))
         try:
             with _translated_errors():
-                if connection.sock is not None:
-                    connection.sock.settimeout(read_timeout)
+                sock = connection.sock
+                if sock is not None:
+                    sock.settimeout(read_timeout)
                 try:
                     # A file object is sent in blocks, each of which has the whole timeout.
                     body = io.BytesIO(content) if isinstance(content, bytes) else content
@@ -122,7 +123,7 @@ class ConnectionPool:
                     if is_alive is None
                     else _wait_for_response(connection, read_timeout, is_alive)
                 )
-                return StreamedResponse(self, address, connection, response)
+                return StreamedResponse(self, address, connection, response, sock)
         except BaseException:
             connection.close()
             raise
@@ -210,7 +211,9 @@ class StreamedResponse:
         address: Address,
         connection: HTTPConnection,
         response: HTTPResponse,
+        sock: socket | None,
     ) -> None:
+        self._socket = sock
         self._connections = connections
         self._address = address
         self._connection = connection
@@ -240,8 +243,21 @@ class StreamedResponse:
                 return
             yield block
 
+    def set_timeout(self, seconds: float) -> None:
+        """Sets the time without a byte after which reading fails."""
+        if self._socket is not None:
+            self._socket.settimeout(seconds)
+
+    def interrupt(self) -> None:
+        """Ends the read that another thread is waiting in."""
+        if sock := self._socket:
+            with suppress(OSError):
+                # The method of a TLS socket would take its state away from that thread.
+                socket.shutdown(sock, SHUT_RDWR)
+
     def close(self) -> None:
         """Returns the connection to the pool if the body was read to its end, else closes it."""
+        self._socket = None
         if self._response.isclosed() and not self._response.will_close:
             self._connections.release(self._address, self._connection)
         else:

@@ -81,6 +81,8 @@ SEEN_HEADER = "Grampus-Seen"
 #: Header of an answer that may be outdated. Its value is the time in ms since its server last heard
 #: from a leader.
 STALE_HEADER = "Grampus-Stale"
+#: Header of a stream with the seconds between its signs of life.
+HEARTBEAT_HEADER = "Grampus-Heartbeat"
 
 
 class Transport:
@@ -100,6 +102,7 @@ class Transport:
         the addresses of these URLs with their present tokens: a node that has just started was not
         known when `addresses` were found. `max_overload_wait_ms`: how long a request waits in all
         for servers that are overloaded. `address_timeout`: seconds that one address has at most."""
+        #: Replaced and never changed in place, so that threads can share this transport.
         self._addresses = list(addresses)
         self._find = find
         self._stale = stale
@@ -147,7 +150,10 @@ class Transport:
 
     def demote_first(self) -> None:
         """Moves the first address to the end, so that the next request tries another one first."""
-        self._addresses.append(self._addresses.pop(0))
+        self._demote(self._addresses[0])
+
+    def _demote(self, address: Address) -> None:
+        self._addresses = sorted(self._addresses, key=lambda each: each == address)
 
     @property
     def cluster(self) -> str:
@@ -363,7 +369,7 @@ class Transport:
                     may_have_arrived = may_have_arrived or not isinstance(error, NotConnected)
                     if not idempotent and not isinstance(error, NotConnected):
                         # The next request begins with another address: this server may hang.
-                        self._addresses.append(self._addresses.pop(number))
+                        self._demote(address)
                         raise outcome_unknown_error(tried) from error
                     break
                 self._promote(address)
@@ -419,7 +425,8 @@ class Transport:
             found = [a for a in self._find([refused.url]) if a.token not in (None, refused.token)]
         except UsageError:
             return False
-        self._addresses[:1] = found or [refused]
+        if found:
+            self._addresses = [*found, *(a for a in self._addresses if a.url != refused.url)]
         return bool(found)
 
     def _share_of(self, deadline: int, addresses: int) -> float:
@@ -431,8 +438,7 @@ class Transport:
     def _promote(self, address: Address) -> None:
         """Makes `address` the first one."""
         if self._addresses[0] != address:
-            self._addresses.remove(address)
-            self._addresses.insert(0, address)
+            self._addresses = sorted(self._addresses, key=lambda each: each != address)
 
 
 def time_to_check(definition: bytes) -> int:

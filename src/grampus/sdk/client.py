@@ -40,6 +40,7 @@ from grampus.sdk.services import Service
 from grampus.sdk.variables import Variables
 
 if TYPE_CHECKING:
+    from grampus.sdk.aio import AsyncClient
     from grampus.sdk.experiments import Experiments
     from grampus.sdk.models.registry import Models
 
@@ -155,10 +156,13 @@ class Client(
         self.close()
 
     def close(self) -> None:
-        """Closes the connections."""
+        """Closes the connections, and ends registrations, member lists and queues."""
         if "models" in vars(self):
             self.models.close()
-        self._transport.close()
+        try:
+            self.kv._recipes.close()
+        finally:
+            self._transport.close()
 
     def copy(self) -> Client:
         """Returns a new client for the same servers. A client isn't thread-safe, so use one copy
@@ -168,6 +172,13 @@ class Client(
         copy.on_stale(self._transport.on_stale)
         copy.on_silence(self._transport.on_silence)
         return copy
+
+    @cached_property
+    def aio(self) -> AsyncClient:
+        """Keys and events for asyncio. See `AsyncClient`."""
+        from grampus.sdk.aio import AsyncClient
+
+        return AsyncClient(self.kv, self)
 
     @cached_property
     def experiments(self) -> Experiments:

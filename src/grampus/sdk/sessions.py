@@ -9,10 +9,11 @@ be repeated, at any server, without effect on the order.
 
 from __future__ import annotations
 
+import os
 import secrets
 import threading
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import TypeVar
 from urllib.parse import quote
 
@@ -25,13 +26,16 @@ from grampus.errors import (
     Lagging,
     LockLost,
     NotLeader,
-    Overloaded,
     ProtocolError,
     Refused,
     ServerUnreachable,
     SessionUnknown,
 )
 from grampus.http_client.transport import Transport
+from grampus.sdk.callbacks import call_back, check_callback, log
+from grampus.sdk.http.subscriptions import is_outage
+from grampus.sdk.http.threads import Closable
+from grampus.system.portable import host_name
 
 T = TypeVar("T")
 SESSIONS, LOCKS = "/api/v1/sessions", "/api/v1/locks"
@@ -51,11 +55,28 @@ SKIP_SERVER_MS = 3_000
 CLOSE_TIMEOUT_S = 2.0
 
 
-class Session:
+def process_name() -> str:
+    """Returns the name of this process's sessions, by which people recognize a holder."""
+    return f"{host_name()[:64]}-{os.getpid()}"
+
+
+def open_session(transport: Transport, name: str, ttl_ms: int, instance: str = "") -> int:
+    """Returns the ID of a new session, or of the live one that has this `instance`."""
+    body = {"name": name, "ttl": ttl_ms, "instance": instance or secrets.token_hex(16)}
+    return _decode(transport.request("POST", SESSIONS, body=body).content, _Opened).session
+
+
+def end_session(transport: Transport, id: int) -> None:
+    """Tries once to end a session. If that fails, it ends by its time to live."""
+    with closing(transport.with_timeout(CLOSE_TIMEOUT_S)) as brief, suppress(GrampusError):
+        brief.request("DELETE", f"{SESSIONS}/{id}", retry_overloaded=False)
+
+
+class Session(Closable):
     """A session: it owns locks and ephemeral keys, which are released and deleted with it.
 
         with client.kv.session("me", ttl=10) as session:
-            client.kv.put("/members/me", "10.0.0.7", session=session)
+            client.kv.put("/app/owner", "10.0.0.7", session=session)
 
     `Client.kv.session` creates it. The end of the `with` block, or `close()`, ends it. A thread in
     the background keeps it alive. Use a session from one thread at a time.
@@ -67,12 +88,15 @@ class Session:
         self._transport = transport
         self._clock = SystemClock()
         self._ttl = round(ttl * 1000)
-        body = {"name": name, "ttl": self._ttl, "instance": secrets.token_hex(16)}
+        self._name, self._process = name, os.getpid()
         sent = self._clock.ticks()
-        # `instance` makes the request idempotent: the same instance gets the same session.
-        response = transport.request("POST", SESSIONS, body=body)
         #: The id of the session in the cluster.
-        self.id = _decode(response.content, _Opened).session
+        self.id = open_session(transport, name, self._ttl)
+        #: True once the program has asked about the session after its loss, or has a callback.
+        self._is_loss_known = False
+        self._was_closed_alive = False
+        #: Set when a server says that the session is over, and by `close`.
+        self._ended = threading.Event()
         #: Shared with the thread that sends the keep-alives, and protected by `_guard`.
         self._deadline = SessionDeadline(self._ttl, sent)
         #: Why a server has refused the keep-alives, such as an expired token, or "".
@@ -87,10 +111,9 @@ class Session:
         )
         self._thread.start()
 
-    def __enter__(self) -> Session:
-        return self
-
     def __exit__(self, *_: object) -> None:
+        if self._notice_loss():
+            log.warning("session %s was lost before its block ended, with its keys", self._name)
         self.close()
 
     @property
@@ -102,11 +125,40 @@ class Session:
     @property
     def left(self) -> float:
         """Seconds until the session is over, if no further keep-alive is confirmed."""
-        now = self._clock.ticks()
+        left = self._left()
+        self._is_loss_known = self._is_loss_known or not left
+        return left
+
+    def _left(self) -> float:
         with self._guard:
+            now = self._clock.ticks()
             if self._closing.is_set() or not self._deadline.is_alive(now):
                 return 0.0
             return (self._deadline.deadline - now) / 1000
+
+    @property
+    def lost(self) -> bool:
+        """True if the session ended before you closed it."""
+        return not self.lives and not self._was_closed_alive
+
+    def _notice_loss(self) -> bool:
+        """Returns True if the session is lost, and the program has not learned that before."""
+        return not self._is_loss_known and self.lost
+
+    def on_lost(self, callback: Callable[[], object]) -> None:
+        """Calls `callback` once, in another thread, as soon as the session is lost. Closing the
+        session doesn't call it."""
+        check_callback(callback)
+        self._is_loss_known = True
+
+        # The thread of the keep-alives may be waiting for a server at that moment.
+        def wait() -> None:
+            while left := self._left():
+                self._ended.wait(min(left, 1.0))  # A timeout stands still while a laptop sleeps.
+            if self.lost:
+                call_back(callback)
+
+        threading.Thread(target=wait, name=f"grampus-on-lost-{self.id}", daemon=True).start()
 
     def check(self) -> None:
         """Raises SessionUnknown if the session is over."""
@@ -154,7 +206,9 @@ class Session:
         query = {"session": self.id, "wait": max(0, round(1000 * wait))}
         try:
             return _decode(transport.request("POST", path, query=query).content, _LockState)
-        except (ServerUnreachable, NotLeader, Lagging, Overloaded):
+        except GrampusError as error:
+            if not is_outage(error):
+                raise
             transport.demote_first()
             self._closing.wait(RETRY_PAUSE_S)
             return None
@@ -179,23 +233,18 @@ class Session:
     def close(self) -> None:
         """Ends the session: releases its locks, and deletes its ephemeral keys. If no server
         answers, that happens when its time to live is over."""
-        if self._closing.is_set():
-            return
-        was_valid = self.lives
-        self._closing.set()
+        if os.getpid() != self._process:
+            return  # The session belongs to the parent of this forked process.
+        with self._guard:
+            if self._closing.is_set():
+                return
+            self._was_closed_alive = self._deadline.is_alive(self._clock.ticks())
+            self._closing.set()
+        self._ended.set()
         self._thread.join()
         self._servers.close()
-        if not was_valid:
-            return
-        transport = self._transport.with_timeout(CLOSE_TIMEOUT_S)
-        try:
-            transport.request(
-                "DELETE", f"{SESSIONS}/{self.id}", idempotent=False, retry_overloaded=False
-            )
-        except GrampusError:
-            return  # The session ends by its time to live.
-        finally:
-            transport.close()
+        if self._was_closed_alive:
+            end_session(self._transport, self.id)
 
     def _keep_alive(self) -> None:
         """Sends keep-alives until the session is closed or over. Runs in its own thread."""
@@ -219,6 +268,7 @@ class Session:
             except SessionUnknown:
                 with self._guard:
                     self._deadline.on_lost()
+                self._ended.set()
                 return
             except GrampusError as error:
                 if isinstance(error, Refused) and not isinstance(error, NotLeader | Lagging):
@@ -262,7 +312,7 @@ class Servers:
             each.close()
 
 
-class Lock:
+class Lock(Closable):
     """A lock, and the session that holds it.
 
         with client.kv.lock("backup", wait=60) as lock:
@@ -288,17 +338,26 @@ class Lock:
     def check(self) -> None:
         """Raises LockLost if this process does not hold the lock any more."""
         if not self.held:
-            raise LockLost(f"lock {self.name} is no longer held: stop what it protects")
+            raise LockLost(self._describe_loss())
+
+    def _describe_loss(self) -> str:
+        return f"lock {self.name} is no longer held: stop what it protects"
 
     def release(self) -> None:
         """Releases the lock, so that the next one in the queue gets it. If no server answers, that
         happens when the time to live of the session is over."""
         self.session.close()
 
-    def __enter__(self) -> Lock:
-        return self
+    def close(self) -> None:
+        """The same as `release`."""
+        self.release()
 
     def __exit__(self, *_: object) -> None:
+        if self.session._notice_loss():
+            log.warning(
+                "lock %s was lost before its block ended, so another program may have held it"
+                " meanwhile: pass on_lost, or call check() before each step", self.name,
+            )  # fmt: skip
         self.release()
 
 

@@ -12,6 +12,8 @@ from __future__ import annotations
 DRIFT_FRACTION = 1_000
 #: Number of keep-alives per time to live, and of retries after one that was not confirmed.
 KEEP_ALIVES_PER_TTL, RETRIES_PER_TTL = 5, 50
+#: The `instance` of a session that is only the lifetime of a key begins with this.
+LIFETIME_INSTANCE = "ttl:"
 
 
 class SessionDeadline:

@@ -1,4 +1,4 @@
-"""Follows events and logs of runs, and changes of keys and notes, even when a connection breaks.
+"""Follows events and logs of runs, even when a connection breaks.
 
 A broken stream is opened again where it ended: by `Last-Event-ID`, or for logs by their offset.
 Nothing is yielded twice. The pauses between the attempts grow, and after RECONNECT_TIMEOUT_MS
@@ -9,6 +9,7 @@ REPORT_SILENCE_AFTER_MS, and when one does again.
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -17,16 +18,15 @@ import msgspec
 
 from grampus.clock import SystemClock
 from grampus.errors import (
-    Compacted,
-    Lagging,
+    GrampusError,
     NoQuorum,
     Overloaded,
     ProtocolError,
     ServerUnreachable,
 )
 from grampus.http_client.connections import ExchangeFailed, StreamedResponse
-from grampus.http_client.transport import SEEN_HEADER, Transport
-from grampus.sdk.answers import KeysChanged, LogPiece, NoteChange, RunEvent, TopicEvent
+from grampus.http_client.transport import Transport
+from grampus.sdk.answers import LogPiece, RunEvent
 from grampus.sdk.http.sse import EventParser
 
 #: Seconds without a byte after which a connection has failed. Servers send comments more often.
@@ -43,19 +43,24 @@ MAX_LINE_BYTES = 8 * 1024 * 1024
 #: The types of events after which a run has no further ones.
 LAST_EVENTS = frozenset({"run.finished", "run.deleted"})
 
-_KEYS_CHANGED = msgspec.json.Decoder(KeysChanged)
-_NOTE_CHANGE = msgspec.json.Decoder(NoteChange)
-_TOPIC_EVENT = msgspec.json.Decoder(TopicEvent)
 _EVENT = msgspec.json.Decoder(RunEvent)
 _LOG_PIECE = msgspec.json.Decoder(LogPiece)
 
 
-class _Reconnects:
+class Reconnects:
     """Policy that decides how long to wait before a stream is opened again, and when to give up."""
 
-    def __init__(self, on_silence: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        on_silence: Callable[[str], None],
+        timeout: float | None = None,
+        sleep: Callable[[float], object] = time.sleep,
+    ) -> None:
         """`on_silence` is called with a reason when no server or no majority answers, and with ""
-        when that is over."""
+        when that is over. `timeout` replaces RECONNECT_TIMEOUT_MS. If it is infinite, the first
+        connection is repeated too."""
+        self._timeout = RECONNECT_TIMEOUT_MS if timeout is None else timeout
+        self._sleep = sleep
         self._clock = SystemClock()
         self._on_silence = on_silence
         #: The reason that was reported last, or "".
@@ -83,9 +88,10 @@ class _Reconnects:
         `error`: why the stream ended; None when the server closed it."""
         now = self._clock.ticks()
         self._silent_since = now if self._silent_since is None else self._silent_since
-        if isinstance(error, ServerUnreachable) and not self._has_worked:
+        is_first = not self._has_worked and self._timeout < math.inf
+        if is_first and (isinstance(error, ServerUnreachable) or type(error) is GrampusError):
             raise error
-        if now - self._silent_since > RECONNECT_TIMEOUT_MS:
+        if now - self._silent_since > self._timeout:
             raise (
                 error
                 if isinstance(error, ServerUnreachable | Overloaded)
@@ -95,7 +101,7 @@ class _Reconnects:
         if now - self._silent_since > REPORT_SILENCE_AFTER_MS and self._reported != reason:
             self._reported = reason
             self._on_silence(reason)
-        time.sleep(self._pause)
+        self._sleep(self._pause)
         self._pause = min(self._pause * 2, MAX_PAUSE_S)
 
 
@@ -110,7 +116,7 @@ def follow_events(
 
     `final` returns True if the run is final. `minimal`: the server may leave out the events of
     tasks that run normally."""
-    reconnects = _Reconnects(transport.on_silence)
+    reconnects = Reconnects(transport.on_silence)
     ended = False
     while True:
         headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
@@ -125,7 +131,7 @@ def follow_events(
                 for piece in response.iter_bytes():
                     reconnects.on_data()
                     for event in parser.feed(piece):
-                        run_event: RunEvent = _decode(_EVENT, event.data)
+                        run_event: RunEvent = decode_data(_EVENT, event.data)
                         if run_event.revision > after:
                             after, last = run_event.revision, run_event.type
                             yield run_event
@@ -147,7 +153,7 @@ def follow_logs(
 ) -> Iterator[LogPiece]:
     """Yields the pieces of logs that there are now. With `final`, continues with new ones until it
     returns True, which means that no more will be written."""
-    reconnects = _Reconnects(transport.on_silence)
+    reconnects = Reconnects(transport.on_silence)
     seen: dict[tuple[str, int, str], int] = {}
     notes: dict[tuple[str, int, str], str] = {}
     #: The last piece of each log that has named silent servers.
@@ -172,7 +178,7 @@ def follow_logs(
                 for line in _lines(response):
                     reconnects.on_data()
                     if line.strip():
-                        found: LogPiece = _decode(_LOG_PIECE, line)
+                        found: LogPiece = decode_data(_LOG_PIECE, line)
                         key = found.task, found.attempt, found.stream
                         piece = new_part(found, seen, notes)
                         if found.silent_servers:
@@ -201,92 +207,6 @@ def follow_logs(
         except (ExchangeFailed, ServerUnreachable, Overloaded) as broken:
             error = broken
         reconnects.wait(error)
-
-
-def follow_keys(
-    transport: Transport, path: str, prefix: str, first: int | None
-) -> Iterator[KeysChanged]:
-    """Yields the changes of keys that begin with `prefix`, without end: from revision `first` on,
-    or from now on. Raises Compacted when a part of them is no longer stored."""
-    return _follow_changes(transport, path, {"prefix": prefix}, {"from": first}, _KEYS_CHANGED)
-
-
-def follow_notes(transport: Transport, path: str, after: int | None) -> Iterator[NoteChange]:
-    """Yields the changes of notes, without end: those after a revision, or from now on. Raises
-    Compacted when a part of them is no longer stored."""
-    return _follow_changes(transport, path, {}, {"after": after}, _NOTE_CHANGE)
-
-
-def follow_topic(
-    transport: Transport, path: str, name: str | None, after: int | None
-) -> Iterator[TopicEvent]:
-    """Yields the events of a topic, without end: those after a number, or from now on. Raises
-    Compacted when a part of them is no longer stored."""
-    # The route has only a stream, so `watch` is left out.
-    query = {"watch": None, "name": name}
-    return _follow_changes(transport, path, query, {"after": after}, _TOPIC_EVENT, "event")
-
-
-def _follow_changes(
-    transport: Transport,
-    path: str,
-    query: dict[str, Any],
-    begin: dict[str, Any],
-    decoder: msgspec.json.Decoder[Any],
-    number: str = "revision",
-) -> Iterator[Any]:
-    """Yields each change as `decoder` decodes it. `begin` is the part of the query with the
-    position where the first connection begins. `number`: the field with the id of a change."""
-    reconnects = _Reconnects(transport.on_silence)
-    last: int | None = None
-    #: The cluster history from which the changes are; "" for changes that are not of keys.
-    history = ""
-    while True:
-        headers = {"Accept": "text/event-stream"}
-        if last is not None:
-            headers["Last-Event-ID"] = str(last)
-        if last is not None and history:
-            # After a recovery of the cluster, changes that were yielded may be undone.
-            headers[SEEN_HEADER] = f"{history}:{last}"
-        error: Exception | None = None
-        try:
-            with transport.stream(
-                path,
-                query={"watch": "true", **query, **(begin if last is None else {})},
-                headers=headers,
-                read_timeout=READ_TIMEOUT_S,
-            ) as response:
-                reconnects.on_open()
-                history = response.headers.get(SEEN_HEADER, "").rpartition(":")[0]
-                parser = EventParser()
-                for piece in response.iter_bytes():
-                    reconnects.on_data()
-                    for event in parser.feed(piece):
-                        if event.type == "compacted":
-                            raise Compacted(
-                                "some of the changes are no longer stored: read the keys again",
-                                _decode(_FIRST, event.data).first,
-                            )
-                        changed = _decode(decoder, event.data)
-                        if last is None or getattr(changed, number) > last:
-                            last = getattr(changed, number)
-                            yield changed
-                    # The server sends ids without changes too, so that a new connection does not
-                    # search the same revisions again.
-                    if parser.last_id.isdecimal():
-                        last = max(last or 0, int(parser.last_id))
-        except (ExchangeFailed, ServerUnreachable, Overloaded, Lagging) as broken:
-            error = broken
-        reconnects.wait(error)
-
-
-class _First(msgspec.Struct):
-    """The data of an event `compacted`: the first revision that can still be watched."""
-
-    first: int
-
-
-_FIRST = msgspec.json.Decoder(_First)
 
 
 def new_part(
@@ -324,7 +244,7 @@ def _lines(response: StreamedResponse) -> Iterator[str]:
         yield rest.decode("utf-8", "replace")
 
 
-def _decode(decoder: msgspec.json.Decoder[Any], text: str) -> Any:
+def decode_data(decoder: msgspec.json.Decoder[Any], text: str) -> Any:
     try:
         return decoder.decode(text)
     except msgspec.DecodeError as error:

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from typing import Any
 
 from grampus.sdk.answers import HookInfo, SavedHook, SentEvent, TopicEvent
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import idempotency_key, segment
-from grampus.sdk.http.streams import follow_topic
+from grampus.sdk.http.subscriptions import Source, Subscription
 from grampus.sdk.http.versions import needing
 from grampus.sdk.operations.base import Operations
 
@@ -65,21 +64,34 @@ class HookOperations(Operations):
         return self._api.post(path, SentEvent, body=body, headers=headers, is_start=True)
 
     def listen(
-        self, topic: str, *, name: str | None = None, after: int | None = None
-    ) -> Iterator[TopicEvent]:
-        """Yields a topic's events as they are published, indefinitely.
+        self,
+        topic: str,
+        *,
+        name: str | None = None,
+        after: int | None = None,
+        reconnect_timeout: float | None = 60.0,
+    ) -> Subscription[TopicEvent]:
+        """Yields a topic's events as they are published, until you close the subscription.
 
             for event in client.listen("restart", name="w1"):
                 restart(event.data)
 
         `name`: also receives events sent `to` this name. Several programs can share a name.
-        `after`: resumes after the event with this number. Default: only new events.
+        `after`: resumes after the event with this number. Default: the events after this call.
+        `reconnect_timeout`: seconds without a server after which it raises ServerUnreachable. With
+            None, it waits out any outage.
 
-        If a server fails, it reconnects without missing events. Raises ServerUnreachable if no
-        server responds for a minute, and Compacted if the events are no longer stored. The cluster
-        keeps the newest 16 MiB.
+        If a server fails, it reconnects without missing events. Raises Compacted if the events are
+        no longer stored. The cluster keeps the newest 16 MiB.
         """
-        return follow_topic(self._transport, f"{API}{_path(topic)}", name, after)
+        return self._listener(topic, name, after, reconnect_timeout)._start()
+
+    def _listener(
+        self, topic: str, name: str | None, after: int | None, reconnect_timeout: float | None
+    ) -> Subscription[TopicEvent]:
+        query = {"name": name}
+        source = Source(f"{API}{_path(topic)}", TopicEvent, query, {"after": after}, "event")
+        return Subscription(self._transport, source, reconnect_timeout)
 
     def hook_url(self, name: str) -> str:
         """Returns a webhook's URL, on the server that responded most recently."""

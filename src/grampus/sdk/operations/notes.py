@@ -31,7 +31,7 @@ from grampus.http_client.transport import DOWNLOAD_TIMEOUT_S, Transport
 from grampus.sdk.answers.notes import Note, NoteChange, NoteInfo, NoteUser, NoteVersion, SavedNote
 from grampus.sdk.answers.runs import Started
 from grampus.sdk.http.documents import API, Documents
-from grampus.sdk.http.streams import follow_notes
+from grampus.sdk.http.subscriptions import Source, Subscription
 from grampus.sdk.operations.note_reader import AUTHOR_HEADER, NoteReader, tag_of, version_of
 from grampus.sdk.operations.note_sync import NoteSync
 
@@ -245,15 +245,19 @@ class Notes:
             "DELETE", API + _address(path), query=query, headers=self._by(), idempotent=False
         )
 
-    def changes(self, after: int | None = None) -> Iterator[NoteChange]:
+    def changes(
+        self, after: int | None = None, *, reconnect_timeout: float | None = 60.0
+    ) -> Subscription[NoteChange]:
         """Yields changes to all stored files, indefinitely.
 
-        `after`: resumes after this revision. Default: only new changes.
+        `after`: resumes after this revision. Default: the changes after this call.
+        `reconnect_timeout`: see `kv.watch`.
 
         Reconnects if a server fails. Raises Compacted if some changes are no longer stored, in
         which case you need to read the files again.
         """
-        return follow_notes(self._transport, API + NOTES, after)
+        source = Source(API + NOTES, NoteChange, {"watch": "true"}, {"after": after})
+        return Subscription(self._transport, source, reconnect_timeout)._start()
 
     def cluster(self) -> str:
         """Returns the id of the cluster that has the notes."""

@@ -9,7 +9,7 @@ from fastapi import Response
 from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.rights.keys import check_txn
+from grampus.api.rights.keys import check_txn, check_write
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES, SEEN
 from grampus.api.schemas.keys.keys import (
@@ -24,11 +24,12 @@ from grampus.api.schemas.keys.keys import (
     key_bytes,
     value_bytes,
 )
-from grampus.errors import InvalidInput, Problem
+from grampus.errors import InvalidInput, Problem, Refused
 from grampus.ledger.keys.commands import (
     Compare,
     Deleted,
     DeleteOp,
+    GetDone,
     GetOp,
     Op,
     Origin,
@@ -70,11 +71,30 @@ async def change_keys(
     then = [_op(each, f"then.{n}") for n, each in enumerate(body.then)]
     orelse = [_op(each, f"else.{n}") for n, each in enumerate(body.orelse)]
     check_txn(rights, compare, (*then, *orelse))
-    origin = None if body.session is None else Origin(body.session)
+    origin = _origin(body, (*then, *orelse))
+    if origin is not None and origin.seq and not rights.caller.is_admin:
+        # A number makes the session's lower ones invalid, so it takes the right to end the session.
+        for key in await backend.keys.session_keys(origin.session):
+            check_write(rights, key)
     done = await backend.keys.txn(compare, then, orelse, origin=origin)
+    if body.sequence is not None and any(isinstance(each, GetDone) for each in done.results):
+        raise Refused(f"sequence {body.sequence} was used by another request: use a higher one")
     answer = txn_answer(done).model_dump_json(exclude_none=True)
     headers = {SEEN: f"{backend.keys.history}:{done.revision}"}
     return Response(answer, headers=headers, media_type="application/json")
+
+
+def _origin(body: TxnRequest, operations: tuple[Op, ...]) -> Origin | None:
+    if body.sequence is None:
+        return None if body.session is None else Origin(body.session)
+    if body.session is None:
+        raise InvalidInput([Problem("needs a session", field="sequence")])
+    if any(isinstance(each, GetOp) for each in operations):
+        # Whoever repeats the number gets the stored response, whatever they may read.
+        raise InvalidInput(
+            [Problem("is only for writes: read in another request", field="sequence")]
+        )
+    return Origin(body.session, body.sequence, acked=body.sequence - 1)
 
 
 def txn_answer(done: TxnDone) -> TxnAnswer:

@@ -124,6 +124,13 @@ class TxnRequest(Request):
     session: int | None = Field(
         default=None, ge=1, le=NUMBER, description="Do nothing if this session has ended."
     )
+    sequence: int | None = Field(
+        default=None,
+        ge=1,
+        le=NUMBER,
+        description="The number of this request in its `session`. If you repeat it, you get the"
+        " first response, and nothing is applied twice. Lower numbers are refused from then on.",
+    )
 
 
 class OpAnswer(Answer):
