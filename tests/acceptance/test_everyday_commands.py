@@ -175,6 +175,13 @@ def test_keys_are_watched_and_locked(grampus, ground, client):
     client.kv.put("/app/colour", "blue")
     assert "/app/colour" in grampus("kv watch /app/ --from 1 --limit 1")
     assert ground.cli("kv", "lock", "backup", "--", "echo", "locked").stdout == "locked\n"
+    with client.kv.lock("backup", ttl=3) as lock:
+        client.kv.put("/members/web/1", "host-7:80", session=lock.session)
+        assert "held" in grampus("kv locks")
+        assert "/members/web/1" in grampus("kv sessions")
+        assert "host-7:80" in grampus("kv registrations")
+        grampus("kv break backup")
+        assert not lock.held
 
 
 def test_a_worker_is_drained_and_undrained(grampus, client):

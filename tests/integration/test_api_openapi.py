@@ -77,6 +77,8 @@ EXPECTED = {
     "GET /api/v1/kv", "GET /api/v1/kv/{key}", "PUT /api/v1/kv/{key}", "DELETE /api/v1/kv/{key}",
     "POST /api/v1/kv:txn", "POST /api/v1/sessions", "DELETE /api/v1/sessions/{session}",
     "POST /api/v1/sessions/{session}/keep-alive", "POST /api/v1/locks/{name}",
+    "GET /api/v1/locks", "GET /api/v1/locks/{name}", "POST /api/v1/locks:break",
+    "GET /api/v1/sessions", "GET /api/v1/registrations", "GET /api/v1/listeners/{topic}",
     "DELETE /api/v1/locks/{name}", "GET /api/v1/overview",
     "GET /api/v1/runs/{id}/tasks/{task}", "GET /api/v1/workflows/{name}/graph",
     "GET /api/v1/workflows:search", "GET /api/v1/schedules/{name}/calendar",

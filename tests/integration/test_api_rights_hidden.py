@@ -245,6 +245,26 @@ def test_ending_a_session_needs_the_right_to_delete_its_keys(tmp_path: Path) -> 
     play(tmp_path, scenario)
 
 
+def test_sessions_name_their_users_and_hide_keys_of_others(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        id = (await root.do("POST", "/sessions", {"name": "s"}))["session"]
+        await anna.do("POST", "/sessions", {"name": "hers"})
+        await root.do("PUT", f"/kv//grampus/people/bob/1?session={id}", b"1")
+        token = (await root.do("POST", f"/locks/job?session={id}&wait=20000"))["token"]
+        page = await anna.do("GET", "/sessions?limit=1")
+        assert [each["keys"] for each in page["items"]] == [[f"/locks/job/{id:016x}"]]
+        assert await anna.list(f"/sessions?cursor={page['next']}", "user") == ["anna"]
+        asked = {"name": "job", "token": token}
+        problem_of(await anna.send("POST", "/locks:break", asked), 403, "forbidden")
+        for _ in range(2):
+            assert (await root.send("POST", "/locks:break", asked)).is_success
+        assert "broke" in (await root.send("POST", f"/locks/job?session={id}")).json()["detail"]
+
+    play(tmp_path, scenario)
+
+
 def test_a_stream_ends_with_the_right(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         root = await upgrade(node)

@@ -44,6 +44,7 @@ CREATES = {
     "applyWorkflow", "applyWorkflows", "startTrial", "applyService", "addModelVersion", "putHook",
     "muteAlerts", "publishEvent", "followTopic", "putSecret", "deleteSecret", "putConnection",
     "deleteConnection", "deploy", "planDeployment", "getVariable", "putVariable", "deleteVariable",
+    "listListeners",
 }  # fmt: skip
 
 

@@ -14,6 +14,7 @@ from grampus.errors import Compacted, InvalidInput, VersionMismatch
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.versions import newest
 from grampus.sdk.client import Client
+from tests.waiting import until
 
 
 @pytest.fixture
@@ -54,7 +55,9 @@ def test_events_reach_all_listeners_or_one(node: Node) -> None:
 def test_the_command_prints_a_line_for_each_event(node: Node, grampus: Call) -> None:
     code, out, err = grampus("event", "send", "stop", "--to", "w1", "--data", '{"a": "ö"}')
     assert (code, out) == (0, ""), err
-    assert "starts nothing: no workflow has schedule: {event: stop/w1}" in err
+    assert (
+        "nobody is listening to stop as w1, and no workflow has schedule: {event: stop/w1}" in err
+    )
     code, out, err = grampus("event", "listen", "stop", "--name", "w1", "--after", "0",
                              "--limit", "1")  # fmt: skip
     assert (code, out, err) == (0, '{"a":"ö"}\n', "")
@@ -74,3 +77,16 @@ def test_what_cannot_be_listened_to_is_refused(node: Node) -> None:
             next(client.listen("no topic"))
         with pytest.raises(Compacted, match="there is no event 99 yet"):
             next(client.listen("stop", after=99))
+
+
+def test_the_sender_is_told_who_is_listening(node: Node, grampus: Call) -> None:
+    with Client() as client:
+        with client.listen("stop", name="w1"), client.listen("stop"), client.listen("other"):
+            until(lambda: client.listeners("stop").count == 2)
+            told = grampus("event", "send", "stop")[2]
+            assert told.endswith("goes to 2 listeners: w1 (127.0.0.1), 127.0.0.1\n")
+            assert "goes to 1 listener: w1" in grampus("event", "send", "stop", "--to", "w1")[2]
+            assert "listening to stop as w9" in grampus("event", "send", "stop", "--to", "w9")[2]
+            sent = json.loads(grampus("event", "send", "stop", "-o", "json")[1])
+            assert (sent["created"], sent["listeners"]["count"]) == (True, 2)
+        until(lambda: client.listeners("stop").count == 0)

@@ -26,6 +26,7 @@ from grampus.sdk import answers
 _GOTTEN = {
     "grampus.cluster.client": ("ClusterClient",),
     "grampus.sdk.backfills": ("Backfills",),
+    "grampus.sdk.holders": ("Holders",),
     "grampus.sdk.kv": ("Keys", "OpResult", "TxnResult"),
     "grampus.sdk.packages": ("Packages",),
     "grampus.sdk.pools": ("Pools",),

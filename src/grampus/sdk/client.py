@@ -21,6 +21,7 @@ from grampus.sdk.backfills import Backfills
 from grampus.sdk.deploying.operations import DeploymentOperations
 from grampus.sdk.http.discovery import find_servers
 from grampus.sdk.http.task_addresses import cell_addresses, task_addresses
+from grampus.sdk.holders import Holders
 from grampus.sdk.kv import Keys
 from grampus.sdk.operations.alerts import Alerts
 from grampus.sdk.operations.approvals import ApprovalOperations
@@ -118,6 +119,8 @@ class Client(
         self._started = StartedRuns(config.state)
         #: The metadata center: keys, watches, sessions and locks. See `Keys`.
         self.kv = Keys(self._transport)
+        #: Who holds locks, sessions and registrations.
+        self.holders = Holders(self._transport)
         #: Notebooks and small files that every server has. See `Notes`.
         self.notes = Notes(self._transport, self.submit_trial)
         #: Secrets of tasks. See `Secrets`.

@@ -102,7 +102,7 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.SCHEDULE, "getSchedule", "nextTicks", "listTicks", "getCalendar"),
     **_rows(OPERATOR, On.SCHEDULE, "pauseSchedule", "resumeSchedule"),
     **_rows(VIEWER, On.TOPIC, "followTopic"),
-    **_rows(OPERATOR, On.TOPIC, "publishEvent"),
+    **_rows(OPERATOR, On.TOPIC, "publishEvent", "listListeners"),
     **_rows(AUTHOR, On.HOOK, "putHook", "deleteHook"),
     **_rows(ADMIN, On.ALL, "trustClock"),
     # Services
@@ -145,7 +145,9 @@ RULES: dict[str, Rule] = {
     **_rows(VIEWER, On.KEY, "getKey", "listKeys"),
     **_rows(AUTHOR, On.KEY, "putKey", "deleteKey", "changeKeys", tasks=OPERATOR),
     **_rows(AUTHOR, On.ANY, "openSession", "keepAlive", "closeSession", tasks=OPERATOR),
-    **_rows(AUTHOR, On.ANY, "takeLock", "giveUpLock", tasks=OPERATOR),
+    **_rows(AUTHOR, On.ANY, "takeLock", "giveUpLock", "breakLock", tasks=OPERATOR),
+    **_rows(AUTHOR, On.ANY, "listLocks", "getLock", tasks=OPERATOR),
+    **_rows(AUTHOR, On.ANY, "listSessions", "listRegistrations", tasks=OPERATOR),
     # Workers, pools and the cluster
     **_rows(VIEWER, On.ANY, "listWorkers", "getCluster"),
     **_rows(VIEWER, On.LIST, "listLiveAttempts", "listPools", "getPool", "listReservations"),

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import sys
 from itertools import islice
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import note, print_json, print_json_line
+from grampus.cli.output import count_text, note, print_json, print_json_line
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers.holders import ListenerList, TopicListener
+    from grampus.sdk.client import Client
 
 app = CommandGroup("event")
+MAX_NAMED_LISTENERS = 10
 
 
 @app.command()
@@ -46,7 +51,7 @@ def send(
     """Publish an event to trigger workflows.
 
     The event starts every workflow whose schedule follows the topic, and reaches programs that
-    listen to it.
+    listen to it. The command tells you which ones those are.
 
     \b
     Examples:
@@ -55,22 +60,56 @@ def send(
     """
     value = {} if data is None else _read(sys.stdin.read() if data == "-" else data)
     with connect() as client:
+        # Ask first, because a listener may exit as soon as it has the event.
+        listeners = _find_listeners(client, topic, to)
         sent = client.send_event(topic, value, to=to, key=key)
-        topic = topic if to is None else f"{topic}/{to}"
-        followed = [each.name for each in client.schedules() if each.schedule.get("event") == topic]
+        whole = topic if to is None else f"{topic}/{to}"
+        followed = [each.name for each in client.schedules() if each.schedule.get("event") == whole]
     if output is Format.json:
-        print_json(sent)
+        from msgspec.structs import asdict
+
+        print_json(asdict(sent) | {"listeners": listeners, "workflows": followed})
         return
     if not sent.created:
-        note(f"event {sent.event} of {topic} has this key: nothing was published")
-    elif followed:
+        note(f"event {sent.event} of {whole} has this key: nothing was published")
+        return
+    if followed:
         names = ", ".join(followed)
         note(f"event {sent.event} is for {names}; see: grampus schedule ticks {followed[0]}")
-    else:
+    if listeners is not None and listeners.count:
+        note(f"event {sent.event} goes to {_describe_all(listeners)}")
+    elif not followed:
+        nobody = f"nobody is listening to {topic}" + ("" if to is None else f" as {to}")
+        if listeners is None or listeners.silent_servers:
+            nobody = "it is unknown whether anybody is listening"
         note(
-            f"event {sent.event} is published, and starts nothing: no workflow has"
-            f" schedule: {{event: {topic}}}"
+            f"event {sent.event} is published; {nobody}, and no workflow has"
+            f" schedule: {{event: {whole}}}"
         )
+    if listeners is not None and listeners.silent_servers:
+        note(f"these servers didn't report their listeners: {', '.join(listeners.silent_servers)}")
+
+
+def _find_listeners(client: Client, topic: str, to: str | None) -> ListenerList | None:
+    """Returns None if the server is too old to know them."""
+    from grampus.errors import NotFound, VersionMismatch
+
+    try:
+        return client.listeners(topic, to=to)
+    except (NotFound, VersionMismatch):
+        return None
+
+
+def _describe_all(listeners: ListenerList) -> str:
+    named = listeners.items[:MAX_NAMED_LISTENERS]
+    text = f"{count_text(listeners.count, 'listener')}: {', '.join(map(_describe, named))}"
+    more = listeners.count - len(named)
+    return f"{text} and {more:,} more" if more else text
+
+
+def _describe(listener: TopicListener) -> str:
+    origin = f"{listener.user} at {listener.host}" if listener.user else listener.host
+    return f"{listener.name} ({origin})" if listener.name else origin
 
 
 @app.command()

@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
-from grampus.cli.kv import txn
+from grampus.cli.kv import holders, txn
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import (
     escape,
@@ -223,6 +223,10 @@ def lock(
     note(f"lock {name} is released")
 
 
+app.command("locks")(holders.locks)
+app.command("break")(holders.break_lock)
+app.command("sessions")(holders.sessions)
+app.command("registrations")(holders.registrations)
 app.command("txn")(txn.txn)
 
 

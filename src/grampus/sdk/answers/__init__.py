@@ -28,6 +28,15 @@ from grampus.sdk.answers.deployments import (
     WorkflowDiff,
     WorkflowRollback,
 )
+from grampus.sdk.answers.holders import (
+    ListedLock,
+    ListedRegistration,
+    ListedSession,
+    ListenerList,
+    LockPlace,
+    SessionHolder,
+    TopicListener,
+)
 from grampus.sdk.answers.interpreters import (
     Interpreter,
     InterpreterUse,
@@ -151,6 +160,11 @@ __all__ = [
     "KeysChanged",
     "LedgerCheck",
     "LedgerSum",
+    "ListedLock",
+    "ListedRegistration",
+    "ListedSession",
+    "ListenerList",
+    "LockPlace",
     "LogPiece",
     "MetricRow",
     "MetricValues",
@@ -203,6 +217,7 @@ __all__ = [
     "ServiceInfo",
     "ServiceTraffic",
     "ServiceUpdate",
+    "SessionHolder",
     "Started",
     "StorageInfo",
     "StoryLine",
@@ -215,6 +230,7 @@ __all__ = [
     "Tick",
     "TokenLine",
     "TopicEvent",
+    "TopicListener",
     "UpcomingTick",
     "VariableInfo",
     "VersionTraffic",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from grampus.sdk.answers import HookInfo, SavedHook, SentEvent, TopicEvent
+from grampus.sdk.answers import HookInfo, ListenerList, SavedHook, SentEvent, TopicEvent
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import idempotency_key, segment
 from grampus.sdk.http.subscriptions import Source, Subscription
@@ -13,8 +13,8 @@ from grampus.sdk.http.versions import needing
 from grampus.sdk.operations.base import Operations
 
 
-def _path(topic: str) -> str:
-    return "/topics/" + "/".join(map(segment, topic.split("/")))
+def _path(topic: str, below: str = "/topics/") -> str:
+    return below + "/".join(map(segment, topic.split("/")))
 
 
 class HookOperations(Operations):
@@ -62,6 +62,11 @@ class HookOperations(Operations):
         path = _path(topic if to is None else f"{topic}/{to}")
         body = {} if data is None else data
         return self._api.post(path, SentEvent, body=body, headers=headers, is_start=True)
+
+    def listeners(self, topic: str, *, to: str | None = None) -> ListenerList:
+        """Returns who is listening, at any server, for events with this `topic` and `to`."""
+        path = _path(topic if to is None else f"{topic}/{to}", "/listeners/")
+        return self._api.get(path, ListenerList)
 
     def listen(
         self,

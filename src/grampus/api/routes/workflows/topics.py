@@ -7,10 +7,11 @@ repeats an event, or the answer is 410.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from contextlib import AbstractContextManager
 from typing import Annotated
 
 import msgspec
-from fastapi import Header, Path, Query, Response
+from fastapi import Header, Path, Query, Request, Response
 from msgspec import Struct
 from starlette.responses import StreamingResponse
 
@@ -20,7 +21,7 @@ from grampus.api.rights.rights import TheRights, name_of_topic
 from grampus.api.routes.runs.streams import SSE, check_stream_limit, sse
 from grampus.api.run_notifier import HEARTBEAT_INTERVAL_S, PROBE_INTERVAL_S, has_lost_majority
 from grampus.api.schemas.base import time_text
-from grampus.api.schemas.workflows.hooks import ReceivedEvent
+from grampus.api.schemas.workflows.hooks import ListenerList, ReceivedEvent, TopicListener
 from grampus.domain.schedules.event_schedule import TOPIC_FORMAT, is_topic
 from grampus.errors import Compacted, InvalidInput, Problem, VersionMismatch
 from grampus.ledger.topics.events import TopicEventPublished
@@ -66,6 +67,7 @@ class _Event(Struct):
 async def follow_topic(
     shared: TheState,
     rights: TheRights,
+    request: Request,
     topic: Annotated[str, Path(description="Topic of the events.", examples=["restart"])],
     name: Annotated[
         str | None,
@@ -85,9 +87,7 @@ async def follow_topic(
     topics = (topic,) if name is None else (topic, f"{topic}/{name}")
     for each in topics:
         rights.require(name_of_topic(each))
-        if not is_topic(each):
-            raise InvalidInput([Problem("not a topic", field="topic", found=repr(each[:80]),
-                                        allowed=TOPIC_FORMAT)])  # fmt: skip
+        _check_topic(each)
     if last_event_id:
         if not (last_event_id.isascii() and last_event_id.isdecimal()):
             message = "must be the id of an event of this stream"
@@ -98,20 +98,49 @@ async def follow_topic(
     page = await shared.backend.reads.query(read_kept_events, topics, after, PAGE)
     if page is None:
         raise VersionMismatch("listening to events needs the newest Grampus on every server")
-    return StreamingResponse(_events(shared, topics, page), media_type=SSE)
+    peer = "" if request.client is None else request.client.host
+    host = shared.backend.find_client(peer, request.headers.raw)
+    listed = shared.backend.listeners.listening(topics, name or "", rights.caller.user, host)
+    return StreamingResponse(_events(shared, topics, page, listed), media_type=SSE)
+
+
+@router.get(
+    "/listeners/{topic:path}",
+    operation_id="listListeners",
+    summary="List who is listening to a topic, at any server",
+    description="For `TOPIC/NAME`, these include the listeners of `TOPIC` with that name. A program"
+    " that is reconnecting isn't listed, but still gets the events that it has missed.",
+)
+async def list_listeners(
+    shared: TheState,
+    topic: Annotated[str, Path(description="Topic of the events.", examples=["restart"])],
+) -> ListenerList:
+    _check_topic(topic)
+    found, silent = await shared.backend.listeners.everywhere(topic)
+    items = [TopicListener.of(each) for each in found.items]
+    return ListenerList(count=found.count, items=items, silent_servers=silent)
+
+
+def _check_topic(topic: str) -> None:
+    if not is_topic(topic):
+        raise InvalidInput([Problem("not a topic", field="topic", found=repr(topic[:80]),
+                                    allowed=TOPIC_FORMAT)])  # fmt: skip
 
 
 async def _events(
-    shared: AppState, topics: tuple[str, ...], page: KeptEvents | None
+    shared: AppState,
+    topics: tuple[str, ...],
+    page: KeptEvents | None,
+    listed: AbstractContextManager[None],
 ) -> AsyncIterator[bytes]:
     """Yields events until the server stops or has lost the majority."""
     assert page is not None
-    # This position is before the first event, because a client that loses the connection here
-    # continues after the position.
-    yield _progress(page.events[0].revision - 1 if page.events else page.until)
     silent = 0.0
     facts = (TopicEventPublished,)
-    with shared.notifier.watch("", facts, topics=frozenset(topics)) as waiter:
+    with listed, shared.notifier.watch("", facts, topics=frozenset(topics)) as waiter:
+        # This position is before the first event, because a client that loses the connection here
+        # continues after the position.
+        yield _progress(page.events[0].revision - 1 if page.events else page.until)
         while not waiter.closed:
             for event in page.events:
                 yield sse(_encode(event), "event", str(event.revision))

@@ -76,3 +76,16 @@ class EventAccepted(Answer):
     created: bool = Field(
         description="False if the same event came before, within a day: it starts nothing more."
     )
+
+
+class TopicListener(Answer):
+    name: str = Field(description="The name under which it listens, if any.")
+    user: str = Field(description="Empty unless it has a user's token.")
+    host: str = Field(description="The address from which it has connected.")
+    server: str = Field(description="The server to which it is connected.")
+
+
+class ListenerList(Answer):
+    count: int
+    items: list[TopicListener] = Field(description="At most 100 of each server.")
+    silent_servers: list[str] = Field(description="These didn't answer, and may have listeners.")
