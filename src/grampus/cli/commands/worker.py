@@ -168,6 +168,7 @@ def start(
     """
     import asyncio
     import logging
+    import os
     from pathlib import Path
 
     from msgspec.structs import replace
@@ -179,6 +180,7 @@ def start(
     from grampus.processes.container import fit_to_container
     from grampus.system.init_process import fork_if_init
     from grampus.system.process_log import start_logging
+    from grampus.system.user_folders import state_folder_from_env
     from grampus.worker.last_options import read_last_options, with_last_options
     from grampus.worker.ready_file import ReadyFile
 
@@ -201,7 +203,7 @@ def start(
             config = replace(config, name=with_suffix(config.name))
         if config.sources["state"] == "default":
             # Commands in its tasks look for a node in the user's state folder, not in the worker's.
-            config = replace(config, state=load_config().state)
+            config = replace(config, state=state_folder_from_env(os.environ))
         if secret_file is not None:
             shown = read_secret(Path(secret_file), config.group)
         servers = _servers(join, config, last.addresses)
