@@ -25,6 +25,7 @@ from grampus.errors import (
     Refused,
     SessionUnknown,
     TooLarge,
+    VersionMismatch,
 )
 from grampus.ledger.keys.commands import (
     Compact,
@@ -39,6 +40,23 @@ from grampus.rpc.wire.calls import ConnectionLost
 from tests.waiting import PATIENCE
 
 pytestmark = pytest.mark.raft
+
+
+def test_a_follower_catches_up_before_it_says_that_the_cluster_is_too_old(tmp_path: Path) -> None:
+    async def scenario(ground: Three) -> None:
+        leader, (follower, _) = await ground.leader(), await ground.followers()
+        follower.cut = True
+        raised = (await leader.keys.put(b"/version", b"next")).revision
+
+        def check(commands):
+            if follower.keys.watch_hub.revision < raised:
+                raise VersionMismatch("too old")
+
+        follower.replica.check_commands = check
+        follower.cut = False
+        assert await follower.replica.propose([encode_command(Compact(0, 0))])
+
+    play(tmp_path, scenario)
 
 
 def test_every_client_reads_what_another_wrote(tmp_path: Path) -> None:

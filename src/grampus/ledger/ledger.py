@@ -233,16 +233,17 @@ class Ledger:
 
         Raises VersionMismatch when a command, or the definition in it, needs a newer apply version.
         So no command enters the log before all servers can decode and apply it."""
-        if self._version == self._newest:
+        version = self._version  # Another thread may raise it meanwhile.
+        if version == self._newest:
             return
-        known = versions.handlers(self._version)
+        known = versions.handlers(version)
         for data in (*commands, *map(without_actor, commands)):
             command = self._decoder.decode(data)
             kind = type(command)
             unknown = kind not in {*known.keys, *known.runs, *COMMAND_TYPES}
-            if unknown or getattr(command, "needs", 1) > self._version:
+            if unknown or getattr(command, "needs", 1) > version:
                 raise VersionMismatch(
-                    f"the cluster is at apply version {self._version}, and this needs a newer one:"
+                    f"the cluster is at apply version {version}, and this needs a newer one:"
                     " install the newest Grampus on every server (grampus cluster status shows"
                     " which one is behind), and try again"
                 )

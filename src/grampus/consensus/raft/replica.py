@@ -35,7 +35,15 @@ from grampus.consensus.raft.snapshots import SnapshotInstalled, SnapshotReceiver
 from grampus.consensus.raft.state import ReplicaState
 from grampus.consensus.raft.transport import PeerTransport
 from grampus.domain.cluster.member import Member
-from grampus.errors import GrampusError, NotLeader, OutcomeUnknown, Overloaded, Refused, first_error
+from grampus.errors import (
+    GrampusError,
+    NotLeader,
+    OutcomeUnknown,
+    Overloaded,
+    Refused,
+    VersionMismatch,
+    first_error,
+)
 from grampus.storage.generation import Generation
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.log import DurableLog
@@ -157,7 +165,12 @@ class RaftReplica:
         faster than this server can follow; no command was applied in either case."""
         if not commands:
             return []
-        self.check_commands(commands)
+        try:
+            self.check_commands(commands)
+        except VersionMismatch:
+            # The cluster may have raised its apply version, which this server has yet to learn.
+            await self.read_barrier()
+            self.check_commands(commands)
         return await self._forwarder.propose(commands)
 
     async def propose_as_leader(self, commands: Sequence[bytes]) -> list[object]:
