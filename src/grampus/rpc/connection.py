@@ -25,7 +25,7 @@ from grampus.errors import (
     ProtocolError,
 )
 from grampus.rpc.address import address
-from grampus.rpc.limits import Limits, set_socket_options
+from grampus.rpc.limits import Limits, retransmissions, set_socket_options
 from grampus.rpc.subject import Subject
 from grampus.rpc.tls_errors import tls_fault
 from grampus.rpc.wire.calls import Calls, ConnectionLost
@@ -156,6 +156,12 @@ class Connection(asyncio.Protocol, Generic[M]):
     def unread(self) -> int:
         """Received bytes that do not form a whole frame yet."""
         return self._reader.pending
+
+    @property
+    def retransmissions(self) -> int:
+        """See `limits.retransmissions`."""
+        sock = None if self._transport is None else self._transport.get_extra_info("socket")
+        return 0 if sock is None else retransmissions(sock)
 
     def send(self, message: M, *, at_once: bool = False) -> None:
         """Sends a one-way message, without any guarantee. Does nothing on a closed connection: the

@@ -29,3 +29,12 @@ def set_socket_options(sock: socket.socket) -> None:
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+
+
+def retransmissions(sock: socket.socket) -> int:
+    """Returns how often in a row TCP has sent data again without an acknowledgement. A process
+    that doesn't read causes none, because its machine still answers."""
+    try:
+        return sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3)[2]  # tcpi_retransmits
+    except OSError:
+        return 0

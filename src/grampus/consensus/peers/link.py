@@ -62,6 +62,8 @@ MAX_BURST_BYTES = 48 * 1024 * 1024
 #: part of up to half is subtracted. The first pause is short, because the next attempt shows
 #: whether the process of a leader has ended.
 MIN_RECONNECT_S, MAX_RECONNECT_S = 0.01, 1.0
+#: A lane is replaced after so many retransmissions in a row, which take 3 s on a local network.
+MAX_RETRANSMISSIONS = 4
 
 Peer = Connection[Message]
 
@@ -116,7 +118,7 @@ class PeerLink:
         Of more than `MAX_BURST_BYTES`, only the first ones are sent. Returns False then, too."""
         size = sum(map(len, messages))
         connection = self.control if size <= MAX_CONTROL_BYTES else self.bulk
-        if connection is None or connection.closed:
+        if connection is None or not self._is_usable(connection):
             return False
         if not connection.writable:
             if connection is not self.bulk or not self._may_queue_behind_requests:
@@ -162,13 +164,24 @@ class PeerLink:
             raise Overloaded(f"too much waits for server {self.member.name}") from None
         try:
             connection = self.bulk if bulk else self.control
-            if connection is None or connection.closed:
+            if connection is None or not self._is_usable(connection):
                 raise NotLeader(f"server {self.member.name} is not connected")
             if bulk:
                 await self._wait_until_writable(connection, deadline)
             return await connection.request(message, deadline - loop.time())
         finally:
             slots.release()
+
+    def _is_usable(self, connection: Peer) -> bool:
+        """Returns False if a lane is closed, and closes both if the peer's machine is silent.
+
+        TCP doubles its pause after each retransmission. So an old connection would stay mute long
+        after the peer is back, and a write that was sent into it would have an unknown outcome."""
+        if not connection.closed and connection.retransmissions >= MAX_RETRANSMISSIONS:
+            for lane in (self.control, self.bulk):
+                if lane is not None:
+                    lane.abort("its machine does not respond", warn=False)
+        return not connection.closed
 
     async def _wait_until_writable(self, connection: Peer, deadline: float) -> None:
         try:
