@@ -315,6 +315,16 @@ def test_a_key_with_a_lifetime_expires_unless_it_is_replaced(client):
     assert (kv.get("/t/kept").value, kv.get("/t/long").value) == (b"2", b"2")
 
 
+def test_keys_with_a_lifetime_leave_sessions_for_locks(client, monkeypatch):
+    monkeypatch.setattr("grampus.ledger.keys.apply_sessions.MAX_SESSIONS_WITH_LIFETIMES", 1)
+    client.kv.put("/a", "1", ttl=600)
+    client.kv.put("/a", "2", ttl=600)
+    with pytest.raises(Refused, match="keys with a ttl already"):
+        client.kv.put("/b", "1", ttl=600)
+    with client.kv.lock("l") as lock:
+        assert lock.held
+
+
 # The retry queue
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import (
     Answer,
@@ -18,7 +19,12 @@ from grampus.ledger.keys.commands import (
     encode_answer,
 )
 from grampus.ledger.keys.keyspace import Keyspace
-from grampus.ledger.keys.limits import MAX_SESSIONS, MAX_UNACKED_BYTES, MAX_UNACKED_REQUESTS
+from grampus.ledger.keys.limits import (
+    MAX_SESSIONS,
+    MAX_SESSIONS_WITH_LIFETIMES,
+    MAX_UNACKED_BYTES,
+    MAX_UNACKED_REQUESTS,
+)
 from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 
 
@@ -43,11 +49,28 @@ def begin(space: Keyspace, command: BeginSession) -> int | Refusal:
 
 def begin_with_user(space: Keyspace, command: BeginSession) -> int | Refusal:
     """Like `begin`, and records who has opened a new session."""
+    if refusal := _refuse_lifetime(space, command.instance):
+        return refusal
     before = space.batch.revision
     answer = begin(space, command)
     if isinstance(answer, int) and answer > before:
         space.db.execute("UPDATE cluster_session SET user = ? WHERE id = ?", (space.user, answer))
     return answer
+
+
+def _refuse_lifetime(space: Keyspace, instance: str) -> Refusal | None:
+    """Keys with a lifetime leave some sessions for nodes, locks and registrations."""
+    if not instance.startswith(LIFETIME_INSTANCE):
+        return None
+    if space.db.value("SELECT 1 FROM cluster_session WHERE instance = ?", (instance,)):
+        return None
+    if space.db.value("SELECT count(*) FROM cluster_session") < MAX_SESSIONS_WITH_LIFETIMES:
+        return None
+    return Refusal(
+        "too-many",
+        f"there are {MAX_SESSIONS_WITH_LIFETIMES} sessions and keys with a ttl already: use a"
+        " shorter ttl, or put several keys into one session",
+    )
 
 
 def revoke(space: Keyspace, at: int, session: int) -> None:

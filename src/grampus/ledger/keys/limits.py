@@ -37,6 +37,8 @@ MAX_SESSIONS = 10_000
 MAX_SESSIONS_PER_NODE = 100
 MAX_UNACKED_REQUESTS = 128
 MAX_UNACKED_BYTES = 1024 * 1024
+#: With so many sessions, no further key gets a lifetime.
+MAX_SESSIONS_WITH_LIFETIMES = 8_000
 #: Limits of the time to live of a session, in ms.
 MIN_TTL_MS = 1_000
 MAX_TTL_MS = 3_600_000
