@@ -15,11 +15,13 @@ import argparse
 import contextlib
 import importlib.util
 import os
+import queue
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -44,6 +46,7 @@ from demo import (
 from grampus import Client, GrampusError
 
 SERVERS, WORKERS = ("s1", "s2", "s3"), ("w1", "w2")
+LISTENERS = ("dashboard", "cache")
 #: The leader is killed when so many tasks have succeeded, so that others run and others wait.
 KILL_AFTER = 3
 #: Seconds until the run has to be over, and until another server has to lead.
@@ -143,6 +146,34 @@ class Timeline:
             print(f"{self.clear}  {since:6.2f} s  {text}", end="", flush=True)
 
 
+class Bystanders:
+    """Programs that use the metadata center: one is registered, and two listen for an event."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.entry = client.kv.register("dashboard", "127.0.0.1:8050")
+        self.created = client.kv.get(self.entry.key).create_revision
+        self.members = client.kv.members("dashboard")
+        self.heard: queue.Queue[str] = queue.Queue()
+        self.listeners = {name: client.listen("reload", name=name) for name in LISTENERS}
+        for name in LISTENERS:
+            threading.Thread(target=self._listen, args=(name,), daemon=True).start()
+
+    def _listen(self, name: str) -> None:
+        with contextlib.suppress(GrampusError), self.listeners[name] as events:
+            next(events)
+            self.heard.put(name)
+
+    def show(self, timeline: Timeline) -> None:
+        (member,) = self.members.wait()
+        never_left = self.client.kv.get(member.key).create_revision == self.created
+        state = "is still registered" if never_left else "has registered again"
+        timeline.add(f"dashboard {state} at {member.address}")
+        self.client.send_event("reload")
+        wait_for(lambda: self.heard.qsize() == len(LISTENERS), READY, "the event did not arrive")
+        timeline.add(f"the event reload has reached its listeners, {' and '.join(LISTENERS)}")
+
+
 def main() -> int:
     options = arguments()
     if importlib.util.find_spec("grampus_raft") is None:
@@ -221,6 +252,8 @@ def show(machines: Machines, client: Client, out: Path) -> int:
     run = client.start(HERE / "flights.py", {"out": str(out)})
     timeline = Timeline()
     timeline.add(f"the workflow starts: {run.tasks} tasks")
+    bystanders = Bystanders(client)
+    timeline.add("a program registers as dashboard, and two listen for events")
 
     def has_succeeded(count: int) -> bool:
         found = client.run(run.id)
@@ -244,6 +277,7 @@ def show(machines: Machines, client: Client, out: Path) -> int:
         )
         task, worker, at = first
         timeline.add(f"{task} starts on {worker}, {at - killed:.2f} s after the kill", at)
+        bystanders.show(timeline)
         machines.server(leader)
         machines.wait_ready(leader)
         wait_for(lambda: is_complete(others), READY, f"{leader} did not catch up")
@@ -323,8 +357,7 @@ def farewell(out: Path, code: int) -> None:
     if code == 0:
         print(f"  Report: {(out / 'report.html').as_uri()}")
     print(
-        "  Nothing is left running. A cluster of your own takes four commands: "
-        "docs/operations/cluster.md"
+        "  Nothing is left running. To set up a cluster of your own, see docs/operations/cluster.md"
     )
     print(flush=True)
 

@@ -36,6 +36,8 @@ def test_the_workflow_survives_the_leader(tmp_path: Path) -> None:
         r"s  kill -9 \d+: s1, the leader, is dead",
         r"s  s[23] leads, \d+\.\d\d s later",
         r"s  \w+ starts on w[12], \d+\.\d\d s after the kill",
+        r"s  dashboard (is still registered|has registered again) at 127.0.0.1:8050",
+        r"s  the event reload has reached its listeners, dashboard and cache",
         r"s  s1, started again, has everything that it missed",
         r"s  the workflow has ended: SUCCEEDED",
         r"All 12 tasks succeeded, each exactly once",
