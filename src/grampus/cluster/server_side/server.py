@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import aclosing
 from functools import partial
+from typing import TypeVar
 
 from grampus.clock import Clock
 from grampus.cluster import locks
@@ -47,10 +48,11 @@ from grampus.ledger.keys.limits import (
     check_ttl,
     end_of_prefix,
 )
-from grampus.ledger.keys.queries import HistoryPage, Page
+from grampus.ledger.keys.queries import HistoryPage, KeyQueries, Page
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.system.side_work import keep_running
 
+T = TypeVar("T")
 #: Timeouts in seconds: of a read that waits until this server has applied the revision that the
 #: client has seen, and of a read barrier.
 CATCH_UP_TIMEOUT_S = 1.0
@@ -143,6 +145,11 @@ class ClusterServer:
         check_prefix(prefix)
         await self._prepare_read(view)
         return await self._reads.count(prefix, end_of_prefix(prefix))
+
+    async def query(self, query: Callable[[KeyQueries], T]) -> T:
+        """Runs a function of `ledger.keys.holders` as a linearizable read."""
+        await self._prepare_read(NOW)
+        return await self._reads.query(query)
 
     async def watch(
         self,
