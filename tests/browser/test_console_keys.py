@@ -17,3 +17,16 @@ def test_key_with_signs_of_an_address_opens(site: Site, tabs: Tabs) -> None:
     expect(page.get_by_text("text, 9 bytes")).to_be_visible()
     page.reload()
     expect(page.get_by_text("text, 9 bytes")).to_be_visible()
+
+
+def test_holders_are_listed(site: Site, tabs: Tabs) -> None:
+    with site.client() as client, client.kv.session("host-<b>7", ttl=600) as session:
+        session.lock("nightly")
+        client.kv.put("/members/web/1", "10.0.0.7:80", session=session)
+        page = tabs.open("/keys")
+        shown = {"Locks": "nightly", "Registrations": "10.0.0.7:80", "Sessions": "/members/web/1"}
+        for title, text in shown.items():
+            row = page.get_by_role("region", name=title).get_by_role("row").filter(has_text=text)
+            expect(row).to_contain_text("host-<b>7")
+        page.get_by_role("link", name="web", exact=True).click()
+        expect(page.get_by_role("heading", name="/members/web/1")).to_be_visible()

@@ -359,6 +359,10 @@ export interface components {
         BatchRequest: {
             items: components["schemas"]["RunRequest"][];
         };
+        BreakLockRequest: {
+            name: string;
+            token: number;
+        };
         BucketSnapshotAnswer: {
             missing: number;
             size: number;
@@ -1095,6 +1099,35 @@ export interface components {
             runs: components["schemas"]["SourceRunAnswer"][];
             version: number;
         };
+        ListedLock: {
+            holder: components["schemas"]["LockPlace"];
+            name: string;
+            since: string | null;
+            waiters: components["schemas"]["LockPlace"][];
+            waiting: number;
+        };
+        ListedRegistration: {
+            address: string;
+            id: string;
+            name: string;
+            session: components["schemas"]["SessionHolder"] | null;
+        };
+        ListedSession: {
+            id: number;
+            key_count: number;
+            keys: string[];
+            name: string;
+            /** Format: date-time */
+            opened: string;
+            revoked: boolean;
+            ttl: number;
+            user: string;
+        };
+        ListenerList: {
+            count: number;
+            items: components["schemas"]["TopicListener"][];
+            silent_servers: string[];
+        };
         LiveAttemptAnswer: {
             attempt: number;
             run: string;
@@ -1110,6 +1143,16 @@ export interface components {
         LockAnswer: {
             held: boolean;
             token: number | null;
+        };
+        LockPage: {
+            items: components["schemas"]["ListedLock"][];
+            next: string | null;
+        };
+        LockPlace: {
+            key: string;
+            session: components["schemas"]["SessionHolder"] | null;
+            token: number;
+            value: string;
         };
         LogEntry: {
             at: string | null;
@@ -1972,6 +2015,10 @@ export interface components {
             event: number;
             topic: string;
         };
+        RegistrationPage: {
+            items: components["schemas"]["ListedRegistration"][];
+            next: string | null;
+        };
         RenderedInputAnswer: {
             cut: number;
             field: string;
@@ -2608,6 +2655,19 @@ export interface components {
             session: number;
             ttl: number;
         };
+        SessionHolder: {
+            id: number;
+            name: string;
+            /** Format: date-time */
+            opened: string;
+            revoked: boolean;
+            ttl: number;
+            user: string;
+        };
+        SessionPage: {
+            items: components["schemas"]["ListedSession"][];
+            next: string | null;
+        };
         SessionRequest: {
             /** @default null */
             instance: string | null;
@@ -3050,6 +3110,12 @@ export interface components {
              */
             role: "server" | "worker";
         };
+        TopicListener: {
+            host: string;
+            name: string;
+            server: string;
+            user: string;
+        };
         TrafficHistoryAnswer: {
             interval: number;
             points: components["schemas"]["TrafficPointAnswer"][];
@@ -3106,6 +3172,8 @@ export interface components {
         TxnRequest: {
             compare?: components["schemas"]["CompareBody"][];
             else?: components["schemas"]["OpBody"][];
+            /** @default null */
+            sequence: number | null;
             /** @default null */
             session: number | null;
             then?: components["schemas"]["OpBody"][];

@@ -1,4 +1,5 @@
 import { steps } from "../keys/folder"
+import { Holders } from "../keys/holders"
 import { KeyList, keysRoute } from "../keys/listing"
 import { OpenKey } from "../keys/open_key"
 import { go, href, useHashSearch } from "../routes/hash"
@@ -38,6 +39,7 @@ export function KeysPage() {
         <KeyList start={prefix} open={open} />
         {open !== null && <OpenKey key={open} name={open} prefix={prefix} />}
       </div>
+      {prefix === "" && <Holders />}
     </main>
   )
 }
