@@ -132,6 +132,8 @@ def _report(machine: Machine, plan: Plan) -> None:
         note(f"To run commands: {_client_command(machine, service)} cluster status")
     if node and plan.founds_cluster:
         tokens.invite_others(machine, service, node)
+    elif service.role == "server":
+        note(f"To create a join token: {_client_command(machine, service)} cluster token")
 
 
 def _client_command(machine: Machine, service: Service) -> str:

@@ -78,7 +78,8 @@ def _start(machine: Machine, plan: Plan, account: Account, token: str) -> None:
         machine.write(machine.unit_file(service.unit), render_unit(service), 0o644)
     drop_in, token_file = _first_start_files(machine, service)
     options = list(plan.first_start)
-    if plan.needs_token:
+    # A worker that has joined needs a token again once its certificate has expired.
+    if token and option_value(options, "--join"):
         machine.write(token_file, token, 0o400, account)
         options.append(f"--token-file={token_file}")
     if options:
@@ -113,7 +114,7 @@ def _wait(machine: Machine, service: Service, timeout_s: float) -> str:
             )
         if waited >= timeout_s:
             return reason
-        time.sleep(POLL_INTERVAL_S)
+        time.sleep(POLL_INTERVAL_S * (4 if shown else 1))
 
 
 def _waits_for_others(service: Service) -> bool:

@@ -31,16 +31,15 @@ def read_units(machine: Machine) -> dict[str, str]:
 
 
 def read_facts(machine: Machine, service: Service) -> Facts:
-    owner = ""
+    own, owner = machine.account(service.user), ""
     if service.data.exists():
         uid = service.data.stat().st_uid
-        account = machine.account(uid)
+        account = own if own and own.uid == uid else machine.account(uid)
         owner = account.name if account else str(uid)
     state = machine.state(service.unit)
-    has_account = machine.account(service.user) is not None
     content = read_content(service.data)
     units = read_units(machine)
-    return Facts(units, has_account, content, owner, state.is_enabled, state.is_running)
+    return Facts(units, own is not None, content, owner, state.is_enabled, state.is_running)
 
 
 def read_content(data: Path) -> Content:
