@@ -1,12 +1,10 @@
-"""What docs/operations/systemd.md says, done: its units are started as systemd starts them, for an
-account
-without a home, in folders that systemd has made; what is done by hand before is done, too."""
+"""`grampus setup` with real nodes, for an account without a home. The root folder is temporary,
+and a fake systemd starts the units."""
 
 from __future__ import annotations
 
 import os
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -21,12 +19,12 @@ import pytest
 
 from grampus.system.uv_program import find_uv
 from tests.acceptance.node import Ground, Node, until
+from tests.fake_machine import FakeMachine
 from tests.ports import free_port
+from tests.unit.cli_caller import caller
 from tests.wheels import make_wheel
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/operations/systemd.md").read_text()
-PROGRAM = "/opt/grampus/bin/grampus"
 #: Of the account `grampus`: no entry in passwd is needed.
 NUMBER = 4713
 #: The program as it is on a machine whose /var/lib is elsewhere.
@@ -41,7 +39,7 @@ main()
 FLOW = """
 workflow: hello
 tasks:
-  say: {shell: "ls $GRAMPUS_STATE/nodes && echo hello from $(id -u)"}
+  say: {shell: "ls NODES && echo hello from $(id -u)"}
 """
 
 
@@ -50,10 +48,9 @@ class Machine(Ground):
 
     TMPDIR is the mark of this ground, PYTHONPATH stands for an installation in /opt."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, monkeypatch, capsys) -> None:
         super().__init__(folder)
-        self.lib = folder / "lib"
-        self.lib.mkdir()
+        self.lib = folder / "var/lib"
         self.tmp.chmod(0o777)
         self.program = folder / "grampus"
         # As systemd has it for a system service with `User=`.
@@ -63,8 +60,15 @@ class Machine(Ground):
             "SHELL": "/usr/sbin/nologin", "TMPDIR": str(self.tmp),
             "PYTHONPATH": f"{ROOT / 'src'}:{sysconfig.get_path('purelib')}",
         }  # fmt: skip
+        self.address = f"127.0.0.1:{free_port()}"
+        self.env["GRAMPUS_SERVER"] = f"http://{self.address}"
         self.prefix: list[str] = []
         self._install()
+        self.nodes: list[Node] = []
+        self.systemd = FakeMachine(folder, monkeypatch, self._launch, self.prefix and NUMBER)
+        self.systemd.program = self.program
+        self.systemd.journal = lambda: self.nodes[-1].said()
+        self._as_root = caller(folder, monkeypatch, capsys)
 
     def _install(self) -> None:
         """For a Python that the account may run: one in the home of root it may not."""
@@ -81,11 +85,6 @@ class Machine(Ground):
                 return
         raise AssertionError("the program does not run")
 
-    def line(self, text: str) -> list[str]:
-        """A command of the page, as it is on this machine."""
-        words = shlex.split(text.replace(PROGRAM, str(self.program)))
-        return [*self.prefix, *(word.replace("/var/lib", str(self.lib)) for word in words)]
-
     def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """What a person does with `sudo -Hu grampus`."""
         command = [*self.prefix, str(self.program), *arguments]
@@ -93,54 +92,37 @@ class Machine(Ground):
             command, env=self.env, cwd=self.tmp, capture_output=True, text=True, timeout=60
         )
 
-    def own(self, name: str) -> None:
-        """As StateDirectory= does, and `install -d`."""
-        folder = self.lib / name
-        folder.mkdir(mode=0o755, exist_ok=True)
-        if self.prefix:
-            os.chown(folder, NUMBER, NUMBER)
+    def _launch(self, unit: str, command: list[str], variables: list[str]) -> subprocess.Popen:
+        line = ["env", "-C", "/", *variables, *self.prefix, *command]
+        self.nodes.append(Node(self, line, f"{unit}.log"))
+        return self.nodes[-1].process
 
-    def by_hand(self, verb: str, **instead: str) -> Node:
-        """The line of the page that begins with `verb`."""
-        (text,) = re.findall(rf"^sudo -Hu grampus ({PROGRAM} {verb} .*)$", PAGE, re.MULTILINE)
-        (name,) = re.findall(r"--data /var/lib/(\S+)", text)
-        assert f"sudo install -d -o grampus -g grampus /var/lib/{name}\n" in PAGE
-        self.own(name)
-        for old, new in instead.items():
-            text = re.sub(rf"--{old} \S+", f"--{old} {new}", text)
-        return Node(self, self.line(text))
-
-    def service(self, name: str) -> Node:
-        """What `systemctl start NAME` does."""
-        found = re.search(rf"`/etc/systemd/system/{name}\.service`.*?```ini\n(.*?)```", PAGE, re.S)
-        assert found
-        says = dict(re.findall(r"^(\w+)=(.*)$", found[1], re.MULTILINE))
-        assert says["User"] == "grampus"
-        self.own(says["StateDirectory"])
-        said = dict(word.split("=", 1) for word in shlex.split(says.get("Environment", "")))
-        state = {"STATE_DIRECTORY": str(self.lib / says["StateDirectory"])}
-        return Node(self, ["env", "-C", "/", *(f"{k}={v}" for k, v in (said | state).items()),
-                           *self.line(says["ExecStart"])])  # fmt: skip
+    def set_up(self, arguments: str, code: int = 0) -> str:
+        found, out, err = self._as_root("setup", *arguments.split(), "--yes")
+        assert found == code, out + err
+        return out + err
 
 
 @pytest.fixture
-def machine() -> Iterator[Machine]:
+def machine(monkeypatch, capsys) -> Iterator[Machine]:
     # Other accounts do not come into the folders of pytest.
     folder = Path(tempfile.mkdtemp(prefix="grampus-service-", dir="/tmp"))
     folder.chmod(0o755)
-    machine = Machine(folder)
+    machine = Machine(folder, monkeypatch, capsys)
     try:
         yield machine
         until(lambda: not machine.processes(), 20)
     finally:
+        for node in machine.nodes:
+            node.kill()
         for pid in machine.processes():
             os.kill(pid, signal.SIGKILL)
         shutil.rmtree(folder)
 
 
-def runs_a_task(machine: Machine) -> None:
-    """Commands of the same account find the node by themselves."""
-    flow = machine.write("hello.yaml", FLOW)
+def runs_a_task(machine: Machine, nodes: str = "$GRAMPUS_STATE/nodes") -> None:
+    """Commands of the same account find the node's token by themselves."""
+    flow = machine.write("hello.yaml", FLOW.replace("NODES", nodes))
     done = machine.command("run", "start", str(flow), "--wait")
     assert done.returncode == 0, done.stderr
     log = machine.command("run", "logs", "last")
@@ -148,16 +130,16 @@ def runs_a_task(machine: Machine) -> None:
 
 
 def test_the_unit_of_a_node(machine: Machine) -> None:
-    machine.env["GRAMPUS_LISTEN"] = f"127.0.0.1:{free_port()}"
-    for _ in range(2):
-        node = machine.service("grampus")
-        try:
-            node.ready()
-            assert "GRAMPUS_STATE" not in node.said()
-            runs_a_task(machine)
-            assert node.stop().endswith("stopped\n")
-        finally:
-            node.kill()
+    here = machine.address
+    assert f"The node is ready at http://{here}," in machine.set_up(f"node --listen {here}")
+    runs_a_task(machine)
+    machine.systemd.reboot()
+    assert "Nothing needs to change" in machine.set_up("node")
+    assert "hello from" in machine.command("run", "logs", "last").stdout
+    machine.set_up("node --undo")
+    assert "GRAMPUS_STATE" not in machine.nodes[-1].said()
+    assert machine.nodes[-1].said().endswith("stopped\n")
+    assert "has the data of a single node" in machine.set_up("server --init", 4)
 
 
 PACKAGES_FLOW = """
@@ -185,11 +167,10 @@ def test_the_account_installs_packages_without_a_home(machine: Machine) -> None:
     lock = [uv, "lock", "--offline", "--no-cache", "--no-config", "--python", sys.executable]
     subprocess.run(lock, cwd=project, env={}, check=True)
     machine.env["PATH"] += f":{os.path.dirname(uv)}"
-    machine.env["GRAMPUS_LISTEN"] = f"127.0.0.1:{free_port()}"
+    machine.env["GRAMPUS_LISTEN"] = machine.address
     machine.env["UV_OFFLINE"] = "1"
-    node = machine.service("grampus")
+    machine.set_up("node")
     try:
-        node.ready()
         done = machine.command("run", "start", str(project / "flow.yaml"), "--wait")
         assert done.returncode == 0, done.stderr
         assert (machine.lib / "grampus/worker/home/made").is_dir()
@@ -198,31 +179,41 @@ def test_the_account_installs_packages_without_a_home(machine: Machine) -> None:
         )
         assert "imported rates" in done.stdout, done.stderr
         assert "uv couldn't" not in done.stderr
-        node.stop()
     finally:
-        node.kill()
+        machine.set_up("node --undo")
 
 
 @pytest.mark.raft
 def test_the_units_of_a_server_and_of_a_worker_beside_it(machine: Machine) -> None:
-    here = f"127.0.0.1:{free_port()}"
-    token = machine.tmp / "w1.join"
-    nodes = [machine.by_hand("server start", listen=here)]
-    try:
-        nodes[0].ready().stop()
-        nodes.append(machine.service("grampus-server"))
-        server = nodes[-1].ready()
-        # Without a worker it is there for keys and locks.
-        assert httpx.get(f"{server.url}/readyz").status_code == 503
-        assert httpx.get(f"{server.url}/readyz?for=keys").status_code == 200
-        token.write_text(machine.command("cluster", "token", "--role", "worker").stdout)
-        nodes.append(machine.by_hand("worker start", join=here, **{"token-file": str(token)}))
-        nodes[-1].ready(pattern=r"ready \S+\n").stop()
-        nodes.append(machine.service("grampus-worker"))
-        worker = nodes[-1].ready(pattern=r"ready \S+\n")
-        runs_a_task(machine)
-        assert worker.stop().endswith("stopped\n")
-        assert server.stop().endswith("stopped\n")
-    finally:
-        for node in nodes:
-            node.kill()
+    here = machine.address
+    printed = machine.set_up(f"server --init --listen {here}")
+    assert f"setup worker --join {here}\n" in printed
+    assert "grampus-join." not in printed
+    # Without a worker it is there for keys and locks.
+    assert httpx.get(f"http://{here}/readyz").status_code == 503
+    assert httpx.get(f"http://{here}/readyz?for=keys").status_code == 200
+    assert "--init has no effect" in machine.set_up(f"server --init --listen {here}")
+
+    invitations = Path(re.search(r"sudo cat (.*)", printed)[1])
+    assert invitations.stat().st_mode & 0o777 == 0o600
+    for_server, _, for_workers = re.findall(r"grampus-join\S+", invitations.read_text())
+    token = machine.write("w1.join", for_server)
+    join = f"worker --join {here} --token-file {token}"
+    assert "| error: " in machine.set_up(join, 4)
+    token.write_text(for_workers)
+    machine.set_up(join)
+    machine.systemd.reboot()
+    for arguments in ("server", join):
+        assert "Nothing needs to change" in machine.set_up(arguments)
+    runs_a_task(machine, nodes=".")  # A worker has its own account, where no server is published.
+    machine.set_up("worker --undo")
+    machine.set_up("server --undo")
+    assert all(node.said().endswith("stopped\n") for node in machine.nodes[-2:])
+    assert not invitations.exists()
+
+
+def test_a_worker_does_not_read_the_private_folder_of_a_server_beside_it(machine: Machine) -> None:
+    (machine.lib / "grampus").mkdir(mode=0o700, parents=True)
+    (machine.lib / "grampus/grampus.toml").touch(mode=0)
+    done = machine.command("worker", "start", "--data", str(machine.tmp / "w1"))
+    assert "a worker needs the address of a server" in done.stderr

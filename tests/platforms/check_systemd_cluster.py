@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 
 from tests.platforms import manual, systemd
@@ -12,37 +10,15 @@ from tests.platforms.operating import (
     SHORT_LEASE,
     STOPPED_AND_REPEATED,
     UNDISTURBED,
-    WORK,
     Operator,
 )
 
 
-def as_worker(text: str) -> str:
-    """The manual asks for a separate account next to a server."""
-    return re.sub(r"(-o |-g |-Hu |User=|--group )grampus\b", r"\1worker", text)
-
-
-def start_once_by_hand(guest, commands: str, account: str) -> None:
-    guest.write(f"{WORK}/{account}.sh", commands)
-    guest.sh(f"""
-        cd {WORK}
-        systemd-run -d -u by-hand-{account} bash -e {account}.sh
-        until journalctl -o cat -u by-hand-{account} | grep '^ready '; do
-            systemctl is-active by-hand-{account} || {{ journalctl -u by-hand-{account}; exit 1; }}
-            sleep 1
-        done
-        kill -INT $(pgrep --oldest -u {account} -f bin/grampus)
-        while systemctl is-active by-hand-{account}; do sleep 1; done
-    """)
-
-
 def start_server(guest) -> Operator:
-    start_once_by_hand(guest, manual.FOUND_SERVER, "grampus")
-    systemd.enable(guest, "grampus-server", manual.SERVER_UNIT)
+    systemd.set_up(guest, manual.SET_UP_CLUSTER[0])
     cluster = Operator(guest, systemd.GRAMPUS, "https://10.0.0.1:8470", "/var/lib/grampus")
     cluster.wait_for_workers(0)
     cluster.publish()
-    guest.sh(as_worker(manual.CREATE_ACCOUNT))
     # The guest has one core, and some tests hold two tasks.
     guest.write(
         "/etc/systemd/system/grampus-.service.d/slots.conf",
@@ -53,8 +29,7 @@ def start_server(guest) -> Operator:
 
 def start_worker(cluster: Operator) -> None:
     cluster.grampus("cluster token --role worker > w1.join")
-    start_once_by_hand(cluster.guest, as_worker(manual.JOIN_WORKER), "worker")
-    systemd.enable(cluster.guest, "grampus-worker", as_worker(manual.WORKER_UNIT))
+    systemd.set_up(cluster.guest, f"{manual.SET_UP_CLUSTER[-1]} --token-file w1.join")
     cluster.wait_for_workers()
 
 
@@ -67,7 +42,7 @@ def guest(request, tmp_path):
 def test_a_server_and_a_worker_through_crashes_a_shutdown_and_a_power_cut(guest):
     cluster = start_server(guest)
     start_worker(cluster)
-    assert guest.attempt("sudo -u worker cat /var/lib/grampus/token").returncode != 0
+    assert "denied" in guest.attempt("sudo -u grampus-worker cat /var/lib/grampus/token").stderr
     for unit in ("grampus-worker", "grampus-server"):
         task = cluster.hold()
         systemd.crash(guest, unit)
@@ -109,9 +84,11 @@ def test_an_upgrade_of_the_server_and_then_of_the_worker(guest):
 
 def test_a_spot_worker_through_a_notice_a_crash_and_a_power_cut(guest):
     cluster = start_server(guest)
+    # Next to a server, a worker needs its own account.
+    guest.sh("useradd --system --user-group worker")
     guest.sh("install -d -o worker /etc/grampus /mnt/shared/checkpoints")
     cluster.grampus("cluster token --role worker --reusable > /etc/grampus/join-token")
-    systemd.enable(guest, "grampus-spot", as_worker(manual.SPOT_UNIT))
+    systemd.enable(guest, "grampus-spot", manual.SPOT_UNIT.replace("User=grampus", "User=worker"))
 
     task = cluster.hold()
     guest.sh("systemctl stop --no-block grampus-spot")

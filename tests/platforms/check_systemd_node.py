@@ -1,4 +1,4 @@
-"""The unit for a single node, with the manual's account."""
+"""The service that `grampus setup node` installs."""
 
 from __future__ import annotations
 
@@ -61,10 +61,9 @@ def start_node(guest, settings: str = "", **workflows: str) -> Operator:
         "/etc/systemd/system/grampus.service.d/index.conf",
         "[Service]\nEnvironment=UV_DEFAULT_INDEX=http://127.0.0.1:8000",
     )
-    guest.sh("chown -R grampus: /var/lib/grampus")
+    systemd.set_up(guest, manual.SET_UP_NODE)
     if "systemd" in settings:
-        guest.sh(manual.ALLOW_SCOPES.splitlines()[0])
-    systemd.enable(guest, "grampus", manual.NODE_UNIT)
+        guest.sh(f"{manual.ALLOW_SCOPES.splitlines()[0]}; systemctl restart grampus")
     node = Operator(guest, systemd.GRAMPUS, "http://127.0.0.1:8470", "/var/lib/grampus")
     node.wait_for_workers()
     node.publish(**workflows)

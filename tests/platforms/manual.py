@@ -18,18 +18,11 @@ def block(page: str, heading: str, language: str) -> str:
     return code[1]
 
 
-def _install_commands(*, of_program: bool) -> str:
-    lines = block("systemd.md", "Install", "sh").splitlines()
-    return "\n".join(line for line in lines if ("/opt/grampus" in line) == of_program)
-
-
-CREATE_ACCOUNT = _install_commands(of_program=False)
-INSTALL = _install_commands(of_program=True)
-NODE_UNIT = block("systemd.md", "Run a single node", "ini")
-FOUND_SERVER = block("systemd.md", "Run a cluster server", "sh")
-SERVER_UNIT = block("systemd.md", "Run a cluster server", "ini")
-JOIN_WORKER = block("systemd.md", "Run a worker", "sh")
-WORKER_UNIT = block("systemd.md", "Run a worker", "ini")
+INSTALL = block("systemd.md", "Install", "sh").strip()
+SET_UP_NODE = block("systemd.md", "Run a single node", "sh").strip()
+#: One command for each of three servers and two workers.
+SET_UP_CLUSTER = block("systemd.md", "Run a cluster", "sh").splitlines()
+UNDO_WORKER = block("systemd.md", "Change or remove a service", "sh").strip()
 ALLOW_SCOPES = block("systemd.md", "Limits for tasks", "sh")
 SPOT_UNIT = block("autoscaling.md", "Spot machines", "ini")
 START_COMPOSE = block("kubernetes.md", "Compose", "sh")

@@ -7,21 +7,39 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.platforms import debian, manual, programs
+from tests.platforms import debian, programs
 from tests.platforms.guest import Guest, UserModeLinux
 from tests.platforms.operating import WORK
 
 GRAMPUS = "sudo -Hu grampus /opt/grampus/bin/grampus"
+UNATTENDED = "--yes --timeout 9m"
+#: The last release has no `setup`, so the checkout's sets up the released program.
+_SET_UP_RELEASE = """
+import sys
+sys.path.insert(0, "/share/src")
+from grampus.cli.main import main
+main()
+"""
 
 
 @contextmanager
 def machine(folder: Path, version: str) -> Iterator[Guest]:
-    """Boots a guest that has the manual's account and installation."""
+    """Boots a guest that has the manual's installation."""
     guest = UserModeLinux(folder, debian.x86_system(), programs.installation(version))
     with closing(guest):
         guest.boot()
-        guest.sh(f"{manual.CREATE_ACCOUNT}\ninstall -d -m 777 {WORK}")
+        guest.sh(f"install -d -m 777 {WORK}")
+        if version == "release":
+            shutil.copytree(programs.source("checkout") / "src", guest.share / "src")
+            (guest.share / "set_up.py").write_text(_SET_UP_RELEASE)
         yield guest
+
+
+def set_up(guest: Guest, command: str) -> str:
+    """Runs a `grampus setup` command of the manual, and returns its output."""
+    if (guest.share / "set_up.py").exists():
+        command = command.replace("bin/grampus setup", "bin/python /share/set_up.py setup")
+    return guest.sh(f"cd {WORK}; {command} {UNATTENDED} 2>&1")
 
 
 def enable(guest: Guest, unit: str, text: str) -> None:

@@ -1,0 +1,276 @@
+"""`grampus setup` in a temporary root, with a fake systemd and a fake worker."""
+
+from __future__ import annotations
+
+import io
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+from unittest.mock import Mock
+
+import httpx
+import msgspec
+import pytest
+
+from grampus.cli.setup.machine import Machine
+from grampus.cli.setup.readiness import not_ready_reason
+from grampus.cli.setup.unit import Service, option_value, parse_unit, render_unit
+from grampus.cluster import join_token
+from grampus.errors import Refused
+from grampus.sdk.http.discovery import NodeFile
+from tests.fake_machine import FakeMachine
+from tests.unit.cli_caller import caller
+
+TOKEN = join_token.make("plain", bytes(40)).text
+JOIN = "worker --join 127.0.0.1:1 --yes"
+INIT = "server --init --listen 127.0.0.1:1"
+
+
+@pytest.fixture
+def machine(tmp_path, monkeypatch):
+    def launch(unit, command, _variables):
+        machine.commands.append(command)
+        outcome = machine.outcomes.pop(0) if machine.outcomes else "ready"
+        if file := option_value(command, "--token-file"):
+            machine.tokens.append((Path(file).read_text(), Path(file).stat().st_mode & 0o777))
+        if outcome in ("ready", "joins"):
+            Path(command[command.index("--data") + 1], "joined").touch()
+        if outcome == "ready":
+            Path(option_value(command, "--ready-file")).touch()
+        if outcome == "interrupted":
+            signal.getsignal(signal.SIGTERM)(signal.SIGTERM, None)
+        return Mock(pid=os.getpid(), poll=lambda: 4 if outcome == "exits" else None)
+
+    machine = FakeMachine(tmp_path / "root", monkeypatch, launch)
+    machine.outcomes, machine.commands, machine.tokens = [], [], []
+    monkeypatch.setattr("grampus.cli.setup.installation.find_spec", lambda _: True)
+    return machine
+
+
+@pytest.fixture
+def set_up(machine, tmp_path, monkeypatch, capsys):
+    grampus = caller(tmp_path, monkeypatch, capsys)
+    monkeypatch.chdir(tmp_path)
+
+    def call(arguments, code=0, stdin=TOKEN):
+        monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(stdin.encode())))
+        found, out, err = grampus("setup", *arguments.split(" "))
+        assert found == code, out + err
+        return out + err
+
+    return call
+
+
+def state(machine):
+    files = {file: file.read_text() for file in machine.root.rglob("*") if file.is_file()}
+    return files, list(machine.accounts), set(machine.enabled), list(machine.processes)
+
+
+def prepare_folder(machine, name, owner):
+    (machine.lib / "grampus").mkdir(parents=True)
+    (machine.lib / "grampus" / name).touch()
+    machine.accounts.append(owner)
+
+
+def test_a_worker_is_set_up_repeated_changed_removed_and_brought_back(machine, set_up, tmp_path):
+    printed = set_up(f"{JOIN} --slots 2 --label b=1 --label a=2 --checkpoint-dir saved")
+    assert "The worker is ready" in printed
+    assert machine.tokens == [(TOKEN, 0o400)]
+    assert "--join=127.0.0.1:1" in machine.commands[0]
+    assert TOKEN not in str((printed, state(machine), machine.commands))
+    assert "join" not in machine.loaded["grampus-worker"]["ExecStart"].replace(str(tmp_path), "")
+    assert machine.enabled == {"grampus-worker"}
+
+    printed = set_up("worker --join 127.0.0.1:1 --slots 2", stdin="")
+    assert "Nothing needs to change" in printed
+    assert "--join has no effect" in printed
+    assert len(machine.commands) == 1
+
+    assert "interrupts its running tasks" in set_up("worker --slots 3 --drain 2m --yes")
+    assert machine.commands[1][5:-1] == [
+        f"--checkpoint-dir={tmp_path}/saved", "--drain=2m", "--label=b=1", "--label=a=2",
+        "--slots=3",
+    ]  # fmt: skip
+    assert machine.loaded["grampus-worker"]["TimeoutStopSec"] == "180"
+
+    assert "grampus worker remove" in set_up("worker --undo --yes")
+    data = {machine.lib / "grampus-worker/joined": ""}
+    assert state(machine) == (data, ["grampus-worker"], set(), [])
+    assert "nothing to undo" in set_up("worker --undo")
+    assert "start the worker with the data in" in set_up(JOIN, stdin="")
+    assert "--join=127.0.0.1:1" in machine.commands[2]
+
+
+@pytest.mark.parametrize(("option", "code"), [(" --dry-run --yes", 0), ("", 2)])
+def test_changes_are_shown_and_wait_for_consent(machine, set_up, option, code):
+    printed = set_up(f"node{option}", code)
+    for change in ("account grampus", "create the data folder", "KillMode=process", "every boot"):
+        assert change in printed
+    assert state(machine) == ({}, [], set(), [])
+    assert not machine.lib.exists()
+    set_up(JOIN)
+    before = state(machine)
+    assert "stop grampus-worker.service" in set_up(f"worker --undo{option}", code)
+    assert state(machine) == before
+
+
+@pytest.mark.parametrize(("outcome", "code"), [("exits", 4), ("hangs", 3), ("interrupted", 130)])
+def test_a_failed_join_leaves_no_unit_and_no_token(machine, set_up, outcome, code):
+    machine.outcomes = [outcome]
+    printed = set_up(f"{JOIN} --timeout 1ms", code)
+    assert ("the node's own words" in printed) == (outcome != "interrupted")
+    assert state(machine) == ({}, ["grampus-worker"], set(), [])
+    set_up(JOIN)
+
+
+def test_a_failed_change_brings_the_old_unit_back(machine, set_up):
+    set_up(JOIN)
+    before, machine.outcomes = state(machine), ["exits"]
+    set_up("worker --slots 9 --yes", 4)
+    assert state(machine) == before
+    assert "--slots=9" not in machine.commands[-1]
+
+
+def test_a_member_that_is_not_ready_keeps_trying_but_is_no_success(machine, set_up):
+    machine.outcomes = ["joins"]
+    for _ in range(2):
+        assert "keeps trying" in set_up(f"{JOIN} --timeout 1ms", 3)
+    assert machine.enabled == set(machine.processes) == {"grampus-worker"}
+    assert TOKEN not in str(state(machine))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("worker", "pass --join"),
+        ("worker --join nowhere", "HOST:PORT"),
+        ("worker --join 127.0.0.1:1", "joining needs a token"),
+        ("worker --join 127.0.0.1:1 --token-file missing", "can't be read"),
+        ("worker --join 127.0.0.1:1 --token-file /dev/zero", "one join token"),
+        ("worker --ephemeral", "permanent worker"),
+        ("server", "needs --init"),
+        ("server --init", "--listen"),
+        (f"{INIT} --join 127.0.0.1:2", "only one of"),
+        (f"{INIT} --token-file f", "needs --join"),
+        ("node --slot 2", "--slots"),
+        ("node --slots 0", "1 to 10000"),
+        ("node --data a\nb", "line breaks"),
+        ("node --unit ../ssh", "--unit must"),
+        ("node --user a:b", "name of an account"),
+    ],
+)
+def test_wrong_options_change_nothing(machine, set_up, arguments, message):
+    assert message in set_up(f"{arguments} --yes", 2, stdin="")
+    assert state(machine) == ({}, [], set(), [])
+
+
+@pytest.mark.parametrize(
+    ("file", "owner", "arguments", "message"),
+    [
+        ("thesis.tex", "grampus", "node", "neither an empty folder"),
+        ("worker-credential", "ada", "node", "--user ada"),
+        ("worker-credential", "root", "node", "belongs to root"),
+        ("grampus.toml", "ada", "node", "belongs to ada"),
+        ("worker-credential", "grampus", INIT, "--init --data"),
+        ("trail", "grampus", "node", "grampus setup server"),
+        ("joined", "grampus", INIT, "grampus setup worker"),
+        ("generation", "grampus", "server --join 127.0.0.1:1", "restored backup"),
+    ],
+)
+def test_existing_data_is_left_alone(machine, set_up, file, owner, arguments, message):
+    prepare_folder(machine, file, owner)
+    before = state(machine)
+    assert message in set_up(f"{arguments} --yes", 4)
+    assert state(machine) == before
+
+
+@pytest.mark.parametrize(
+    ("file", "owner", "arguments", "message"),
+    [
+        ("lost+found", "root", "node", "owner of the unused folder"),
+        ("worker-credential", "ada", "node --user ada", "start the node with the data"),
+        ("worker-credential", "grampus", f"{INIT} --data root/var/lib/grampus", "single node's"),
+        ("trail", "grampus", INIT, "--init has no effect"),
+        ("generation", "grampus", "server", "start the server"),
+    ],
+)
+def test_suitable_folders_are_used(machine, set_up, file, owner, arguments, message):
+    prepare_folder(machine, file, owner)
+    assert message in set_up(f"{arguments} --dry-run")
+
+
+def test_other_services_are_left_alone(machine, set_up):
+    set_up(JOIN)
+    machine.unit_file("grampus").write_text("[Service]\nExecStart=/bin/grampus up --data /x\n")
+    before = state(machine)
+    for arguments, message in {
+        "node": "wasn't written by this command",
+        "node --undo": "wasn't written by this command",
+        "node --unit grampus-worker --undo": "runs a worker",
+        "worker --data elsewhere": "setup worker --undo",
+        "worker --user ada": "runs as grampus-worker",
+        f"{INIT} --user grampus-worker": "become an admin",
+        f"{INIT} --data {machine.lib}/grampus-worker/inner": "already uses",
+    }.items():
+        assert message in set_up(f"{arguments} --yes", 4)
+    assert state(machine) == before
+
+
+def test_a_token_is_checked_and_its_file_becomes_private(set_up):
+    assert "not a join token" in set_up(JOIN, 2, stdin=TOKEN[:-1])
+    file = Path("token")
+    file.write_text(f"{TOKEN}\n")
+    file.chmod(0o644)
+    assert "everyone can read" in set_up(f"{JOIN} --token-file token", stdin="")
+    assert file.stat().st_mode & 0o777 == 0o600
+    assert "Nothing needs to change" in set_up(f"{JOIN} --token-file token")
+    file.write_text(join_token.make("a" * 64, bytes(40)).text)
+    assert "for another one" in set_up(f"{JOIN} --token-file token", 4)
+
+
+def test_an_unfit_installation_or_machine_is_refused_first(machine, set_up, monkeypatch):
+    monkeypatch.setattr("grampus.cli.setup.installation.find_spec", lambda _: None)
+    assert "needs grampus_raft" in set_up(f"{INIT} --yes", 4)
+    machine.program.parent.mkdir(parents=True)
+    machine.private = {str(machine.program), os.path.realpath(sys.executable)}
+    advice = set_up(f"{INIT} --yes", 4).splitlines()[-1]
+    assert f"/python3 -m venv {machine.root}/opt/grampus-2 " in advice
+    assert advice.endswith("/raft'")
+    machine.program = machine.root / "tmp/venv/bin/grampus"
+    assert "temporary folder" in set_up(JOIN, 4)
+    machine.is_root = False
+    assert "only root" in set_up(JOIN, 4)
+    assert "only root" in set_up("worker --undo", 4)
+    shutil.rmtree(machine.runtime)
+    assert "doesn't run systemd" in set_up(JOIN, 4)
+    assert state(machine) == ({}, [], set(), [])
+
+
+def test_only_the_unit_s_own_process_can_make_it_ready(machine, tmp_path, monkeypatch):
+    service = Service("server", "grampus-server", "grampus", tmp_path, machine.program)
+    (tmp_path / "state/nodes").mkdir(parents=True)
+    node = NodeFile("http://127.0.0.1:1", "", os.getpid())
+    (tmp_path / "state/nodes/a.json").write_bytes(msgspec.json.encode(node))
+    answers = [httpx.Response(503, json={"detail": "no leader"}), httpx.ConnectError("refused")]
+    monkeypatch.setattr(httpx, "get", Mock(side_effect=[*answers, httpx.Response(200)]))
+    assert not_ready_reason(machine, service, node.pid) == "no leader"
+    assert "refused" in not_ready_reason(machine, service, node.pid)
+    assert "isn't open" in not_ready_reason(machine, service, 0)
+    assert not_ready_reason(machine, service, node.pid) == ""
+
+
+@pytest.mark.parametrize("text", ["a b", "100%%t", "$$HOME", "it's", 'a"b\\', "é;#"])
+def test_a_unit_is_read_back_as_it_was_written(text):
+    path = Path("/", text)
+    service = Service("worker", "grampus-a", "a", path, Path("/a b/g"), (f"--label=a={text}",))
+    assert parse_unit("grampus-a", render_unit(service)) == service
+
+
+def test_a_failing_program_is_reported_in_its_own_words(tmp_path):
+    assert Machine(tmp_path).run("sh", "-c", "echo yes; echo warning >&2") == "yes"
+    with pytest.raises(Refused, match="failed: no"):
+        Machine(tmp_path).run("sh", "-c", "echo no >&2; exit 1")
+    with pytest.raises(Refused, match="No such file"):
+        Machine(tmp_path).run(str(tmp_path / "missing"))
