@@ -10,8 +10,13 @@ from functools import cached_property
 from typing import Any
 
 import grampus
+from grampus.sdk.coordination.members import Members
+from grampus.sdk.coordination.registration import Registration
+from grampus.sdk.coordination.write_queue import WriteQueue
 from grampus.sdk.declare import TaskFunction
 from grampus.sdk.flow import WorkflowFunction
+from grampus.sdk.http.subscriptions import Subscription
+from grampus.sdk.sessions import Lock, Session
 
 #: The names of `grampus` by section. Any other public name is listed under the last one.
 _SECTIONS = {
@@ -64,6 +69,14 @@ def _client() -> Iterator[str]:
                     yield f"\n## Client.{name}"
                     yield from _markdown(inspect.getdoc(part) or "")
                     yield from _methods(f"Client.{name}", part)
+    yield "\n## What the recipes return"
+    for kind in (Registration, Members, Lock, Session, WriteQueue, Subscription):
+        yield f"\n### {kind.__name__}"
+        yield from _markdown(inspect.getdoc(kind) or "")
+        for name, field in vars(kind).items():
+            if isinstance(field, property):
+                yield from _markdown(f"`{name}`: {' '.join((field.__doc__ or '').split())}")
+        yield from _methods(kind.__name__, kind)
 
 
 def _methods(prefix: str, kind: type) -> Iterator[str]:

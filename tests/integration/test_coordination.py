@@ -15,7 +15,7 @@ from itertools import islice
 from pathlib import Path
 
 import pytest
-from cli_node import found
+from cli_node import caller, found
 
 from grampus import Client
 from grampus.errors import (
@@ -196,6 +196,20 @@ def test_a_program_can_register_before_the_servers_are_up(client, wire):
         client.kv.members("s").wait(timeout=0)
     wire.mend()
     assert [each.key for each in client.kv.members("s").wait()] == [entry.key]
+
+
+def test_a_command_is_registered_while_it_runs(client, capfd):
+    grampus = caller(capfd)
+    code = "import grampus; print(grampus.Client().kv.members('s').addresses); exit(7)"
+    done = grampus("kv", "register", "s", "a:1", "--", sys.executable, "-c", code)
+    assert done[:2] == (7, "['a:1']\n")
+    assert grampus("kv", "register", "s", "a:1", "true")[0] == 0
+    for wrong in (["--", "true"], ["a:1", "--ttl", "5s"], ["a:1", "no-such-program"]):
+        assert grampus("kv", "register", "s", *wrong)[0] == 2
+    assert not keys(client, "/members/")
+    assert grampus("kv", "put", "/t", "1", "--ttl", "1s")[0] == 0
+    watch = ("kv", "watch", "/t", "--from", "1", "--limit", "2", "--reconnect-timeout", "never")
+    assert grampus(*watch)[1].endswith("delete /t\n")
 
 
 def test_what_nobody_could_use_is_not_registered(client):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from grampus.cli.command_group import CommandGroup
+from grampus.cli.kv.arguments import ReconnectTimeout, reconnect_seconds
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import count_text, note, print_json, print_json_line
 
@@ -91,12 +92,12 @@ def send(
 
 
 def _find_listeners(client: Client, topic: str, to: str | None) -> ListenerList | None:
-    """Returns None if the server is too old to know them."""
-    from grampus.errors import NotFound, VersionMismatch
+    """Returns None if the server can't tell, which must not keep the event from being sent."""
+    from grampus.errors import GrampusError
 
     try:
         return client.listeners(topic, to=to)
-    except (NotFound, VersionMismatch):
+    except GrampusError:
         return None
 
 
@@ -131,6 +132,7 @@ def listen(
     limit: Annotated[
         int | None, typer.Option("--limit", min=1, metavar="N", help="Exit after this many events.")
     ] = None,
+    reconnect_timeout: ReconnectTimeout = "1m",
     output: Output = Format.text,
 ) -> None:
     """Print a topic's events as they arrive.
@@ -145,8 +147,10 @@ def listen(
         while read -r data; do ./restart.sh; done
       grampus event listen files --after 812 -o json
     """
+    timeout = reconnect_seconds(reconnect_timeout)
     with connect() as client:
-        for event in islice(client.listen(topic, name=name, after=after), limit):
+        events = client.listen(topic, name=name, after=after, reconnect_timeout=timeout)
+        for event in islice(events, limit):
             print_json_line(event if output is Format.json else event.data)
 
 

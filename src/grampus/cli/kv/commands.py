@@ -9,7 +9,15 @@ from typing import Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
-from grampus.cli.kv import holders, txn
+from grampus.cli.kv import holders, register, txn
+from grampus.cli.kv.arguments import (
+    RUNS_COMMAND,
+    Command,
+    ReconnectTimeout,
+    command_after,
+    reconnect_seconds,
+    seconds_of,
+)
 from grampus.cli.options import Connect, Format, Output
 from grampus.cli.output import (
     escape,
@@ -67,14 +75,18 @@ def put(
         str, typer.Argument(metavar="VALUE", help="The value; `-` reads it from stdin.")
     ],
     if_revision: IfRevision = None,
+    ttl: Annotated[
+        str | None, typer.Option("--ttl", metavar="TIME", help="Delete the key after this time.")
+    ] = None,
     output: Output = Format.text,
 ) -> None:
     """Write a key and print the new revision.
 
     Exit code 4 if --if-revision does not match."""
+    seconds = None if ttl is None else seconds_of("--ttl", ttl)
     data = sys.stdin.buffer.read() if value == "-" else value.encode()
     with connect() as client:
-        revision = client.kv.put(key, data, if_revision=if_revision)
+        revision = client.kv.put(key, data, if_revision=if_revision, ttl=seconds)
     if output is Format.json:
         print_json({"revision": revision})
     else:
@@ -138,13 +150,16 @@ def watch(
     limit: Annotated[
         int | None, typer.Option(min=1, metavar="N", help="Exit after this many revisions.")
     ] = None,
+    reconnect_timeout: ReconnectTimeout = "1m",
     output: Output = Format.text,
 ) -> None:
     """Print changes of keys, until Ctrl-C or --limit.
 
     With `-o json`, one line per revision."""
+    timeout = reconnect_seconds(reconnect_timeout)
     with connect() as client:
-        for changed in islice(client.kv.watch(prefix, first=first), limit):
+        changes = client.kv.watch(prefix, first=first, reconnect_timeout=timeout)
+        for changed in islice(changes, limit):
             if output is Format.json:
                 print_json_line(changed)
                 continue
@@ -154,16 +169,11 @@ def watch(
                 print(text.rstrip(), flush=True)
 
 
-@app.command(
-    context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False},
-)
+@app.command(context_settings=RUNS_COMMAND)
 def lock(
     connect: Connect,
     name: Annotated[str, typer.Argument(metavar="NAME", help="Name of the lock.")],
-    command: Annotated[
-        list[str] | None,
-        typer.Argument(metavar="COMMAND", help="Command with its arguments."),
-    ] = None,
+    command: Command = None,
     wait: Annotated[
         str | None,
         typer.Option(
@@ -191,17 +201,12 @@ def lock(
     Example:
       grampus kv lock --wait 5m backup -- ./backup.sh
     """
-    from grampus.cli.kv.lock import hold, run
-    from grampus.errors import UsageError
+    from grampus.cli.kv.foreground import until_signal
+    from grampus.cli.kv.lock import run
 
-    if command and command[0] == "--":
-        command = command[1:]
-    elif command and command[0].startswith("-"):
-        raise UsageError(
-            f"{command[0]} comes after NAME, where COMMAND begins: put options before NAME"
-        )
-    seconds = _seconds("--ttl", ttl)
-    timeout = None if wait is None else _seconds("--wait", wait)
+    command = command_after("NAME", command)
+    seconds = seconds_of("--ttl", ttl)
+    timeout = None if wait is None else seconds_of("--wait", wait)
     with connect() as client:
         held = client.kv.lock(
             name, timeout, ttl=seconds, in_line=lambda: note(f"lock {name} is held: waiting")
@@ -219,23 +224,13 @@ def lock(
                 else:
                     print(held.token, flush=True)
 
-            hold(held, report)
+            until_signal(report, held.check)
     note(f"lock {name} is released")
 
 
 app.command("locks")(holders.locks)
 app.command("break")(holders.break_lock)
 app.command("sessions")(holders.sessions)
+app.command("register", context_settings=RUNS_COMMAND)(register.register)
 app.command("registrations")(holders.registrations)
 app.command("txn")(txn.txn)
-
-
-def _seconds(option: str, text: str) -> float:
-    """Reads the duration of an option. Raises UsageError."""
-    from grampus.config import read_duration
-    from grampus.errors import UsageError
-
-    try:
-        return read_duration(text) / 1000
-    except ValueError as error:
-        raise UsageError(f"{option} {text}: {error}") from None

@@ -19,11 +19,12 @@ from grampus.api.dependencies import AppState, TheState, new_router, wait_until_
 from grampus.api.problems import responses
 from grampus.api.rights.rights import TheRights, name_of_topic
 from grampus.api.routes.runs.streams import SSE, check_stream_limit, sse
-from grampus.api.run_notifier import HEARTBEAT_INTERVAL_S, PROBE_INTERVAL_S, has_lost_majority
+from grampus.api.run_notifier import PROBE_INTERVAL_S, has_lost_majority
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.workflows.hooks import ListenerList, ReceivedEvent, TopicListener
 from grampus.domain.schedules.event_schedule import TOPIC_FORMAT, is_topic
 from grampus.errors import Compacted, InvalidInput, Problem, VersionMismatch
+from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.topics.events import TopicEventPublished
 from grampus.ledger.topics.packing import unpack_event
 from grampus.ledger.topics.queries import KeptEvent, KeptEvents, read_kept_events
@@ -52,7 +53,7 @@ class _Event(Struct):
     summary="Listen to the events of a topic",
     description="Returns server-sent events: `id` is the number of the event, `event` is `event`,"
     " `data` has the fields below. The stream begins with the next event, or after `Last-Event-ID`"
-    " or `after`. Without events, a comment with a new `id` is sent every 15 s. The stream ends"
+    " or `after`. Without events, a comment with a new `id` is sent every 5 s. The stream ends"
     " when this server stops or loses the majority: continue at another server. The newest 16 MiB"
     " of events are stored; if some that the stream needs are deleted, the response is 410.",
     response_class=StreamingResponse,
@@ -101,7 +102,8 @@ async def follow_topic(
     peer = "" if request.client is None else request.client.host
     host = shared.backend.find_client(peer, request.headers.raw)
     listed = shared.backend.listeners.listening(topics, name or "", rights.caller.user, host)
-    return StreamingResponse(_events(shared, topics, page, listed), media_type=SSE)
+    headers = {HEARTBEAT_HEADER: f"{PROBE_INTERVAL_S:g}"}
+    return StreamingResponse(_events(shared, topics, page, listed), headers=headers, media_type=SSE)
 
 
 @router.get(
@@ -135,7 +137,6 @@ async def _events(
 ) -> AsyncIterator[bytes]:
     """Yields events until the server stops or has lost the majority."""
     assert page is not None
-    silent = 0.0
     facts = (TopicEventPublished,)
     with listed, shared.notifier.watch("", facts, topics=frozenset(topics)) as waiter:
         # This position is before the first event, because a client that loses the connection here
@@ -151,16 +152,12 @@ async def _events(
                 return  # The client connects again, and gets Compacted as the answer.
             assert page is not None
             if page.events:
-                silent = 0.0
                 continue
             if await waiter.wait(PROBE_INTERVAL_S):
                 continue
             if await has_lost_majority(shared.backend.barrier):
                 return
-            silent += PROBE_INTERVAL_S
-            if silent >= HEARTBEAT_INTERVAL_S:
-                silent = 0.0
-                yield _progress(page.until)
+            yield _progress(page.until)
 
 
 def _progress(revision: int) -> bytes:
