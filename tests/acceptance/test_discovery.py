@@ -2,12 +2,15 @@
 
 import json
 import sys
+from socket import AF_INET
+from types import SimpleNamespace
 
 import httpx
 import pytest
 
+from grampus.server.maintenance.standalone_listing import connectable_host
 from tests.acceptance.cluster import site
-from tests.acceptance.node import until
+from tests.acceptance.node import Ground, until
 from tests.waiting import PATIENCE
 
 SERVICE = f"""
@@ -38,7 +41,8 @@ def serve(ground, client):
     return address, token
 
 
-def test_a_single_node_lists_itself_and_its_services(ground):
+def test_a_single_node_lists_itself_and_its_services(tmp_path):
+    ground = Ground(tmp_path)
     with ground.up("--name", "old"):
         pass
     with ground.up("--name", "new"), ground.client() as client:
@@ -50,7 +54,19 @@ def test_a_single_node_lists_itself_and_its_services(ground):
         headers = {"Authorization": f"Bearer {token}"}
         assert httpx.delete(f"{api}/api/v1/sessions/{session.id}", headers=headers).is_success
         until(lambda: addresses(client, "/servers/") == [api])
+        client.kv.delete("/workers/default/new")
+        until(lambda: addresses(client, "/workers/"))
         serve(ground, client)
+        # Neither time nor load makes the node write again.
+        assert client.kv.get("/workers/default/new").version == 1
+
+
+def test_a_wildcard_is_replaced_by_an_address_of_the_machine(monkeypatch):
+    found = [
+        SimpleNamespace(family=AF_INET, address=a) for a in ("127.0.0.1", "169.254.0.9", "10.0.0.7")
+    ]
+    monkeypatch.setattr("psutil.net_if_addrs", lambda: {"eth0": found})
+    assert [*map(connectable_host, ("0.0.0.0", "::", "node1"))] == ["10.0.0.7", "::1", "node1"]
 
 
 @pytest.mark.raft

@@ -22,7 +22,7 @@ from grampus.cluster.machine_load import LoadAverage
 from grampus.cluster.monitor import SESSION_TTL_MS, About, server_key, worker_key
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
-from grampus.errors import GrampusError, SessionUnknown
+from grampus.errors import GrampusError
 from grampus.ledger.keys.commands import DeleteOp, Op, Origin, PutOp
 
 KEEP_ALIVE_INTERVAL_S = 3.0
@@ -51,7 +51,8 @@ class StandaloneListing:
         self._apply_version = apply_version
         self._load = LoadAverage()
         self._started = SystemClock().now()
-        #: The session of the keys, or 0 while they have to be written.
+        self._server_key = server_key(config.name)
+        self._worker_key = worker_key(config.group, config.name)
         self._session = 0
         #: The gateway in the keys, and the apply version under which they were written. Services
         #: get their addresses only from a write under DISCOVERY_VERSION.
@@ -67,14 +68,19 @@ class StandaloneListing:
         """Writes the keys if necessary, and keeps their session alive."""
         gateway, version = self._gateway_at(self._host), self._apply_version()
         try:
-            if not self._session or self._written != (gateway, version):
+            if self._written != (gateway, version) or not await self._is_listed():
                 self._session = await self._write(gateway)
                 self._written = gateway, version
             await self._keys.keep_alive(self._session)
-        except SessionUnknown:
-            self._session = 0
         except GrampusError:
             return  # Such as a full disk, which is reported elsewhere. The next turn tries again.
+
+    async def _is_listed(self) -> bool:
+        for key in (self._server_key, self._worker_key):
+            item = (await self._keys.get(key)).item
+            if item is None or item.session != self._session:
+                return False
+        return True
 
     async def _write(self, gateway: str | None) -> int:
         """Returns the session of the keys."""
@@ -98,7 +104,7 @@ class StandaloneListing:
         worker = replace(
             node, host=socket.gethostname(), group=config.group, slots=config.slots, address=host
         )
-        return {server_key(config.name): server, worker_key(config.group, config.name): worker}
+        return {self._server_key: server, self._worker_key: worker}
 
 
 def connectable_host(host: str) -> str:
