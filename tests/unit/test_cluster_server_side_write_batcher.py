@@ -6,14 +6,24 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
+import msgspec
 import pytest
 
 from grampus.clock import SystemClock
+from grampus.cluster.server_side import batch_pacer
 from grampus.cluster.server_side.write_batcher import MAX_BYTES, MAX_COMMANDS, WriteBatcher
 from grampus.consensus.interfaces import Stopped
-from grampus.errors import GrampusError, NoQuorum, OutcomeUnknown, Refused, SessionUnknown
+from grampus.errors import (
+    GrampusError,
+    NoQuorum,
+    OutcomeUnknown,
+    Refused,
+    SessionUnknown,
+    VersionMismatch,
+)
+from grampus.ledger.actor import As
 from grampus.ledger.commands import Refusal
-from grampus.ledger.keys.commands import Written
+from grampus.ledger.keys.commands import GetOp, Written
 from tests.looped import looped
 
 
@@ -114,3 +124,54 @@ async def test_answers_waiting_commands_when_the_server_stops() -> None:
         await some_turns()
     writes.submit(b"b", told.append)
     assert [type(each) for each in told] == [OutcomeUnknown, Stopped]
+
+
+@looped
+async def test_a_cancelled_write_leaves_the_others_their_answers() -> None:
+    log = Log()
+    async with running(log) as (writes, _):
+        first, second = (asyncio.create_task(writes.propose(each)) for each in (b"a", b"b"))
+        await asyncio.sleep(0)
+        first.cancel()
+        assert await second == Written(1)
+        assert log.calls == [[b"a", b"b"]]
+
+
+@looped
+async def test_a_command_that_is_too_new_fails_alone() -> None:
+    class OldLog(Log):
+        async def propose(self, commands: Sequence[bytes]) -> list[object]:
+            if b"new" in commands:
+                raise VersionMismatch("too new")
+            return await super().propose(commands)
+
+    async with running(OldLog()) as (writes, _):
+        old, new = (asyncio.create_task(writes.propose(each)) for each in (b"old", b"new"))
+        assert await old == Written(1)
+        with pytest.raises(VersionMismatch):
+            await new
+
+
+@looped
+async def test_transactions_of_users_count_towards_the_limit_of_reads() -> None:
+    log = Log()
+    async with running(log) as (writes, _):
+        txn = writes.txn((), (GetOp(b"a"),), (), None)
+        command = msgspec.msgpack.encode(As(1, "ann", "ann", "t", 1, "", "changeKeys", "keys", txn))
+        await asyncio.gather(*(writes.propose(command) for _ in range(4)))
+        assert [len(each) for each in log.calls] == [3, 1]
+
+
+@looped
+async def test_only_writes_that_are_under_way_delay_a_batch(monkeypatch) -> None:
+    monkeypatch.setattr(batch_pacer, "MAX_DELAY_S", 3600)
+    log = Log()
+    async with running(log) as (writes, told):
+        for hangs, proposals in ((False, 1), (True, 2), (False, 2)):
+            log.hangs = hangs
+            for _ in range(batch_pacer.BUSY_REQUESTS):
+                writes.submit(b"a", told.append)
+            await some_turns()
+            assert len(log.calls) == proposals
+    await some_turns()
+    assert isinstance(told[-1], Stopped)

@@ -1,5 +1,5 @@
-"""Validates writes, turns them into commands and proposes them. Writes of one event loop iteration
-are proposed together.
+"""Validates writes, turns them into commands and proposes them. Writes that arrive together share
+a proposal (`batch_pacer`).
 
 Invalid writes raise an error before anything is proposed. A write is answered after its commit, or
 by an error that says whether it was carried out. Writes that are proposed together are not a
@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from grampus.clock import Clock
+from grampus.cluster.server_side.batch_pacer import BatchPacer
 from grampus.cluster.server_side.shared_timeout import SharedTimeout
 from grampus.consensus.interfaces import Replica, Stopped
 from grampus.errors import (
@@ -22,8 +24,10 @@ from grampus.errors import (
     Refused,
     SessionUnknown,
     TooLarge,
+    VersionMismatch,
 )
 from grampus.ledger.access.acting import propose_for_caller
+from grampus.ledger.actor import without_actor
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import (
     Command,
@@ -56,13 +60,15 @@ OnAnswer = Callable[[object], None]
 
 
 class WriteBatcher:
-    """Proposes writes of keys. `propose` works immediately; `submit` needs a running `run`."""
+    """Proposes writes of keys. `submit` needs a running `run`; without it, `propose` sends each
+    write alone."""
 
     def __init__(self, replica: Replica, clock: Clock) -> None:
         self._replica = replica
         self._clock = clock
         self._timeout = SharedTimeout(WRITE_TIMEOUT_S)
         self._waiting: list[tuple[bytes, OnAnswer]] = []
+        self._pacer = BatchPacer(self._propose_waiting)
         #: The tasks of `run`; None while it does not run.
         self._tasks: asyncio.TaskGroup | None = None
 
@@ -98,40 +104,56 @@ class WriteBatcher:
 
     async def propose(self, command: bytes) -> object:
         """Proposes a command and returns the answer of `apply`. Raises its refusal as an error."""
-        (answer,) = await self._propose([command])
-        if isinstance(answer, GrampusError):
-            raise answer
+        (answer,) = await propose_for_caller(self._propose_with_others, [command], None)
+        if isinstance(answer, Refusal):
+            raise _error(answer)
         return answer
 
-    async def _propose(self, commands: list[bytes]) -> list[object]:
-        """Returns the answers in order, with refusals as errors."""
+    async def _propose_with_others(self, commands: Sequence[bytes]) -> list[object]:
+        """Adds one command to the next batch. It names its own caller by now, so the writes of
+        different users can share a proposal."""
+        if self._tasks is None:
+            return await self._propose(commands)
+        (command,) = commands
+        answered: asyncio.Future[object] = asyncio.get_running_loop().create_future()
+        self._add(command, partial(_resolve, answered))
+        answer = await answered
+        if isinstance(answer, GrampusError):
+            raise answer
+        return [answer]
+
+    async def _propose(self, commands: Sequence[bytes]) -> list[object]:
         try:
-            proposal = propose_for_caller(self._replica.propose, commands, None)
-            answers = await self._timeout.wait_for(proposal)
+            return await self._timeout.wait_for(self._replica.propose(commands))
         except TimeoutError:
             raise OutcomeUnknown(
                 f"no response for {WRITE_TIMEOUT_S:g} s: the write may still count; read, then"
                 " decide"
             ) from None
-        return [_error(each) if isinstance(each, Refusal) else each for each in answers]
 
     def submit(self, command: bytes, on_answer: OnAnswer) -> None:
-        """Proposes a command together with all others of this event loop iteration. `on_answer`
-        must not raise.
-        """
+        """Proposes a command with the next batch. `on_answer` must not raise."""
         if self._tasks is None:
             on_answer(Stopped("the server stops: ask another one"))
             return
+        self._add(command, lambda got: on_answer(_error(got) if isinstance(got, Refusal) else got))
+
+    def _add(self, command: bytes, on_answer: OnAnswer) -> None:
         if not self._waiting:
-            asyncio.get_running_loop().call_soon(self._propose_waiting)
+            self._pacer.schedule()
         self._waiting.append((command, on_answer))
 
     def _propose_waiting(self) -> None:
         """Starts the proposals for all submitted commands."""
         waiting, self._waiting = self._waiting, []
-        for part in _split(waiting):
+        self._start(_split(waiting))
+
+    def _start(self, parts: list[list[tuple[bytes, OnAnswer]]]) -> None:
+        for part in parts:
             if self._tasks is not None:
-                self._tasks.create_task(self._propose_batch(part))
+                task = self._tasks.create_task(self._propose_batch([each for each, _ in part]))
+                task.add_done_callback(partial(self._answer, part))
+                self._pacer.on_started(len(part))
             else:
                 for _, on_answer in part:
                     on_answer(Stopped("the server stops: ask another one"))
@@ -146,17 +168,26 @@ class WriteBatcher:
                 # answer.
                 self._tasks = None
 
-    async def _propose_batch(self, part: list[tuple[bytes, OnAnswer]]) -> None:
-        """Proposes commands, and calls `on_answer` of each, also after an error or a
-        cancellation.
-        """
+    async def _propose_batch(self, commands: list[bytes]) -> list[object]:
+        """Returns the answer or the error for each command."""
         try:
-            answers = await self._propose([command for command, _ in part])
+            return await self._propose(commands)
         except GrampusError as error:
-            answers = [error] * len(part)
-        except asyncio.CancelledError:
+            return [error] * len(commands)
+
+    def _answer(self, part: list[tuple[bytes, OnAnswer]], task: asyncio.Task[list[object]]) -> None:
+        """Calls `on_answer` of each command, even if the task was cancelled before it began."""
+        self._pacer.on_ended(len(part))
+        answers: list[object]
+        if task.cancelled() or task.exception() is not None:
             unknown = OutcomeUnknown("the server stops; it may have happened, or may yet")
             answers = [unknown] * len(part)
+        else:
+            answers = task.result()
+        if isinstance(answers[0], VersionMismatch) and len(part) > 1:
+            # Nothing was proposed. Only the commands that are too new should fail.
+            self._start([[each] for each in part])
+            return
         for (_, on_answer), answer in zip(part, answers, strict=True):
             on_answer(answer)
 
@@ -169,6 +200,11 @@ def encoded(command: Command) -> bytes:
             f"a request has at most {COMMAND_LIMIT} bytes, not {len(data)}: make several of it"
         )
     return data
+
+
+def _resolve(answered: asyncio.Future[object], answer: object) -> None:
+    if not answered.cancelled():
+        answered.set_result(answer)
 
 
 def _error(refusal: Refusal) -> GrampusError:
@@ -192,4 +228,4 @@ def _split(waiting: list[tuple[bytes, OnAnswer]]) -> list[list[tuple[bytes, OnAn
 def _may_read(command: bytes) -> bool:
     """Returns True for each transaction with a `GetOp`, and for few others: a key or value may
     contain the same bytes."""
-    return command[1:8] == b"\xa6kv-txn" and b"\xa3get" in command
+    return b"\xa3get" in command and without_actor(command)[1:8] == b"\xa6kv-txn"
