@@ -339,6 +339,12 @@ def _field_problem(p: Problem) -> FieldProblem:
     )
 
 
+def error_response(request: Request, error: HttpProblem | GrampusError) -> Response:
+    """Returns what the application's handlers respond to an error of a route."""
+    handle = _http_problem if isinstance(error, HttpProblem) else _grampus_error
+    return handle(request, error)
+
+
 def _http_problem(request: Request, error: Exception) -> Response:
     assert isinstance(error, HttpProblem)
     where = address(request.scope)

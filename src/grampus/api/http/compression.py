@@ -11,8 +11,10 @@ from __future__ import annotations
 import asyncio
 import gzip
 
-from starlette.datastructures import Headers, MutableHeaders
+from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from grampus.api.headers import header_of
 
 MEDIA_TYPES = frozenset({"application/json", "application/problem+json", "text/plain"})
 #: Minimum size of a compressed answer. Smaller ones fit into one packet, so compression would not
@@ -36,7 +38,6 @@ class Compression:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        accepted = accepts_gzip(Headers(scope=scope).get("accept-encoding", ""))
         #: The message with status and headers of a text. It is sent when the size of the body is
         #: known.
         begin: Message | None = None
@@ -52,7 +53,7 @@ class Compression:
                 if len(body) >= MIN_BYTES and not message.get("more_body"):
                     headers = MutableHeaders(raw=held["headers"])
                     headers.add_vary_header("Accept-Encoding")
-                    if accepted:
+                    if accepts_gzip(header_of(scope, b"accept-encoding")):
                         message = {**message, "body": await _compress(body, headers)}
                 await send(held)
             await send(message)
@@ -70,9 +71,8 @@ def accepts_gzip(header: str) -> bool:
 
 
 def _is_text(begin: Message) -> bool:
-    headers = Headers(raw=begin["headers"])
-    media_type = headers.get("content-type", "").partition(";")[0].strip().lower()
-    return media_type in MEDIA_TYPES and "content-encoding" not in headers
+    media_type = header_of(begin, b"content-type").partition(";")[0].strip().lower()
+    return media_type in MEDIA_TYPES and not header_of(begin, b"content-encoding")
 
 
 async def _compress(body: bytes, headers: MutableHeaders) -> bytes:

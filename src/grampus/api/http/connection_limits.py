@@ -14,8 +14,8 @@ from typing import Any
 
 import h11
 import uvicorn
-from uvicorn.protocols.http.h11_impl import H11Protocol
 
+from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.problems import problem
 from grampus.rpc.network_fairness import network_of
 
@@ -69,7 +69,7 @@ class LimitedSocket(socket.socket):
         return len(self._accepted) < self.max_connections and mine < self.max_per_network
 
 
-class HttpConnection(H11Protocol):
+class HttpConnection(PlainConnection):
     """One HTTP/1.1 connection, which is closed if no request arrives in time."""
 
     _timer: asyncio.TimerHandle | None = None
@@ -96,15 +96,10 @@ class HttpConnection(H11Protocol):
 
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
-        if self._is_busy:
+        if self.is_busy:
             self._stop_timer()
         elif self._timer is None:
             self._start_timer()
-
-    @property
-    def _is_busy(self) -> bool:
-        """Returns True from the end of the request's head until the end of its answer."""
-        return self.cycle is not None and not self.cycle.response_complete
 
     def _start_timer(self) -> None:
         self._timer = self.loop.call_later(HEAD_TIMEOUT_S, self._on_timeout)
@@ -116,5 +111,5 @@ class HttpConnection(H11Protocol):
 
     def _on_timeout(self) -> None:
         self._timer = None
-        if not self._is_busy:
+        if not self.is_busy:
             self.transport.close()

@@ -15,6 +15,7 @@ from urllib.parse import urlsplit
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from grampus.api.headers import header_of
 from grampus.api.identity.authentication import LOGIN_HEADER
 from grampus.api.identity.basic_tokens import USE_A_TOKEN, password_in, with_bearer
 from grampus.api.problems import address, kind_of, problem
@@ -58,6 +59,7 @@ MAX_REQUESTS = 768
 MAX_HOOK_REQUESTS = 64
 #: Header with the ID of the cluster. It is optional in a request, and present in every answer.
 CLUSTER = "Grampus-Cluster"
+_CLUSTER = CLUSTER.lower().encode()
 #: Without the last one, nginx holds back streams such as live logs.
 _HEADERS = [
     (b"x-content-type-options", b"nosniff"),
@@ -102,7 +104,7 @@ class RequestGuard:
         rejected requests to hooks."""
         self._refusals = refusals
         self._cluster = cluster
-        self._answer_headers = [*_HEADERS, (CLUSTER.lower().encode(), cluster.encode())]
+        self._answer_headers = [*_HEADERS, (_CLUSTER, cluster.encode())]
         self._app = app
         self._authenticate = authenticate
         self._now = now
@@ -165,8 +167,7 @@ class RequestGuard:
     async def _check(self, scope: Scope) -> tuple[str, str, dict[str, str]] | None:
         """Returns kind, detail and headers of the problem with which a request is rejected, or
         None. Puts the sender into the scope as `caller`."""
-        headers = Headers(scope=scope)
-        if self._hosts is not None and _host_name(headers.get("host", "")) not in self._hosts:
+        if self._hosts is not None and _host_name(header_of(scope, b"host")) not in self._hosts:
             return (
                 "misdirected",
                 "this server accepts only requests to localhost or to its own address. Behind a"
@@ -187,6 +188,7 @@ class RequestGuard:
         except Unauthorized as error:
             detail = str(error) if password is None else f"{USE_A_TOKEN}: {error}"
             if scope["path"].startswith(HOOKS) and scope["method"] in ("GET", "HEAD"):
+                headers = Headers(scope=scope)
                 bearer = headers.get("authorization", "").rpartition(" ")[2]
                 is_known = LOGIN_HEADER in headers or read_secret(bearer) is not None
                 # Advice to send the API token would lead users to give it to another service.
@@ -195,7 +197,7 @@ class RequestGuard:
             return "unauthorized", detail, {"WWW-Authenticate": "Bearer"}
         except GrampusError as error:
             return kind_of(error), str(error), {"Retry-After": "1"}
-        meant = headers.get(CLUSTER, "")
+        meant = header_of(scope, _CLUSTER)
         if meant and self._cluster and meant != self._cluster:
             detail = (
                 f"this server belongs to cluster {self._cluster}, not to {meant[:64]}: check the"

@@ -17,6 +17,7 @@ from starlette.types import Scope
 from grampus.api.attempt_credentials import AttemptCredentials
 from grampus.api.backend import Backend
 from grampus.api.directory import Directory
+from grampus.api.headers import header_of
 from grampus.api.identity.messages import (
     LOGIN_ENDED,
     NO_LEADER,
@@ -74,12 +75,12 @@ class Authenticator:
     async def authenticate(self, scope: Scope) -> Caller:
         """Returns the sender of a request. Raises Unauthorized with the reason, NoQuorum and
         Overloaded."""
-        headers = Headers(scope=scope)
         scope.setdefault(CHANGES, self._directory.changes)
-        scheme, _, given = headers.get("authorization", "").partition(" ")
+        scheme, _, given = header_of(scope, b"authorization").partition(" ")
         given, is_bearer = given.strip(), scheme.lower() == "bearer"
         if is_bearer and (secret := read_secret(given)):
             return await self._user(secret, None, scope)
+        headers = Headers(scope=scope)
         # The token is compared even if the scheme is wrong, and in constant time.
         if self._logins.is_token(given) and is_bearer:
             return await self._node(headers)

@@ -27,8 +27,8 @@ from grampus.ledger.topics.commands import DeliverEvent
 #: Larger commands are not wrapped, because the result could be too large. They start no runs,
 #: except events, which have a higher limit.
 _MAX_WRAPPED = COMMAND_LIMIT - 4096
-#: The run that sends the current request; "" for a user, and None if that is not known.
-_sender: ContextVar[str | None] = ContextVar("grampus_request_sender", default="")
+#: The current request, unless it only reads.
+_request: ContextVar[Scope | None] = ContextVar("grampus_sending_request", default=None)
 
 
 class RequestSenders:
@@ -41,14 +41,18 @@ class RequestSenders:
         if scope["type"] != "http" or scope["method"] == "GET":
             await self._app(scope, receive, send)
             return
-        token = _sender.set(_read_sender(Headers(scope=scope)))
+        token = _request.set(scope)
         try:
             await self._app(scope, receive, send)
         finally:
-            _sender.reset(token)
+            _request.reset(token)
 
 
-def _read_sender(headers: Headers) -> str | None:
+def _read_sender() -> str | None:
+    """Returns the run that sends the current request: "" for a user, and None if it's unknown."""
+    if (scope := _request.get()) is None:
+        return ""
+    headers = Headers(scope=scope)
     run = headers.get(RUN_HEADER)
     # Only browsers send `Sec-Fetch-Site`.
     return "" if run == NO_RUN or "sec-fetch-site" in headers else run
@@ -58,7 +62,7 @@ def with_chains(propose: ProposeCommands, reads: RunReaders, clock: Clock) -> Pr
     """Returns a function like `propose` that passes on the chain of the request's sender."""
 
     async def propose_with_chain(*commands: AnyCommand) -> list[object]:
-        sender, at = _sender.get(), clock.now()
+        sender, at = _read_sender(), clock.now()
         chain = None if sender == "" else await reads.query(find_requesting_chain, sender, at)
         if chain is None or not chain.names:
             return await propose(*commands)

@@ -13,8 +13,9 @@ from typing import Any, TypeVar
 import msgspec
 from fastapi import Request
 from pydantic import BaseModel, ValidationError
-from starlette.requests import ClientDisconnect
+from starlette.types import Message
 
+from grampus.api.headers import header_of
 from grampus.api.problems import HttpProblem, convert_pydantic_error, refuse_many_unknown
 from grampus.api.router import Body
 from grampus.domain.scalars.strict_json import decode_json
@@ -26,6 +27,8 @@ BUNDLE_LIMIT = 256 * 1024 * 1024
 PARTS_LIMIT = 1_000_000
 #: Maximum time in seconds between two pieces of a body.
 BODY_TIMEOUT_S = 30.0
+#: Key in the ASGI scope. If it is True, reading the body needs no timer.
+BODY_HAS_ARRIVED = "grampus.body_has_arrived"
 
 Model = TypeVar("Model", bound=BaseModel)
 
@@ -35,30 +38,34 @@ async def read_body(
 ) -> AsyncIterator[bytes]:
     """Yields the body in pieces. Raises HttpProblem if it has more than `limit` bytes, if it pauses
     too long, or if the connection ends."""
-    too_large = HttpProblem("too-large", f"{what} is at most {limit} bytes")
-    declared = request.headers.get("content-length", "0")
+    declared = header_of(request.scope, b"content-length")
     if declared.isdecimal() and int(declared) > limit:
-        raise too_large
-    size, stream = 0, request.stream()
-    while True:
-        try:
-            async with asyncio.timeout(BODY_TIMEOUT_S):
-                piece = await anext(stream, None)
-        except TimeoutError:
-            raise HttpProblem(
-                "request-timeout", f"no data for {BODY_TIMEOUT_S:.0f} seconds"
-            ) from None
-        except ClientDisconnect:
-            raise HttpProblem(
-                "malformed", "the connection was closed before the end of the body"
-            ) from None
-        if piece is None:
-            return
+        raise _too_large(what, limit)
+    size, has_more = 0, True
+    while has_more:
+        message = await _receive(request)
+        if message["type"] == "http.disconnect":
+            raise HttpProblem("malformed", "the connection was closed before the end of the body")
+        piece, has_more = message.get("body", b""), message.get("more_body", False)
         size += len(piece)
         if size > limit:
-            raise too_large
+            raise _too_large(what, limit)
         if piece:
             yield piece
+
+
+async def _receive(request: Request) -> Message:
+    if request.scope.pop(BODY_HAS_ARRIVED, False):
+        return await request.receive()
+    try:
+        async with asyncio.timeout(BODY_TIMEOUT_S):
+            return await request.receive()
+    except TimeoutError:
+        raise HttpProblem("request-timeout", f"no data for {BODY_TIMEOUT_S:.0f} seconds") from None
+
+
+def _too_large(what: str, limit: int) -> HttpProblem:
+    return HttpProblem("too-large", f"{what} is at most {limit} bytes")
 
 
 def json_body(limit: int = JSON_LIMIT) -> Body:

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from starlette.responses import StreamingResponse
 
 from grampus.api.dependencies import TheBackend, TheState, new_router
+from grampus.api.headers import header_of
 from grampus.api.notes.interpreter_heartbeats import with_heartbeats
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import read_body
@@ -52,6 +53,7 @@ router = new_router("/api/v1", tags=["keys"])
 
 RAW = "application/octet-stream"
 SEEN = "Grampus-Seen"
+MAX_SEEN_LENGTH = 100
 _KEYS = b"/api/v1/kv/"
 #: Problems that any read of keys can have.
 READS = ("invalid-input", "too-large", "wrong-history", "no-quorum", "lagging", "stopped")
@@ -85,7 +87,7 @@ async def view_of(
         str | None,
         Header(
             alias=SEEN,
-            max_length=100,
+            max_length=MAX_SEEN_LENGTH,
             description="This header from an earlier response. The new response will be at least as"
             " recent.",
         ),
@@ -286,7 +288,7 @@ async def get_key(
     if is_unchanged(got.item.modified, if_match, if_none_match):
         return Response(status_code=304, headers=headers)
     (item,) = [got.item] if view.stale else await with_heartbeats(backend, [got.item])
-    if RAW in request.headers.get("accept", ""):
+    if RAW in header_of(request.scope, b"accept"):
         return Response(item.value, headers=headers, media_type=RAW)
     return respond(key_answer(item), headers=headers)
 

@@ -1,0 +1,312 @@
+"""The fast path for keys must respond, write and audit exactly as h11 and FastAPI do."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+
+import httpx
+import pytest
+
+from grampus.api.http import connection_limits, listener, plain_requests, request_guard
+from grampus.api.requests import bodies
+from grampus.api.routes.keys import shortcut
+from grampus.errors import NoQuorum
+from grampus.ledger.keys.limits import VALUE_LIMIT
+from tests.integration.api_node import TOKEN, Node, play_live, shell
+from tests.integration.api_team import Member, add_user, begin_task, upgrade
+from tests.waiting_async import until
+
+KEYS = [
+    "a", "/a/b", "%2Fa%20b", "%C3%A4", "%FF", "a%0A", "a%0Ab", "a%00", "", "k" * 513, "a#b", "a?",
+    "a?stale=true", "a?session=7", "a?nonsense=1", "/grampus/services/etl_x/1",
+]  # fmt: skip
+HEADERS = [
+    'If-Match: "1"', "If-Match: *", "If-Match: 7", "If-Match: ", "If-None-Match: *",
+    'If-None-Match: "1"', f'If-Match: "{"1" * 510}"', f'If-Match: "{"1" * 511}"',
+    'If-Match: *\r\nIf-Match: "1"', "Grampus-Seen: h1:1", "Grampus-Seen: h2:1", "Grampus-Seen: x",
+    f"Grampus-Seen: {'h' * 99}:1", "Accept: application/octet-stream", "Accept-Encoding: gzip",
+    "Connection: close", "Connection: Keep-Alive", "Upgrade: h2c", "Host: twice", "Bad Name: 1",
+    "Folded: a\r\n b", "Content-Length: -1", "Content-Length: +1", "Content-Length: 0",
+    "Transfer-Encoding: gzip", "Authorization: Bearer second", "Expect: 100-continue",
+]  # fmt: skip
+
+
+def request(method: str, key: str, token: str = TOKEN, header: str = "", body: str = "") -> bytes:
+    lines = [f"{method} /api/v1/kv/{key} HTTP/1.1", "Host: localhost"]
+    lines += [f"Authorization: Bearer {token}"] if token else []
+    lines += [header] if header else []
+    lines += [f"Content-Length: {len(body)}"] if body else []
+    return "\r\n".join([*lines, "", body]).encode()
+
+
+@asynccontextmanager
+async def connected(client: httpx.AsyncClient) -> AsyncIterator[tuple]:
+    reader, writer = await asyncio.open_connection(client.base_url.host, client.base_url.port)
+    with closing(writer):
+        yield reader, writer
+
+
+async def response(reader: asyncio.StreamReader) -> bytes:
+    head = await reader.readuntil(b"\r\n\r\n")
+    size = re.search(rb"content-length: (\d+)", head)
+    rest = await reader.readexactly(int(size[1])) if size else b""
+    return head + (await response(reader) if status(head) == 100 else rest)
+
+
+def status(answer: bytes) -> int:
+    return int(answer.split()[1])
+
+
+async def ask(client: httpx.AsyncClient, data: bytes) -> bytes:
+    async with connected(client) as (reader, writer):
+        writer.write(data)
+        return await response(reader)
+
+
+async def revoke(node: Node, member: Member) -> None:
+    await Member(node, TOKEN).do("DELETE", f"/tokens/{member.token.split('_')[1]}")
+
+
+class Gate:
+    """Holds back the first call of a method of the log until it is opened."""
+
+    def __init__(self, node: Node, patch: pytest.MonkeyPatch, name: str) -> None:
+        self.reached, self.opened = asyncio.Event(), asyncio.Event()
+        log = node.status._log
+        method = getattr(log, name)
+
+        async def held(*arguments):
+            if not self.reached.is_set():
+                self.reached.set()
+                await self.opened.wait()
+            return await method(*arguments)
+
+        patch.setattr(log, name, held)
+
+
+async def all_requests(node: Node) -> list[bytes]:
+    admin = await upgrade(node)
+    await admin.apply(shell("etl_daily"))
+    anna = await add_user(node, "anna", "author", "etl_*")
+    gone = await add_user(node, "gone", "author", "*")
+    await revoke(node, gone)
+    disabled = await add_user(node, "off", "author", "*")
+    await admin.do("POST", "/users/off/disable")
+    viewer = await add_user(node, "vera", "viewer", "*")
+    task = await begin_task(node, await admin.start("etl_daily"))
+    tokens = [each.token for each in (admin, anna, gone, disabled, viewer, task)]
+    tokens += ["", "wrong", anna.token[:-8] + "b" * 8]
+    places = ["a", "/grampus/x", "/grampus/people/anna/x"]
+    cases = [
+        *itertools.product(places, tokens, [""]),
+        *itertools.product(KEYS, [anna.token], [""]),
+        *itertools.product(["a"], [anna.token], HEADERS),
+    ]
+    return [
+        *(
+            request(method, *case, body)
+            for case in cases
+            for method, body in (("PUT", "v" * 1000), ("GET", ""))
+        ),
+        *(request("PUT", "big", body="v" * size) for size in (0, VALUE_LIMIT, VALUE_LIMIT + 1)),
+        request("GET", "a", body='{"stale": true}'),
+        request("PUT", "a", header="Transfer-Encoding: chunked") + b"1\r\nv\r\n0\r\n\r\n",
+        request("GET", "a").replace(b"Host: localhost", b"Host: elsewhere"),
+        request("GET", "a").replace(b"Host: localhost\r\n", b""),
+        request("GET", "a").replace(b"1.1", b"1.0"),
+        request("DELETE", "a"),
+    ]
+
+
+async def responses_in_trouble(node: Node, client: httpx.AsyncClient) -> list[bytes]:
+    found = []
+    for method, step in (("PUT", "propose"), ("GET", "read_barrier")):
+        # The token is revoked after the server has accepted it.
+        late = await add_user(node, f"late_{step}", "author", "*")
+        with pytest.MonkeyPatch.context() as patch:
+            gate = Gate(node, patch, step)
+            asking = asyncio.create_task(ask(client, request(method, "big", late.token)))
+            await gate.reached.wait()
+            await revoke(node, late)
+            gate.opened.set()
+            found.append(await asking)
+    for error in (NoQuorum("there is no leader"), RuntimeError("a bug")):
+
+        async def fail(error: Exception = error) -> None:
+            raise error
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(node.status._log, "read_barrier", fail)
+            found.append(await ask(client, request("GET", "big")))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(bodies, "BODY_TIMEOUT_S", 0.01)
+        found.append(await ask(client, request("PUT", "a", body="123")[:-1]))
+        patch.setattr(request_guard, "MAX_REQUESTS", 0)
+        found.append(await ask(client, request("GET", "big")))
+    assert [status(each) for each in found] == [401, 401, 503, 500, 408, 429]
+    return found
+
+
+def record(folder: Path, *, batching: bool) -> tuple[list[bytes], list[object]]:
+    """Returns all responses without times and IDs, and the rows of the keys and the audit log."""
+    answers, rows = [], []
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        writes = node.app.state.shared.backend.keys.writes
+        running = asyncio.create_task(writes.run() if batching else asyncio.sleep(0))
+        answers.extend([await ask(client, each) for each in await all_requests(node)])
+        answers.extend(await responses_in_trouble(node, client))
+        running.cancel()
+        for (token,) in await node.reads.query(
+            lambda q: q.database.query("SELECT id FROM api_token")
+        ):
+            answers[:] = [each.replace(token.encode(), b"ID") for each in answers]
+        for sql in (
+            "SELECT who, token <> '', operation, outcome, sum(count) FROM audit"
+            " WHERE target = 'keys' GROUP BY 1, 2, 3, 4",
+            "SELECT * FROM kv ORDER BY key",
+        ):
+            rows.extend(await node.reads.query(lambda q, sql=sql: q.database.query(sql)))
+
+    folder.mkdir()
+    play_live(folder, scenario)
+    times = rb"(?<=date: )[^\r]+|\d{4}-\d\d-\d\d[T ]?[\d:.]*"
+    return [re.sub(times, b"TIME", each) for each in answers], rows
+
+
+def test_both_paths_respond_write_and_audit_alike(tmp_path, monkeypatch) -> None:
+    fast, fast_rows = record(tmp_path / "fast", batching=True)
+    monkeypatch.setattr(plain_requests.HeadReader, "read", lambda self, data: None)
+    monkeypatch.setattr(shortcut, "ROUTES", {})
+    slow, slow_rows = record(tmp_path / "slow", batching=False)
+    for one, other in zip(fast, slow, strict=True):
+        assert one == other
+    assert fast_rows == slow_rows
+    assert ("anna", 1, "putKey", "ok") in [row[:4] for row in fast_rows]
+    assert set(map(status, fast)) >= {200, 304, 400, 401, 403, 404, 409, 412, 413, 421, 422}
+
+
+def test_an_ordinary_client_needs_neither_h11_nor_the_router(tmp_path, monkeypatch) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        await client.get("/healthz")
+        monkeypatch.setattr(connection_limits.HttpConnection, "handle_events", None)
+        node.app.router.routes.clear()
+        written = await client.put("/api/v1/kv/a", content=b"1", headers={"If-None-Match": "*"})
+        seen = {"Grampus-Seen": written.headers["Grampus-Seen"]}
+        assert (await client.get("/api/v1/kv/a", headers=seen)).json()["value"] == "MQ=="
+
+    play_live(tmp_path, scenario)
+
+
+def test_the_shortcut_knows_every_header_and_dependency_of_its_routes() -> None:
+    """If this fails, give `KeyShortcut` what you have added to the routes."""
+    routes = [route.dependant for route in shortcut.ROUTES.values()]
+    needed = [each for route in routes for each in route.dependencies]
+    names = {each.call.__name__ for each in needed}
+    assert names == {"check_request", "get_backend", "key_of", "view_of"}
+    headers = [field for each in routes + needed for field in each.header_params]
+    limits = {h.alias.lower().encode(): h.field_info.metadata[0].max_length for h in headers}
+    assert limits == shortcut.HEADERS
+
+
+def test_one_connection_keeps_requests_apart_however_they_arrive(tmp_path) -> None:
+    within = request("PUT", "within-a-body").decode()
+    requests = [
+        (request("PUT", "a", body=within), 200),
+        (request("PUT", "a", "wrong", body=within), 401),
+        (request("GET", "a"), 200),
+        (request("GET", "a", "w" * len(TOKEN)), 401),
+        (request("POST", "a", "wrong", body=within), 401),
+        (request("DELETE", "a"), 200),
+        (request("GET", "within-a-body"), 404),
+    ]
+    data = b"".join(each for each, _ in requests)
+    divisions = [[data[at : at + size] for at in range(0, len(data), size)] for size in (50, 150)]
+    divisions += [[data], re.split(rb"(?<=\r\n\r\n)", data)]
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        async with connected(client) as (reader, writer):
+            for pieces in divisions:
+                for piece in pieces:
+                    writer.write(piece)
+                    await asyncio.sleep(0.005)
+                for _, expected in requests:
+                    assert status(await response(reader)) == expected
+
+    play_live(tmp_path, scenario)
+
+
+@pytest.mark.parametrize("data", [request("GET", "a"), request("PUT", "a", "no", body="12")[:-1]])
+def test_a_silent_connection_is_closed_after_its_response(tmp_path, monkeypatch, data) -> None:
+    monkeypatch.setattr(listener, "KEEP_ALIVE_S", 0.05)
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        async with connected(client) as (reader, writer):
+            writer.write(data)
+            await response(reader)
+            assert await reader.read() == b""
+
+    play_live(tmp_path, scenario)
+
+
+def test_a_slow_request_outlasts_the_idle_timer_and_a_shutdown(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(listener, "KEEP_ALIVE_S", 0.02)
+    connections = []
+    monkeypatch.setattr(
+        connection_limits.HttpConnection, "_start_timer", lambda self: connections.append(self)
+    )
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        gate = Gate(node, monkeypatch, "propose")
+        async with connected(client) as (reader, writer):
+            writer.write(request("GET", "a") + request("PUT", "a") + request("GET", "a"))
+            await gate.reached.wait()
+            await asyncio.sleep(0.05)
+            connections[0].shutdown()
+            gate.opened.set()
+            assert [status(await response(reader)) for _ in range(2)] == [404, 200]
+            assert await reader.read() == b""
+
+    play_live(tmp_path, scenario)
+
+
+def test_half_a_value_is_not_written_when_its_client_leaves(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(bodies, "BODY_TIMEOUT_S", 3600)
+
+    def is_answering() -> bool:
+        return any("PlainExchange.run" in repr(task) for task in asyncio.all_tasks())
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        async with connected(client) as (_, writer):
+            writer.write(request("PUT", "a", body="1234")[:-2])
+            await until(is_answering)
+        await until(lambda: not is_answering())
+        assert status(await ask(client, request("GET", "a"))) == 404
+
+    play_live(tmp_path, scenario)
+
+
+def test_users_in_one_batch_are_checked_and_audited_separately(tmp_path, monkeypatch) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        users = {name: await add_user(node, name, "author", "*") for name in ("ann", "bob", "cy")}
+        writes = node.app.state.shared.backend.keys.writes
+        running = asyncio.create_task(writes.run())
+        monkeypatch.setattr(writes._pacer, "schedule", lambda: None)
+        asking = asyncio.gather(
+            *(ask(client, request("PUT", name, user.token)) for name, user in users.items())
+        )
+        await until(lambda: len(writes._waiting) == 3)
+        await revoke(node, users["bob"])
+        writes._propose_waiting()
+        assert [status(each) for each in await asking] == [200, 401, 200]
+        sql = "SELECT who, count FROM audit WHERE operation = 'putKey' ORDER BY who"
+        assert await node.reads.query(lambda q: q.database.query(sql)) == [("ann", 1), ("cy", 1)]
+        assert await Member(node, TOKEN).list("/kv", "key") == ["ann", "cy"]
+        running.cancel()
+
+    play_live(tmp_path, scenario)
