@@ -25,6 +25,7 @@ from grampus.ledger.access.rows import node_token_number
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
 from grampus.ledger.apply_versions import ACCESS_VERSION, OWNER_VERSION
 from grampus.ledger.commands import Refusal
+from grampus.ledger.keys.commands import Put
 from grampus.ledger.keys.handlers import HANDLERS as KEY_HANDLERS
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
@@ -34,6 +35,7 @@ from grampus.storage.sqlite import Database
 
 #: The tags of the commands that publish several definitions. Their package imports this one.
 _PUBLISHING = ("stage-part", "publish-all", "deploy")
+_OF_RIGHTS = (AddPerson, DisablePerson, GrantRole, RevokeRole, RevokeApiToken, RenewNodeToken)
 
 
 def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
@@ -43,8 +45,10 @@ def apply_as(handlers: Handlers, tx: RunTransaction, actor: As) -> object:
         _record(tx.db, actor, actor.target, "ok", False)
         return "recorded"
     keys = KEY_HANDLERS[tx.version]
+    # Looking up the decoder for all commands would take much of a put's time.
+    kinds = (Put,) if actor.command[1:8] == b"\xa6kv-put" else (*keys, *handlers)
     try:
-        inner = decoder_of((*keys, *handlers)).decode(actor.command)
+        inner = decoder_of(kinds).decode(actor.command)
     except msgspec.MsgspecError:
         return Refusal("conflict", "this needs the newest Grampus on every server")
     before = len(tx.batch.events)
@@ -88,10 +92,7 @@ def _has_same_rights(db: Database, actor: As) -> bool:
 def _changes_rights(command: object) -> bool:
     if isinstance(command, CreateApiToken):
         return command.token.kind in (TokenKind.TOKEN, TokenKind.INVITATION)
-    return isinstance(
-        command,
-        AddPerson | DisablePerson | GrantRole | RevokeRole | RevokeApiToken | RenewNodeToken,
-    )
+    return type(command) in _OF_RIGHTS
 
 
 def _record(db: Database, actor: As, target: str, outcome: str, of_rights: bool) -> None:
