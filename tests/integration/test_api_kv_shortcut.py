@@ -24,6 +24,7 @@ from tests.waiting_async import until
 KEYS = [
     "a", "/a/b", "%2Fa%20b", "%C3%A4", "%FF", "a%0A", "a%0Ab", "a%00", "", "k" * 513, "a#b", "a?",
     "a?stale=true", "a?session=7", "a?nonsense=1", "/grampus/services/etl_x/1",
+    "a?session=0", "a?session=7&session=8", f"a?session={'9' * 18}", f"a?session={'9' * 19}",
 ]  # fmt: skip
 HEADERS = [
     'If-Match: "1"', "If-Match: *", "If-Match: 7", "If-Match: ", "If-None-Match: *",

@@ -60,7 +60,8 @@ from grampus.api.routes import (
 from grampus.api.routes.access import audit, tokens, users
 from grampus.api.routes.airflow import attempts, rest, variables
 from grampus.api.routes.console import add_console
-from grampus.api.routes.keys import kv, kv_sessions, kv_txn
+from grampus.api.routes.keys import kv, kv_holders, kv_sessions, kv_txn
+from grampus.api.routes.keys.shortcut import KeyShortcut
 from grampus.api.routes.runs import (
     backfills,
     batch,
@@ -164,8 +165,8 @@ MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
     publishing, explore, schedules, deliveries, hooks, backfills,
     source_code, deployments, rollback,
-    services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, overview,
-    grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,
+    services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,
+    overview, grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,
     login, note_lists, note_sync, notes, interpreters, notebook_server,
     note_schedules, links,
     models, model_rollback, model_files, lineage, mlflow,
@@ -224,8 +225,9 @@ def create_app(
     for module in MODULES:
         app.router.routes.extend(module.router.routes)
     # Routes are matched one by one, and each cell of a notebook waits for the first of these.
-    # Anybody can send many requests to the second. Each dynamic call waits for the third.
-    first = ("getFolderChanges", "login", "addCalls")
+    # Anybody can send many requests to the second. Each dynamic call waits for the third. Every
+    # registered program uses the last two.
+    first = ("getFolderChanges", "login", "addCalls", "openSession", "keepAlive")
     app.router.routes.sort(key=lambda each: getattr(each, "operation_id", "") not in first)
     problems.install(app)
     ledger_tag.install(app)
@@ -254,6 +256,7 @@ def create_app(
     artifact_pages.add_pages(app)
     console_paths = add_console(app, read_files())
     url = backend.url if isinstance(backend, Backend) else None
+    app.add_middleware(KeyShortcut, backend=backend)
     app.add_middleware(OnBehalf, backend=backend, directory=directory, authenticator=authenticator)
     app.add_middleware(RequestSenders)
     app.add_middleware(Compression)

@@ -3,10 +3,12 @@ which take several times as long as the routes themselves.
 
 Rule: this is the innermost middleware, so a request has passed all the others. It calls the same
 check of rights, the same route and the same error handlers as FastAPI would. A request with
-anything to validate, such as a query or an overlong header, is left to FastAPI.
+anything to validate, such as `?stale` or an overlong header, is left to FastAPI.
 """
 
 from __future__ import annotations
+
+import re
 
 from fastapi import Request, Response
 from fastapi.routing import APIRoute
@@ -22,6 +24,8 @@ from grampus.errors import GrampusError
 _PREFIX = "/api/v1/kv/"
 _BY_NAME = {each.operation_id: each for each in kv.router.routes if isinstance(each, APIRoute)}
 ROUTES = {"GET": _BY_NAME["getKey"], "PUT": _BY_NAME["putKey"]}
+#: The only query that needs no validation. Every registration has it.
+_SESSION = re.compile(rb"session=([1-9][0-9]{0,17})")
 _SEEN = kv.SEEN.lower().encode()
 #: The headers that these routes take as parameters, with their maximum lengths.
 HEADERS = {
@@ -54,19 +58,24 @@ class KeyShortcut:
         key = await kv.key_of(request, request.path_params["key"])
         if_match, if_none_match = given.get(b"if-match"), given.get(b"if-none-match")
         if request.method == "PUT":
-            return await kv.put_key(self._backend, key, request, if_match, if_none_match)
+            session = int(given[b"session"]) if b"session" in given else None
+            return await kv.put_key(self._backend, key, request, if_match, if_none_match, session)
         view = await kv.view_of(request, self._backend, seen=given.get(_SEEN))
         return await kv.get_key(self._backend, key, view, request, if_match, if_none_match)
 
 
 def _parameters_of(scope: Scope) -> dict[bytes, str] | None:
-    """Returns those of `HEADERS` that the request has, or None if it needs FastAPI."""
+    """Returns the session and the `HEADERS` of a request, or None if it needs FastAPI."""
     path, method = scope["path"], scope["method"]
-    if not path.startswith(_PREFIX) or method not in ROUTES or scope["query_string"]:
+    if not path.startswith(_PREFIX) or method not in ROUTES:
         return None
     if "\n" in path:  # The router's patterns don't match a line break.
         return None
     given: dict[bytes, str] = {}
+    if query := scope["query_string"]:
+        if method != "PUT" or (session := _SESSION.fullmatch(query)) is None:
+            return None
+        given[b"session"] = session[1].decode()
     for name, value in scope["headers"]:
         if name in HEADERS:
             if name in given or not 0 < len(value) <= HEADERS[name]:
