@@ -30,6 +30,7 @@ NAMES = (
         "log",
         "kv",
     ),
+    "kv_api",
     "cluster",
     "workers",
     "logs",
@@ -68,6 +69,7 @@ BRIEF = {
     "flows": ["--rounds", "2", "--elements", "5000"],
     "reuse": ["--rounds", "1", "--elements", "2000", "--dask", "none"],
     "kv": ["--rounds", "1", "--seconds", "1"],
+    "kv_api": ["--rounds", "1"],
     "cluster": ["--rounds", "2", "--failovers", "3", "--starts", "2"],
 }
 
