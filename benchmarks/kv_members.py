@@ -139,7 +139,7 @@ def _seconds_until_gone(seen: Sightings, url: str, token: str) -> float:
 
 
 def count_keep_alive_entries(url: str, token: str, admin_token: str) -> None:
-    """Prints how much the log grows during keep-alives and without them. Servers write to it too."""
+    """Prints how much the log grows with and without keep-alives. Servers write to it too."""
     with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}) as client:
 
         def applied_index() -> float:
