@@ -7,21 +7,31 @@ has the right version number and the wrong tables, and `apply` would fail in the
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
 from grampus.ledger import versions
 from grampus.storage.sqlite import Database, migrate
-from grampus.storage.sqlite.migrations import schema_version
+from grampus.storage.sqlite.migrations import Migration, schema_version
 
 _COMMENT = re.compile(r"--[^\n]*")
 
 
 def schema_differences(database: Database) -> list[str]:
     """Returns the names of the tables and indexes that are missing, unknown or different."""
+    expected = expected_definitions(tuple(versions.migrations()), schema_version(database))
+    return sorted({name for name, _ in expected ^ _definitions(database)})
+
+
+@lru_cache(maxsize=4)
+def expected_definitions(
+    scripts: tuple[Migration, ...], version: int
+) -> frozenset[tuple[str, str]]:
+    """Returns what the scripts create. That is slow, and a server opens its ledger repeatedly."""
     expected = Database.open(":memory:")
     try:
         with expected.transaction():
-            migrate(expected, versions.migrations(), schema_version(database))
-        return sorted({name for name, _ in _definitions(expected) ^ _definitions(database)})
+            migrate(expected, scripts, version)
+        return frozenset(_definitions(expected))
     finally:
         expected.close()
 
