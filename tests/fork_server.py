@@ -7,6 +7,7 @@ them as if it had been started with them.
 import ctypes
 import gc
 import importlib
+import itertools
 import json
 import os
 import runpy
@@ -15,6 +16,9 @@ import sys
 import time
 import warnings
 from pathlib import Path
+
+#: The first processes do all their work themselves. Preparing takes longer than it would save them.
+UNPREPARED = 3
 
 
 def show_in_proc(arguments, environment):
@@ -47,13 +51,22 @@ def become(request, streams):
         sys.argv = request["args"][1:]
 
 
+def prepare():
+    gc.disable()
+    runpy.run_path(str(Path(__file__).with_name("fork_preparation.py")))["prepare"]()
+    gc.freeze()
+    gc.enable()
+
+
 def serve(control):
     """Returns in each forked process. The server itself exits when the tests close `control`."""
     control.send(b"ready")
-    while True:
+    for count in itertools.count():
         data, streams, *_ = socket.recv_fds(control, 1 << 17, 3)
         if not data:
             os._exit(0)
+        if count == UNPREPARED:
+            prepare()
         ready, is_ready = os.pipe()
         if between := os.fork():
             os.waitpid(between, 0)

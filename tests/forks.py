@@ -23,15 +23,24 @@ COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 #: Scripts that patch Grampus and then call its `main`. Their patches work after the import.
 _SCRIPTS = [
     str(Path(__file__).parent / f"acceptance/{name}.py")
-    for name in "aged buggy forged hanging_disk hurried next_grampus/__main__ slow_office".split()
+    for name in (
+        "aged buggy forged hanging_disk hurried next_grampus/__main__ slow_office without_rust"
+    ).split()
 ]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"
 _API = "grampus.api.app grampus.api.http.listener"
-#: What is imported in advance, by the first arguments. A process gets only what it would import.
+_RECOVERY = f"{_CLI} grampus.cli.commands.recovery"
+_PUBLISHING = (
+    f"{_CLI} grampus.sdk.deploying.deploy grampus.sdk.publishing.publish"
+    " grampus.sdk.tracing.frozen_values.watching grampus.sdk.changes.shared_state"
+)
+#: What is imported in advance, by the first arguments. A node gets only what it would import.
 _MODULES = {
     "up": f"{_CLI} {_API} grampus.processes.up",
     "server start": f"{_CLI} {_API} grampus.processes.server_main",
     "worker start": f"{_CLI} grampus.processes.worker",
+    **dict.fromkeys(("cluster restore", "cluster recover"), _RECOVERY),
+    **dict.fromkeys(("workflow", "deploy", "run start", "service apply", "submit"), _PUBLISHING),
     "": _CLI,
 }
 _READ_AT_START = re.compile(r"PYTHON(?!DONTWRITEBYTECODE)|LD_|LC_|LANG$")
@@ -110,19 +119,19 @@ class Forks:
             "session": given["start_new_session"],
             "umask": int(umask, 8),
         }
-        process.pid = self._ask(_kind_of(args), request, streams)
+        process.pid = self._ask(_MODULES[_kind_of(args)], request, streams)
         process._child_created = True
         names = ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")
         process._close_pipe_fds(*(given[name] for name in names))
         return True
 
-    def _ask(self, kind, request, streams):
+    def _ask(self, modules, request, streams):
         """Returns the ID of a new child of this process."""
         prctl = ctypes.CDLL(None).prctl
         with self._lock:
-            if kind not in self._servers:
-                self._servers[kind] = self._start(_MODULES[kind])
-            server, control = self._servers[kind]
+            if modules not in self._servers:
+                self._servers[modules] = self._start(modules)
+            server, control = self._servers[modules]
             prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
             try:
                 socket.send_fds(control, [json.dumps(request).encode()], streams)

@@ -1,6 +1,8 @@
 """The snapshot of a single node restores to `grampus up` without Rust, or to a cluster."""
 
 import json
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -10,11 +12,14 @@ from tests.promises.releases import NEWEST
 from tests.promises.test_folders import check_all, prepare, unpack, with_marks
 from tests.waiting import PATIENCE, until
 
+WITHOUT_RUST = Path(__file__).parents[1] / "acceptance/without_rust.py"
+
 
 def without_rust(folder):
     ground = Ground(folder)
     ground.write("grampus_raft.py", "raise ModuleNotFoundError(name='grampus_raft')")
-    ground.env |= {"PYTHONPATH": f"{folder}:{ground.env['PYTHONPATH']}", "GRAMPUS_WORKBENCH": "0"}
+    ground.base_command = [sys.executable, str(WITHOUT_RUST), str(folder)]
+    ground.env["GRAMPUS_WORKBENCH"] = "0"
     return ground
 
 

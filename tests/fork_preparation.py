@@ -1,0 +1,64 @@
+"""Work that the tests' fork server does once, and that each of its processes would repeat.
+
+Nothing here may depend on the arguments, the environment or the folder of a process. The fork
+server loads this file by its path, so it can't import from `tests`.
+"""
+
+import sys
+from functools import cache
+
+import typer
+
+from grampus.cli.app import app
+
+
+def prepare():
+    build_commands()
+    if "grampus.api.app" in sys.modules:
+        analyze_routes()
+    if "grampus.ledger.ledger" in sys.modules:
+        read_schema()
+    if "grampus.worker.staging.worker_variables" in sys.modules:
+        compile_patterns()
+
+
+def build_commands():
+    typer.main.get_command = cache(typer.main.get_command)
+    root = typer.main.get_command(app)
+    # A node gets only the modules that it would import.
+    is_node = "grampus.processes" in sys.modules
+    for name in ("server", "worker") if is_node else root.commands:
+        assert root.commands[name]
+    if not is_node:
+        import pydantic
+
+        pydantic.TypeAdapter(int)  # typer converts arguments with it.
+
+
+def analyze_routes():
+    import anyio._backends._asyncio  # noqa: F401
+
+    from grampus.api.app import MODULES
+
+    for module in MODULES:
+        for route in module.router.routes:
+            assert route.app
+
+
+def read_schema():
+    from grampus.ledger import versions
+    from grampus.ledger.ledger import Ledger
+    from grampus.ledger.schema_check import expected_definitions
+    from grampus.protocol import Message
+    from grampus.rpc.wire.codec import Codec
+
+    expected_definitions(tuple(versions.migrations()), versions.newest())
+    # msgspec remembers the annotations of all commands and messages.
+    Ledger(None).close()
+    Codec(Message)
+
+
+def compile_patterns():
+    from grampus.worker.staging.worker_variables import describe_variables
+
+    describe_variables({"ANY": "value"}, ())
