@@ -4,6 +4,7 @@ them.
 
 from __future__ import annotations
 
+import inspect
 from typing import Any
 
 import pytest
@@ -102,7 +103,7 @@ def leaves_the_keys_of_a_session_that_is_over(patch: Patch) -> None:
         return delete(space, command)
 
     for table in versions.cluster_handlers.HANDLERS.values():
-        for kind in [kind for kind in table if table[kind] is delete]:
+        for kind in [kind for kind in table if inspect.unwrap(table[kind]) is delete]:
             patch.setitem(table, kind, careless)
 
 

@@ -1,0 +1,32 @@
+"""When the node of `grampus up` writes its keys."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+from grampus.cluster.monitor import api_urls
+from grampus.errors import Overloaded
+from grampus.server.maintenance.standalone_listing import StandaloneListing
+
+
+def test_it_writes_again_only_after_a_failure_or_for_a_new_gateway_or_version():
+    keys, node = AsyncMock(), SimpleNamespace(name="n", group="g", slots=1, url=None, version=10)
+    keys.open_session.return_value = keys.get.return_value.item.session = 7
+    keys.session_keys.return_value = []
+    keys.txn.side_effect = [Overloaded("busy"), None, None, None]
+    listing = StandaloneListing(
+        keys, node, "http://n:1", 2, lambda _: node.url, lambda: node.version
+    )
+
+    def writes_after_three_turns():
+        for _ in range(3):
+            asyncio.run(listing.refresh())
+        return keys.txn.call_count
+
+    assert writes_after_three_turns() == 2
+    node.version = 11
+    assert writes_after_three_turns() == 3
+    node.url = "http://n:3"
+    assert writes_after_three_turns() == 4
+    assert keys.keep_alive.call_count == 8
+    assert api_urls([put.value for put in keys.txn.call_args.args[1]], "http") == []
