@@ -150,6 +150,12 @@ def test_a_subscription_starts_at_the_call_outlasts_an_outage_and_is_cancelled(c
         assert rest.result(PATIENCE) == []
 
 
+def test_a_subscription_gives_a_silent_server_three_heartbeats(client):
+    for items, seconds in ((client.kv.watch("/a"), 6), (client.listen("a"), 15)):
+        with items:
+            assert items._reader.response._socket.gettimeout() == seconds
+
+
 def test_a_watch_that_could_not_start_fails_instead_of_starting_late(client, wire):
     wire.cut()
     changes = wire.kv.watch("/a")

@@ -44,6 +44,7 @@ from grampus.cluster.client_side.messages import Seen, View
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.interfaces import Stopped
 from grampus.errors import Compacted, InvalidInput, NoQuorum, NotFound, Overloaded, Problem
+from grampus.http_client.transport import HEARTBEAT_HEADER
 from grampus.ledger.keys.commands import DeleteOp, Origin, PutOp
 from grampus.ledger.keys.limits import VALUE_LIMIT
 from grampus.ledger.keys.queries import HistoryPage, Page
@@ -53,6 +54,8 @@ router = new_router("/api/v1", tags=["keys"])
 
 RAW = "application/octet-stream"
 SEEN = "Grampus-Seen"
+#: Seconds between the signs of life of a watch. A client leaves a server that misses a few.
+HEARTBEAT_S = 2
 MAX_SEEN_LENGTH = 100
 _KEYS = b"/api/v1/kv/"
 #: Problems that any read of keys can have.
@@ -138,7 +141,7 @@ def _headers(keys: ClusterServer, revision: int, etag: int | None = None) -> dic
     "`id` is the revision, `event` is `change`, and `data` has all changes of that revision under "
     "the prefix. The stream begins with revision `from`, or after `Last-Event-ID`, or with the"
     " next "
-    "change. Without changes, a comment with a new `id` is sent every 15 s; the stream ends if no "
+    "change. Without changes, a comment with a new `id` is sent every 2 s; the stream ends if no "
     "majority of the servers responds, unless `stale` is set. If the history that it needs has "
     "been deleted, the last event is `compacted`: list the keys, then watch from the revision"
     " after "
@@ -198,10 +201,10 @@ async def list_keys(
     check_stream_limit(shared)
     if keys.watch_hub.watchers >= MAX_STREAMS:
         raise Overloaded(f"{MAX_STREAMS} watches are open", retry_after=5)
-    pieces = keys.watch(start, first, view)
+    pieces = keys.watch(start, first, view, HEARTBEAT_S)
     # Wait for the first piece, so that `compacted` becomes a 410 and not an event.
     begun = await anext(pieces)
-    headers = _headers(keys, begun.until)
+    headers = _headers(keys, begun.until) | {HEARTBEAT_HEADER: str(HEARTBEAT_S)}
     return StreamingResponse(_events(pieces, begun, rights), headers=headers, media_type=SSE)
 
 
