@@ -4,12 +4,15 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
+import pytest
+
 from grampus.cluster.monitor import api_urls
 from grampus.errors import Overloaded
 from grampus.server.maintenance.standalone_listing import StandaloneListing
 
 
-def test_it_writes_again_only_after_a_failure_or_for_a_new_gateway_or_version():
+def test_it_writes_again_only_after_a_failure_or_for_a_new_gateway_or_version(monkeypatch):
+    monkeypatch.setattr(f"{StandaloneListing.__module__}.KEEP_ALIVE_INTERVAL_S", 0)
     keys, node = AsyncMock(), SimpleNamespace(name="n", group="g", slots=1, url=None, version=10)
     keys.open_session.return_value = keys.get.return_value.item.session = 7
     keys.session_keys.return_value = []
@@ -19,8 +22,9 @@ def test_it_writes_again_only_after_a_failure_or_for_a_new_gateway_or_version():
     )
 
     def writes_after_three_turns():
-        for _ in range(3):
-            asyncio.run(listing.refresh())
+        keys.keep_alive.side_effect = [None, None, asyncio.CancelledError]
+        with pytest.raises(asyncio.CancelledError):
+            asyncio.run(listing.run())
         return keys.txn.call_count
 
     assert writes_after_three_turns() == 2
@@ -28,5 +32,5 @@ def test_it_writes_again_only_after_a_failure_or_for_a_new_gateway_or_version():
     assert writes_after_three_turns() == 3
     node.url = "http://n:3"
     assert writes_after_three_turns() == 4
-    assert keys.keep_alive.call_count == 8
+    keys.keep_alive.assert_called_with(7)
     assert api_urls([put.value for put in keys.txn.call_args.args[1]], "http") == []
