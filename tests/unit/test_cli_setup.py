@@ -128,7 +128,7 @@ def test_a_failed_join_leaves_no_unit_and_no_token(machine, set_up, outcome, cod
 def test_a_failed_change_brings_the_old_unit_back(machine, set_up):
     set_up(JOIN)
     before, machine.outcomes = state(machine), ["exits"]
-    set_up("worker --slots 9 --yes", 4)
+    assert "back as it was" in set_up("worker --slots 9 --yes", 4)
     assert state(machine) == before
     assert "--slots=9" not in machine.commands[-1]
 
@@ -216,6 +216,13 @@ def test_other_services_are_left_alone(machine, set_up):
     }.items():
         assert message in set_up(f"{arguments} --yes", 4)
     assert state(machine) == before
+
+
+def test_two_workers_may_share_an_account(machine, set_up):
+    set_up(JOIN)
+    set_up(f"{JOIN} --unit grampus-gpu --user grampus-worker")
+    assert machine.enabled == {"grampus-worker", "grampus-gpu"}
+    assert (machine.lib / "grampus-gpu/joined").exists()
 
 
 def test_a_token_is_checked_and_its_file_becomes_private(set_up):
