@@ -19,6 +19,8 @@ BATCH = 500
 #: Number of audited entries whose reports are kept.
 ROUNDS = 4
 _ENCODER = msgspec.msgpack.Encoder()
+#: The primary key of each table definition. The scripts create only a few hundred of those.
+_primary_keys: dict[str, str] = {}
 
 
 def checksum(db: Database, rest: Callable[[], None] = lambda: None) -> str:
@@ -27,17 +29,24 @@ def checksum(db: Database, rest: Callable[[], None] = lambda: None) -> str:
 
     `rest` is called between two batches, so that the caller can pause or cancel the computation."""
     digest = hashlib.sha256()
-    for (table,) in db.query(
-        "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite~_%'"
+    for table, definition in db.query(
+        "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite~_%'"
         " ESCAPE '~' ORDER BY name"
     ):
-        keys = db.query("SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", (table,))
-        order = ", ".join(name for (name,) in keys)
+        order = _primary_key(db, table, definition)
         digest.update(_ENCODER.encode(table))
         for rows in db.batches(f"SELECT * FROM {table} ORDER BY {order}", BATCH):
             digest.update(_rows(rows))
             rest()
     return digest.hexdigest()
+
+
+def _primary_key(db: Database, table: str, definition: str) -> str:
+    """Returns its columns. Asking SQLite for them takes longer than reading a small table."""
+    if definition not in _primary_keys:
+        keys = db.query("SELECT name FROM pragma_table_info(?) WHERE pk > 0 ORDER BY pk", (table,))
+        _primary_keys[definition] = ", ".join(name for (name,) in keys)
+    return _primary_keys[definition]
 
 
 def _rows(rows: list[object]) -> memoryview:
