@@ -13,7 +13,7 @@ from tests.acceptance.node import Ground, until
 
 SECRET = "s3cret-of-the-parity-test"
 PROBE = """
-import hashlib, os, signal, sys, time
+import gc, hashlib, os, signal, sys, time
 from dataclasses import dataclass
 {before}
 import numpy.random
@@ -48,6 +48,7 @@ def probe(batch, row, number):
         "arguments": [type(batch) is Batch, batch.target, row],
         "huge pages": numpy._core.multiarray._get_madvise_hugepage(),
         "signals": [str(signal.getsignal(2)), len(signal.pthread_sigmask(0, []))],
+        "collector": gc.isenabled(),
         "calls": len(CALLS),
     }}
     frame, way = sys._getframe(), "cold"

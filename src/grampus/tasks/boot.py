@@ -8,6 +8,7 @@
 # multiprocessing runs this file again, as `__mp_main__` and with the argv of its parent, in each
 # child process that is not forked. Nothing may happen then.
 import atexit
+import gc
 import os
 import sys
 
@@ -25,6 +26,7 @@ def run() -> int:
         del sys.argv[:2]
         runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
         return 0
+    gc.disable()  # These imports leave no garbage worth searching for.
     try:
         from grampus.tasks.runner import main
     except (ImportError, SyntaxError) as error:
@@ -35,6 +37,11 @@ def run() -> int:
             "task\n"
         )
         return 1
+    # Move their objects to the oldest generation. If they stayed frozen, whatever they refer to
+    # might never be finalized.
+    gc.freeze()
+    gc.unfreeze()
+    gc.enable()
     try:
         from grampus.tasks.tracker import wait_for_tracker
     except ImportError:
