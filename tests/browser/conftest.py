@@ -69,11 +69,15 @@ class Site:
 # Not for the whole session: `training` would keep the node busy beside all later tests, and its
 # growing log would slow down the pages that show it.
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
-    """A node with the runs of `example_runs`. Tests that change it leave these runs as they are."""
+def site(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Site]:
+    """A node with the runs of `example_runs`. Tests that change it leave these runs as they are.
+    They take seconds, so a file that doesn't look at them sets `EXAMPLE_RUNS = False`."""
     ground = Ground(tmp_path_factory.mktemp("console"))
     with ground.up() as node, ground.client() as client:
-        yield Site(node.url, ground.data / "token", start_runs(client))
+        runs = start_runs(client) if getattr(request.module, "EXAMPLE_RUNS", True) else {}
+        yield Site(node.url, ground.data / "token", runs)
 
 
 # Not for the whole session: playwright's event loop would disturb tests that have their own.

@@ -17,7 +17,8 @@ RULES = "{runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'], resultTypes: ['
 
 def violations(page: Page) -> list[str]:
     """Returns each rule that the page breaks, with the elements."""
-    page.evaluate(f"window.axe ? null : (() => {{ {AXE.read_text()} }})()")
+    if page.evaluate("!window.axe"):
+        page.evaluate(f"(() => {{ {AXE.read_text()} }})()")
     found: dict[str, Any] = page.evaluate(f"axe.run({RULES})")
     return [
         f"{page.url} {each['id']}: {node['html'][:200]} {node['failureSummary']}"

@@ -12,6 +12,7 @@ from playwright.sync_api import expect
 from tests.browser.conftest import Site, Tabs
 from tests.receivers import Answer, WebReceiver
 
+EXAMPLE_RUNS = False
 SHIP = """\
 workflow: ship
 schedule: {event: shop/orders, where: "{{ event.total > 0 }}"}

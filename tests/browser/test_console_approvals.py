@@ -4,6 +4,7 @@ from playwright.sync_api import expect
 
 from tests.acceptance.node import until
 
+EXAMPLE_RUNS = False
 FLOW = """
 workflow: payout
 tasks:

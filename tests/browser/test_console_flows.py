@@ -11,6 +11,7 @@ from playwright.sync_api import expect
 from tests.browser.conftest import Site, Tabs
 from tests.waiting import until
 
+EXAMPLE_RUNS = False
 CLEAN = """
 workflow: clean
 params: {table: orders}

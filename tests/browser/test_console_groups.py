@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 
 from tests.unit.test_ledger_dag_rules import DAILY, workflow_of
 
+EXAMPLE_RUNS = False
 GROUPED = """
 workflow: grouped
 params: {table: orders}

@@ -11,6 +11,8 @@ from playwright.sync_api import expect
 from tests.browser.conftest import Site, Tabs
 from tests.browser.made_up_api import answer_with, read
 
+EXAMPLE_RUNS = False
+
 
 @pytest.fixture
 def two_versions(

@@ -3,6 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
+EXAMPLE_RUNS = False
 FLOW = """
 import numpy as np
 from grampus import task, workflow

@@ -11,6 +11,7 @@ from playwright.sync_api import Page, Route, expect
 from grampus.domain.secrets.backup_key import read_backup_key
 from tests.browser.conftest import Site, Tabs
 
+EXAMPLE_RUNS = False
 VALUE, PASSWORD = "correct horse battery", "p@ss/word:17"
 
 

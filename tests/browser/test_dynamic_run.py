@@ -2,6 +2,7 @@
 
 from playwright.sync_api import expect
 
+EXAMPLE_RUNS = False
 SOURCE = """from grampus import task, workflow
 
 @task

@@ -6,6 +6,7 @@ import asyncio
 import io
 import os
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -108,6 +109,15 @@ class House:
                     await self.ground.ended(n)
                 if all([await self.is_warm(n) for n in numbers]):
                     return
+                await self._let_server_import()
+
+    async def _let_server_import(self) -> None:
+        """More cold attempts would only slow down a fork server that has no warm shim yet."""
+        with suppress(AssertionError, OSError):  # There may be no fork server.
+            for _ in range(40):
+                if len(children(self.outer())) > 1:
+                    return
+                await asyncio.sleep(0.05)
 
     def log(self) -> str:
         return (self.ground.folder / "warden.log").read_text()
