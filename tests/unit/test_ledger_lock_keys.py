@@ -97,7 +97,7 @@ def test_the_session_of_a_node_cannot_be_ended_through_a_lock():
 
 def test_an_upgrade_protects_locks_that_are_held_already():
     line = Line(10)
-    line.ask(Delete(5, line.key))
+    assert line.ask(Delete(5, line.key))[0].count == 1
     assert (line.first(), line.revoked()) == ((line.waiter, None), [])
-    line.ask(RaiseVersion(6, 11), Delete(7, place_key("job", line.waiter)))
+    assert line.ask(RaiseVersion(6, 11), Delete(7, place_key("job", line.waiter)))[1].count == 1
     assert (line.first(), line.revoked()) == ((line.waiter, None), [line.waiter])
