@@ -8,6 +8,7 @@ import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import httpx
 import pytest
@@ -309,5 +310,33 @@ def test_users_in_one_batch_are_checked_and_audited_separately(tmp_path, monkeyp
         assert await node.reads.query(lambda q: q.database.query(sql)) == [("ann", 1), ("cy", 1)]
         assert await Member(node, TOKEN).list("/kv", "key") == ["ann", "cy"]
         running.cancel()
+
+    play_live(tmp_path, scenario)
+
+
+def test_after_its_response_a_request_waits_for_nothing() -> None:
+    received = []
+
+    async def app(scope, receive, send) -> None:
+        await send({"type": "http.response.start", "status": 304, "headers": []})
+        await send({"type": "http.response.body", "body": b""})
+        received.append(await receive())
+
+    asyncio.run(plain_requests.PlainExchange(Mock(), 0, [], Mock()).run(app, {}))
+    assert received == [{"type": "http.disconnect"}]
+
+
+def test_a_shutdown_does_not_wait_for_the_body_of_a_refused_request(tmp_path, monkeypatch) -> None:
+    connections = []
+    monkeypatch.setattr(
+        connection_limits.HttpConnection, "_start_timer", lambda self: connections.append(self)
+    )
+
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        async with connected(client) as (reader, writer):
+            writer.write(request("PUT", "a", "wrong", body="12")[:-1])
+            assert status(await response(reader)) == 401
+            connections[0].shutdown()
+            assert connections[0].transport.is_closing()
 
     play_live(tmp_path, scenario)
