@@ -24,7 +24,7 @@ import grampus
 from benchmarks.peers import etcd
 from benchmarks.workflows import spread
 
-MEMBERS, SAMPLES, KEEP_ALIVES = 1_000, 20, 200
+MEMBERS, SAMPLES, KEEP_ALIVES = 1_000, 20, 10
 PREFIX, NEW = "/members/svc/", "10.9.0.1:80"
 #: The lifetime of the member that is killed, and the timeout of every wait, in seconds.
 TTL, PATIENCE = 3, 30
@@ -139,7 +139,7 @@ def _seconds_until_gone(seen: Sightings, url: str, token: str) -> float:
 
 
 def count_keep_alive_entries(url: str, token: str, admin_token: str) -> None:
-    """Prints how much the log grows with and without keep-alives. Servers write to it too."""
+    """Prints how much the log grows during keep-alives. Now and then, a server writes too."""
     with httpx.Client(base_url=url, headers={"Authorization": f"Bearer {token}"}) as client:
 
         def applied_index() -> float:
@@ -147,16 +147,13 @@ def count_keep_alive_entries(url: str, token: str, admin_token: str) -> None:
             return float(re.findall(r"\ngrampus_\w*applied_index (\S+)", metrics.text)[0])
 
         with grampus.Client(url, token=token) as sdk, sdk.kv.session("bench", 60) as session:
-            before, began = applied_index(), time.monotonic()
-            for _ in range(KEEP_ALIVES):
-                client.post(f"/api/v1/sessions/{session.id}/keep-alive").raise_for_status()
-            during, seconds = applied_index() - before, time.monotonic() - began
-        before = applied_index()
-        time.sleep(seconds)
-        print(
-            f"log entries in {seconds:.1f} s: {during:.0f} with {KEEP_ALIVES} keep-alives,"
-            f" {applied_index() - before:.0f} with none"
-        )
+            entries = []
+            for _ in range(SAMPLES):
+                before = applied_index()
+                for _ in range(KEEP_ALIVES):
+                    client.post(f"/api/v1/sessions/{session.id}/keep-alive").raise_for_status()
+                entries.append(applied_index() - before)
+        print(f"log entries during {KEEP_ALIVES} keep-alives: {spread(entries, 0)}")
 
 
 def compare(our_urls: list[str], token: str, etcd_urls: list[str], rounds: int) -> None:
