@@ -7,7 +7,7 @@ import os
 import queue
 import signal
 import sys
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -21,6 +21,7 @@ from grampus.serving.openai.chat_answer import StopFilter
 from grampus.serving.openai.chat_model import ChatModel
 from grampus.serving.openai.chat_prompt import ChatPrompt
 from grampus.serving.openai.engine import Engine
+from grampus.tasks.failure import TaskFailure
 from grampus.tasks.models.loaders.huggingface.embeddings import EmbeddingModel
 from grampus.tasks.models.model import ModelFolder
 from tests.integration.replica_ground import replica
@@ -117,6 +118,17 @@ def embedder(monkeypatch):
         ModelFolder(Path(), Manifest(ModelFormat.HUGGINGFACE, (), "")),
         HuggingFaceModel("embeddings"),
     )
+
+
+@pytest.mark.parametrize("matters", [True, False])
+def test_missing_weights_are_refused_if_they_change_the_vectors(monkeypatch, request, matters):
+    layer = SimpleNamespace(weight=SimpleNamespace(is_leaf=True, is_meta=False))
+    bert = SimpleNamespace(base_model_prefix="bert", named_modules={"dense": layer}.items)
+    noise = iter(range(9))
+    monkeypatch.setattr(Lengths, "named_modules", {"0": bert}.items)
+    monkeypatch.setattr(Lengths, "encode", lambda *_: np.array([[1, matters * next(noise)]]))
+    with pytest.raises(TaskFailure, match="for `dense`") if matters else nullcontext():
+        assert request.getfixturevalue("embedder").dimensions == 2
 
 
 @asynccontextmanager

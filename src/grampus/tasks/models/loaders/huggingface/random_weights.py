@@ -12,6 +12,9 @@ from typing import Any
 
 from grampus.tasks.failure import TaskFailure
 
+#: How much rounding may change a vector between two runs, relative to its largest number.
+_TOLERANCE = 1e-3
+
 
 @contextmanager
 def refuse_random_weights(model: Any, load_again: Callable[[], Any]) -> Iterator[None]:
@@ -29,11 +32,30 @@ def refuse_random_weights(model: Any, load_again: Callable[[], Any]) -> Iterator
     again = dict(load_again().named_modules()) if used else {}
     for name in sorted(used):
         if not suspects[name].weight.equal(again[name].weight):
-            raise TaskFailure(
-                f"the model's files have no weights for `{name}`, so its answers would be random."
-                " Save the whole trained model (with an adapter, the result of"
-                " `model.merge_and_unload()`) into a new folder, or choose another --task"
-            )
+            raise _refusal(name)
+
+
+def refuse_random_embeddings(model: Any, load_again: Callable[[], Any]) -> None:
+    """Raises TaskFailure if a second load gives other vectors. It doesn't matter which layers run:
+    BERT's pooler often lacks its weights, but its result is not used."""
+    suspects = [
+        name
+        for _, part in model.named_modules()
+        if hasattr(part, "base_model_prefix")  # Only transformers marks what it has loaded.
+        for name in _find_unloaded(part)
+    ]
+    if suspects:
+        first, second = (each.encode(["A first text."]) for each in (model, load_again()))
+        if not abs(first - second).max() <= _TOLERANCE * abs(first).max():
+            raise _refusal(suspects[0])
+
+
+def _refusal(name: str) -> TaskFailure:
+    return TaskFailure(
+        f"the model's files have no weights for `{name}`, so its answers would be random."
+        " Save the whole trained model (with an adapter, the result of"
+        " `model.merge_and_unload()`) into a new folder, or choose another --task"
+    )
 
 
 def _find_unloaded(model: Any) -> dict[str, Any]:
