@@ -9,9 +9,9 @@ from tests.tiers.manifest import Cost, tier_of
 from tests.tiers.results import Result, Results
 
 #: Seconds of CPU time. With the first budget, two cores finish `make test` in three minutes,
-#: installation included. The second one stops CI from growing. Two cores need about 50
-#: minutes for a whole run with 80 minutes of CPU time in tests.
-QUICK_BUDGET, CI_BUDGET = 170, 80 * 60
+#: installation included. The second one stops CI from growing. Two cores need about 45
+#: minutes for a whole run with 70 minutes of CPU time in tests.
+QUICK_BUDGET, CI_BUDGET = 170, 70 * 60
 COSTS = manifest.read()
 
 
