@@ -90,6 +90,7 @@ def warnings_of(client, run):
     return found
 
 
+@pytest.mark.rotates("dynamic")
 @pytest.mark.parametrize(("program", "dynamic"), cases(10))
 def test_on_a_node(client, program, dynamic, expected):
     for _ in range(2 if "_cached" in program.body else 1):  # The second run uses the cache.

@@ -118,16 +118,23 @@ def commands_in(text):
 both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
 
 
-@pytest.mark.rotates("dynamic")
+@pytest.mark.rotates("variant")
+@pytest.mark.parametrize("variant", range(4))
+@pytest.mark.parametrize("edit", EDITS)
+def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, edit, variant):
+    """Each kind of edit has two programs, and each of those a graph and a dynamic form."""
+    program, dynamic = divmod(variant, 2)
+    compare_with_fresh_run(project, program * len(EDITS) + EDITS.index(edit), bool(dynamic))
+
+
+@pytest.mark.more_seeds
 @both_kinds
-@pytest.mark.parametrize(
-    "seed",
-    [
-        pytest.param(seed, marks=[pytest.mark.more_seeds] if seed >= 10 else [])
-        for seed in range(200 if "SOAK" in os.environ else 11)
-    ],
-)
-def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
+@pytest.mark.parametrize("seed", range(10, 200 if "SOAK" in os.environ else 11))
+def test_more_generated_reruns(project, seed, dynamic):
+    compare_with_fresh_run(project, seed, dynamic)
+
+
+def compare_with_fresh_run(project, seed, dynamic):
     old, new = generated_edit(seed)
     client, diary = project.client, str(project.diary)
     project.path.write_text(old.source(project.name, dynamic, diary))
