@@ -104,7 +104,11 @@ def test_a_local_spark_keeps_files_and_tables_beside_the_notebook(cluster: Site)
     first.run(WRITE)
     first.interrupt(f"{SLOW}.collect()", when="of 900 tasks")
     assert "started again" not in first.run(TOTAL + "kept")
+    ids = "select id, id, 'x' from values (9007199254740993L), (null) as t(id)"
+    assert first.run(f"%%sql\n{ids}").count("9007199254740993") >= 2
+    first.run("spark.newSession().table('kept').write.saveAsTable('copied')")
     kill_spark(cluster)
+    assert "sold=12" in first.run(TOTAL + "copied")
     assert "sold=12" in first.run(TOTAL + "kept")
     assert "sold=12" in first.run(TOTAL + "parquet.`out.parquet`")
     first.browser.ask("a", "POST", f"/kernels/{first.id}/restart")

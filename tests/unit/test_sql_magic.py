@@ -19,6 +19,7 @@ Magic = Callable[[str, str], Any]
 
 class Rows:
     columns = ("n",)
+    dtypes = (("n", "int"),)
 
     def limit(self, count: int) -> Rows:
         return self

@@ -90,6 +90,23 @@ def _add_sql() -> None:
                 return
             os.environ["SPARK_REMOTE"] = remote + os.environ.get("GRAMPUS_SPARK_SESSION", "")
 
+    def exact_rows(frame: "Any") -> "Any":
+        """`toPandas` would round a bigint column to floats as soon as it has a NULL."""
+        # Numbered names work even if the query's own aren't unique.
+        kinds = {f"c{at}": kind for at, (_, kind) in enumerate(frame.dtypes)}
+        large = [name for name, kind in kinds.items() if kind == "bigint"]
+        if not large:
+            return frame.toPandas()
+        import pandas
+
+        columns = [f"string({name}) AS {name}" if name in large else name for name in kinds]
+        rows = frame.toDF(*kinds).selectExpr(*columns).toPandas()
+        for name in large:
+            numbers = [int(text) if isinstance(text, str) else None for text in rows[name]]
+            rows[name] = pandas.array(numbers) if None in numbers else numbers
+        rows.columns = frame.columns
+        return rows
+
     def sql(line: str, cell: str) -> "Any":
         """Runs SQL, and shows the first 1,000 rows: `%%sql [--on CONNECTION] [VARIABLE]`.
 
@@ -138,7 +155,7 @@ def _add_sql() -> None:
             shell.user_ns[name] = frame
         if not has_columns:
             return None
-        rows = frame.limit(limit + 1).toPandas()
+        rows = exact_rows(frame.limit(limit + 1))
         if len(rows) > limit:
             print(f"the first {limit:,} rows:")
         return rows.head(limit)

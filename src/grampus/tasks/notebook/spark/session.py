@@ -65,8 +65,30 @@ class KeptSession:
         for name, wrapper in wrappers.items():
             if hasattr(client, name):
                 setattr(client, name, partial(wrapper, getattr(client, name)))
+        self._keep_plans_visible(client)
+
+    def _keep_plans_visible(self, client: Any) -> None:
         # The paths in a compressed plan couldn't be found.
         client._get_plan_compression_threshold_and_algorithm = lambda: (-1, "NONE")
+        for name in ("newSession", "clone"):
+            if hasattr(client, name):
+                setattr(client, name, partial(self._derive, getattr(client, name)))
+
+    def _derive(self, make: Any, *args: Any, **options: Any) -> Any:
+        """Returns the client of a further session, whose paths and tables follow the same rules."""
+        client = self._send(make, *args, **options)
+        execute = client._execute_and_fetch_as_iterator
+        client._execute_and_fetch_as_iterator = partial(self._execute_derived, execute)
+        client._analyze = partial(self._analyze, client._analyze)
+        self._keep_plans_visible(client)
+        return client
+
+    def _execute_derived(
+        self, send: Any, request: Any, *args: Any, **options: Any
+    ) -> Iterator[Any]:
+        effects = self._prepare(request.plan)
+        yield from send(request, *args, **options)
+        self._save_tables(effects)
 
     def activate(self) -> Any:
         """Returns the session, and makes it the one that Spark's functions and `%%sql` use."""
@@ -92,6 +114,9 @@ class KeptSession:
             self._remember(self._client.execute_command, request.plan.command)
         elif effects.changes_settings:
             self._remember(lambda plan: self._client.to_table(plan, {}), request.plan)
+        self._save_tables(effects)
+
+    def _save_tables(self, effects: Effects) -> None:
         if effects.changes_catalog and self._storage.tables is not None:
             with self._own_work():
                 self._storage.tables.save()
