@@ -204,7 +204,7 @@ def test_what_no_transaction_can_mean_is_refused(tmp_path: Path, body: dict[str,
 @pytest.mark.parametrize(
     ("body", "allowed"),
     [
-        ({"orelse": []}, "compare, then, else, session"),
+        ({"orelse": []}, "compare, then, else, session, sequence"),
         ({"then": [{"putt": {}}]}, "put, delete, get"),
         ({"then": [{"put": {"key": "/a", "value": "", "lease": 1}}]}, "key, value, ephemeral"),
     ],

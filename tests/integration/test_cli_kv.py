@@ -91,7 +91,7 @@ def test_the_client_pages_and_never_reads_back_in_time(node: Node) -> None:
         for n in range(7):
             client.kv.put(f"/k/{n}", str(n))
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("grampus.sdk.kv.PAGE_SIZE", 3)
+            patch.setattr("grampus.sdk.coordination.key_store.PAGE_SIZE", 3)
             assert [key.key for key in client.kv.range("/k/")] == [f"/k/{n}" for n in range(7)]
             assert len(list(client.kv.range("/k/", limit=5))) == 5
         items, revision = client.kv.snapshot("/k/")
