@@ -53,7 +53,13 @@ def activate_rust() -> None:
 
 
 def _download() -> None:
-    from puccinialin import setup_rust
+    try:
+        from puccinialin import setup_rust
+    except ImportError:  # With --no-build-isolation, nothing installs it.
+        sys.exit(
+            f"error: grampus_raft needs Rust {_OLDEST} or newer. To let the build download it, run"
+            " `pip install puccinialin` and try again."
+        )
 
     # Otherwise rustup complains about the distribution's Rust.
     os.environ["RUSTUP_INIT_SKIP_PATH_CHECK"] = "yes"

@@ -118,6 +118,13 @@ def test_a_failed_download_explains_the_manual_way(builder, status, installer):
     assert "Traceback" not in done.stderr
 
 
+def test_a_build_without_isolation_names_the_missing_downloader(builder):
+    script = f"import sys; sys.modules['puccinialin'] = None{BUILD}"
+    done = builder.python("-c", script, builder.wheel.parent)
+    assert "pip install puccinialin" in done.stderr
+    assert "Traceback" not in done.stderr
+
+
 def test_nothing_is_downloaded_if_that_is_forbidden_or_in_vain(builder):
     assert "forbids downloading" in builder.build(MATURIN_NO_INSTALL_RUST="1").stderr
     (builder.home / "bin/cc").unlink()
