@@ -218,6 +218,47 @@ def test_other_services_are_left_alone(machine, set_up):
     assert state(machine) == before
 
 
+def test_options_that_were_added_to_the_unit_by_hand_are_kept(machine, set_up):
+    set_up(JOIN)
+    file = machine.unit_file("grampus-worker")
+    text = file.read_text().replace("--data ", "--cpu 3 --data ")
+    file.write_text(text.replace("--ready", "--slots 4 --detach --memory 8GiB --ready"))
+    set_up("worker --slots 5 --yes")
+    assert machine.commands[-1][5:-1] == ["--cpu=3", "--detach", "--memory=8GiB", "--slots=5"]
+
+
+def test_a_change_that_a_drop_in_would_override_is_refused(machine, set_up):
+    set_up(JOIN)
+    file = machine.units / "grampus-worker.service.d/override.conf"
+    machine.write(file, "[Service]\nExecStartPre=true\n# ExecStart=old\n", 0o644)
+    set_up("worker --slots 2 --yes")
+    file.write_text("[Service]\nExecStart=\nExecStart=grampus worker start\n")
+    assert str(file) in set_up("worker --slots 3 --yes", 4)
+    assert "Nothing needs to change" in set_up("worker")
+
+
+def test_undo_shows_the_command_that_brings_the_same_service_back(machine, set_up):
+    set_up(f"{JOIN} --unit grampus-gpu --user ada --data disk --slots 2 --label a=1")
+    before = state(machine)
+    printed = set_up("worker --unit grampus-gpu --undo --yes")
+    set_up(f"{printed.partition('bin/grampus setup ')[2].strip()} --yes")
+    assert state(machine) == before
+
+
+def test_a_node_that_is_older_than_its_installation_gets_a_note(machine, set_up):
+    set_up(JOIN)
+    machine.write(machine.program, "", 0o755)
+    for installed_at, is_outdated in ((1, False), (2**32, True)):
+        os.utime(machine.program, (installed_at, installed_at))
+        assert ("systemctl restart grampus-worker" in set_up("worker")) == is_outdated
+
+
+def test_data_in_a_temporary_folder_is_refused(machine, set_up):
+    assert "temporary folder" in set_up(f"{JOIN} --data root/var/tmp/data", 4)
+    assert state(machine) == ({}, [], set(), [])
+    set_up(f"{JOIN} --data root/run/media/disk")
+
+
 def test_two_workers_may_share_an_account(machine, set_up):
     set_up(JOIN)
     set_up(f"{JOIN} --unit grampus-gpu --user grampus-worker")

@@ -11,7 +11,7 @@ from grampus.cli.output import note
 from grampus.cli.setup import driver, tokens
 from grampus.cli.setup.installation import check_installation
 from grampus.cli.setup.machine import Machine
-from grampus.cli.setup.plan import Plan, choose_service, installed_service, make_plan
+from grampus.cli.setup.plan import Plan, choose_service, installed_service, make_plan, setup_command
 from grampus.cli.setup.readiness import find_node
 from grampus.cli.setup.request import Request
 from grampus.cli.setup.survey import read_facts, read_units
@@ -68,7 +68,9 @@ def undo(machine: Machine, request: Request, yes: bool, dry_run: bool) -> None:
     if not dry_run:
         confirm("Make these changes?", yes)
         driver.remove(machine, service)
+        options = shlex.join([f"--user={service.user}", f"--data={service.data}", *service.options])
         print(f"Removed {service.unit}.service.")
+        note(f"To bring it back: {setup_command(service)} {options}")
 
 
 def _check_machine(machine: Machine, role: str) -> None:
@@ -127,6 +129,11 @@ def _report(machine: Machine, plan: Plan) -> None:
     node = find_node(service, machine.state(service.unit).pid)
     address = f" at {node.url}" if node else ""
     print(f"The {service.role} is ready{address}, and starts at every boot.", flush=True)
+    if plan.facts.is_outdated and not plan.starts:
+        note(
+            f"Grampus was reinstalled after the {service.role} started. To run the new version:"
+            f" sudo systemctl restart {service.unit}"
+        )
     note(f"To read its log: sudo journalctl -u {service.unit}")
     if node:
         note(f"To run commands: {_client_command(machine, service)} cluster status")

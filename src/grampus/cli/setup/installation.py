@@ -7,6 +7,7 @@ import os
 import shlex
 import sys
 from importlib.util import find_spec
+from pathlib import Path
 
 from grampus.cli.missing_raft import install_advice, installed_sources
 from grampus.cli.setup.machine import Account, Machine
@@ -23,7 +24,12 @@ def check_installation(machine: Machine, service: Service) -> None:
     """Raises Refused. Only root can try the program as another account."""
     account = (machine.account(service.user) or _NOBODY) if machine.is_root else None
     program = service.program
-    if any(program.is_relative_to(machine.root / each) for each in _TEMPORARY):
+    if _is_temporary(machine, service.data):
+        raise Refused(
+            f"{service.data} is in a temporary folder, which the system cleans up: choose another"
+            " --data"
+        )
+    if _is_temporary(machine, program):
         advice = _advice(machine, service, account)
         raise Refused(f"{program} is in a temporary folder, which the system cleans up. {advice}")
     code, error = machine.call([str(program), "--version"], account)
@@ -38,6 +44,12 @@ def check_installation(machine: Machine, service: Service) -> None:
         raise Refused(
             f"a server needs grampus_raft. To install it, {install_advice(sys.executable)}"
         )
+
+
+def _is_temporary(machine: Machine, path: Path) -> bool:
+    if path.is_relative_to(machine.runtime / "media"):  # Some distributions mount disks there.
+        return False
+    return any(path.is_relative_to(machine.root / each) for each in _TEMPORARY)
 
 
 def _advice(machine: Machine, service: Service, account: Account | None) -> str:

@@ -38,6 +38,10 @@ class Facts(Struct, frozen=True):
     owner: str = ""
     is_enabled: bool = False
     is_running: bool = False
+    #: A drop-in that replaces the unit's command.
+    override: Path | None = None
+    #: True if Grampus was installed again after the node started.
+    is_outdated: bool = False
 
 
 class Plan(Struct, frozen=True, kw_only=True):
@@ -102,6 +106,11 @@ def make_plan(request: Request, service: Service, facts: Facts) -> Plan:
     if is_new and facts.content != "restored":
         _check_first_start(request, service)
     writes_unit = facts.units.get(service.unit) != render_unit(service)
+    if writes_unit and facts.override:
+        raise Refused(
+            f"{facts.override} replaces the service's command, so your options would have no"
+            " effect. Change them in that file, or remove its ExecStart= lines and try again"
+        )
     starts = writes_unit or not facts.is_running or is_new
     # A worker that has joined can still use --join, to find servers that have moved.
     first_start = request.first_start if is_new or (starts and service.role == "worker") else ()

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
+
+import psutil
 
 from grampus.cli.setup.machine import Machine
 from grampus.cli.setup.plan import Content, Facts
@@ -21,6 +24,8 @@ _SIGNS: dict[str, Content] = {
     "node.toml": "unused",
     "state": "unused",
 }
+#: The kernel rounds the time of the boot, and with it the start of each process.
+_START_PRECISION_S = 1
 
 
 def read_units(machine: Machine) -> dict[str, str]:
@@ -37,9 +42,32 @@ def read_facts(machine: Machine, service: Service) -> Facts:
         account = own if own and own.uid == uid else machine.account(uid)
         owner = account.name if account else str(uid)
     state = machine.state(service.unit)
-    content = read_content(service.data)
-    units = read_units(machine)
-    return Facts(units, own is not None, content, owner, state.is_enabled, state.is_running)
+    return Facts(
+        units=read_units(machine),
+        has_account=own is not None,
+        content=read_content(service.data),
+        owner=owner,
+        is_enabled=state.is_enabled,
+        is_running=state.is_running,
+        override=_find_override(machine, service),
+        is_outdated=_is_outdated(state.pid, service.program),
+    )
+
+
+def _find_override(machine: Machine, service: Service) -> Path | None:
+    for file in machine.units.glob(f"{service.unit}.service.d/*.conf"):
+        if file.is_file() and re.search(rb"^\s*ExecStart\s*=", file.read_bytes(), re.MULTILINE):
+            return file
+    return None
+
+
+def _is_outdated(pid: int, program: Path) -> bool:
+    """pip and uv rewrite the program's script whenever they install Grampus."""
+    try:
+        started: float = psutil.Process(pid).create_time()
+        return program.stat().st_mtime > started + _START_PRECISION_S
+    except (psutil.Error, OSError):
+        return False
 
 
 def read_content(data: Path) -> Content:

@@ -82,15 +82,26 @@ def parse_unit(unit: str, text: str) -> Service | None:
     line = settings.get("ExecStart", "").replace("%%", "%").replace("$$", "$")
     try:
         program, *words = shlex.split(line)
-        at = words.index("--data")
-        data = Path(words[at + 1])
-    except (ValueError, IndexError):
+    except ValueError:
         return None
-    options = tuple(each for each in words[at + 2 :] if option_name(each) != "--ready-file")
     for role, command in COMMANDS.items():
-        if tuple(words[: len(command)]) == command:
-            return Service(role, unit, settings.get("User", "root"), data, Path(program), options)
+        given = _join_values(words[len(command) :])
+        if tuple(words[: len(command)]) == command and (data := option_value(given, "--data")):
+            kept = (each for each in given if option_name(each) not in ("--data", "--ready-file"))
+            user = settings.get("User", "root")
+            return Service(role, unit, user, Path(data), Path(program), tuple(kept))
     return None
+
+
+def _join_values(words: Sequence[str]) -> list[str]:
+    """Turns `--name value` into `--name=value`. The start commands take nothing but options."""
+    options: list[str] = []
+    for word in words:
+        if options and "=" not in options[-1] and not word.startswith("-"):
+            options[-1] += f"={word}"
+        else:
+            options.append(word)
+    return options
 
 
 def _exec_start(service: Service, more: Sequence[str]) -> str:
