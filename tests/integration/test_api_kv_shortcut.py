@@ -340,3 +340,12 @@ def test_a_shutdown_does_not_wait_for_the_body_of_a_refused_request(tmp_path, mo
             assert connections[0].transport.is_closing()
 
     play_live(tmp_path, scenario)
+
+
+def test_an_offer_to_switch_to_http_2_is_ignored_without_a_warning(tmp_path, caplog) -> None:
+    async def scenario(node: Node, client: httpx.AsyncClient) -> None:
+        offer = request("PUT", "a", header="Connection: Upgrade\r\nUpgrade: h2c", body="1")
+        assert status(await ask(client, offer)) == 200
+
+    play_live(tmp_path, scenario)
+    assert "uvicorn" not in caplog.text

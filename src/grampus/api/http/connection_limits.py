@@ -94,6 +94,9 @@ class HttpConnection(PlainConnection):
             self.transport.write(self.conn.send(event) or b"")
         self.transport.close()
 
+    def _unsupported_upgrade_warning(self) -> None:
+        """Clients such as `curl --http2` offer an upgrade, which a server is free to ignore."""
+
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
         if self.is_busy:
