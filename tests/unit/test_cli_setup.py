@@ -231,6 +231,7 @@ def test_a_change_that_a_drop_in_would_override_is_refused(machine, set_up):
     set_up(JOIN)
     file = machine.units / "grampus-worker.service.d/override.conf"
     machine.write(file, "[Service]\nExecStartPre=true\n# ExecStart=old\n", 0o644)
+    file.with_name("broken.conf").symlink_to("missing")
     set_up("worker --slots 2 --yes")
     file.write_text("[Service]\nExecStart=\nExecStart=grampus worker start\n")
     assert str(file) in set_up("worker --slots 3 --yes", 4)
