@@ -102,6 +102,7 @@ def leaves_the_keys_of_a_session_that_is_over(patch: Patch) -> None:
         space.db.execute("UPDATE kv SET session = 0 WHERE session = ?", (command.session,))
         return delete(space, command)
 
+    patch.setattr(apply_sessions, "end", careless)
     for table in versions.cluster_handlers.HANDLERS.values():
         for kind in [kind for kind in table if inspect.unwrap(table[kind]) is delete]:
             patch.setitem(table, kind, careless)

@@ -3,9 +3,19 @@
 import pytest
 
 from grampus.cluster.locks import place_key
+from grampus.ledger.actor import NO_STAMP, As
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.keys import holders
-from grampus.ledger.keys.commands import Delete, DeleteOp, EndSession, Origin, Put, PutOp, Txn
+from grampus.ledger.keys.commands import (
+    Delete,
+    DeleteOp,
+    EndSession,
+    Origin,
+    Put,
+    PutOp,
+    Txn,
+    encode_command,
+)
 from grampus.ledger.keys.values import SessionRevoked
 from tests.unit.test_cluster_rules import Book
 
@@ -101,3 +111,17 @@ def test_an_upgrade_protects_locks_that_are_held_already():
     assert (line.first(), line.revoked()) == ((line.waiter, None), [])
     assert line.ask(RaiseVersion(6, 11), Delete(7, place_key("job", line.waiter)))[1].count == 1
     assert (line.first(), line.revoked()) == ((line.waiter, None), [line.waiter])
+
+
+def test_a_user_can_close_a_session_from_before_the_upgrade():
+    line = Line(10)
+    close = encode_command(EndSession(7, line.holder, "closed"))
+    line.ask(RaiseVersion(6, 11), As(7, "anna", "anna", "", NO_STAMP, "", "close", "keys", close))
+    assert line.first() == (line.waiter, None)
+
+
+def test_the_session_of_a_user_expires_with_its_lock():
+    line = Line()
+    line.ledger.database.execute("UPDATE cluster_session SET user = 'anna'")
+    line.ask(EndSession(7, line.holder, "silent"))
+    assert line.first() == (line.waiter, 7)

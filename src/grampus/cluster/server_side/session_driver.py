@@ -28,8 +28,8 @@ from grampus.cluster.server_side.session_expiry import (
     StartBarrier,
 )
 from grampus.consensus.interfaces import Replica
+from grampus.domain.cluster.session_deadline import revoked_text
 from grampus.errors import GrampusError, NoQuorum, NotLeader, Overloaded, SessionUnknown
-from grampus.ledger.keys.apply_sessions import revoked_text
 from grampus.ledger.keys.commands import EndSession, encode_command
 from grampus.ledger.keys.reader_pool import KeyReaders
 from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked

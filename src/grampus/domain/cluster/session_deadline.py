@@ -16,6 +16,11 @@ KEEP_ALIVES_PER_TTL, RETRIES_PER_TTL = 5, 50
 LIFETIME_INSTANCE = "ttl:"
 
 
+def revoked_text(session: int) -> str:
+    """By this refusal, a holder knows that nobody gets its locks before its deadline."""
+    return f"session {session} is over, because somebody broke one of its locks: begin a new one"
+
+
 class SessionDeadline:
     """The time until which the holder of a session may rely on it. Times are in ms of a clock that
     includes suspend."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
+from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE, revoked_text
 from grampus.ledger.commands import Refusal
 from grampus.ledger.keys.commands import (
     Answer,
@@ -25,6 +25,7 @@ from grampus.ledger.keys.limits import (
     MAX_UNACKED_BYTES,
     MAX_UNACKED_REQUESTS,
 )
+from grampus.ledger.keys.lock_keys import LockGuard
 from grampus.ledger.keys.values import SessionBegan, SessionOver, SessionRevoked
 
 
@@ -87,8 +88,23 @@ def refuse_revoked(space: Keyspace, session: int) -> Refusal | None:
     return Refusal("no-session", revoked_text(session))
 
 
-def revoked_text(session: int) -> str:
-    return f"session {session} is over, because somebody broke one of its locks: begin a new one"
+def is_of_other_user(space: Keyspace, session: int) -> bool:
+    """Returns True if the command's sender is known not to be the session's holder."""
+    user = space.db.value("SELECT user FROM cluster_session WHERE id = ?", (session,))
+    return user not in (None, space.user)
+
+
+def end_or_revoke(space: Keyspace, command: EndSession) -> str | Refusal:
+    """Like `end`, but another user only breaks the session's locks, and deletes its other keys."""
+    session = command.session
+    if command.reason == "closed" and is_of_other_user(space, session):
+        guard = space.guard = LockGuard(space, 0)
+        _delete_keys(space, command)
+        space.guard = None
+        if guard.broken:
+            revoke(space, command.at, session)
+            return "ended"
+    return end(space, command)
 
 
 def end(space: Keyspace, command: EndSession) -> str | Refusal:
@@ -96,18 +112,22 @@ def end(space: Keyspace, command: EndSession) -> str | Refusal:
     db, batch, session = space.db, space.batch, command.session
     if db.value("SELECT id FROM cluster_session WHERE id = ?", (session,)) is None:
         return _over(session)
-    owned = db.query(
-        "SELECT key FROM kv WHERE session = ? AND session != 0 ORDER BY key", (session,)
-    )
-    space.begin()
-    for (key,) in owned:
-        space.delete(key)
-    space.commit(command.at)
+    _delete_keys(space, command)
     db.execute("DELETE FROM cluster_result WHERE session = ?", (session,))
     db.execute("DELETE FROM cluster_session WHERE id = ?", (session,))
     batch.revision += 1
     batch.events.append(SessionOver(batch.revision, command.at, session, command.reason))
     return "ended"
+
+
+def _delete_keys(space: Keyspace, command: EndSession) -> None:
+    owned = space.db.query(
+        "SELECT key FROM kv WHERE session = ? AND session != 0 ORDER BY key", (command.session,)
+    )
+    space.begin()
+    for (key,) in owned:
+        space.delete(key)
+    space.commit(command.at)
 
 
 def once(space: Keyspace, origin: Origin | None, carry_out: Callable[[], Answer]) -> Answer:

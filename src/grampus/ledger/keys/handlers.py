@@ -51,6 +51,8 @@ def _guarding_locks(handler: Handler) -> Handler:
         needs_session = writer and not isinstance(command, Delete)
         if needs_session and (refusal := apply_sessions.refuse_revoked(space, writer)):
             return refusal
+        if writer and apply_sessions.is_of_other_user(space, writer):
+            writer = 0
         guard = space.guard = lock_keys.LockGuard(space, writer)
         answer = handler(space, command)
         space.guard = None
@@ -127,7 +129,7 @@ _VERSION_11: dict[type[Any], Handler] = {
     Delete: _once(_observed(_guarding_locks(endpoint_keys.delete))),
     Txn: _once(_observed(_guarding_locks(endpoint_keys.txn))),
     BeginSession: apply_sessions.begin_with_user,
-    EndSession: _observed(apply_sessions.end),
+    EndSession: _observed(apply_sessions.end_or_revoke),
 }
 
 HANDLERS: dict[int, dict[type[Any], Handler]] = {

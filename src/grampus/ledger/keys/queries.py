@@ -153,7 +153,7 @@ class KeyQueries:
             f"SELECT id, name, ttl, opened, {newer} FROM cluster_session WHERE {condition}", values
         )
         return [
-            SessionInfo(id, name, ttl, opened, user, bool(revoked))
+            SessionInfo(id, name, ttl, opened, user or "", bool(revoked))
             for id, name, ttl, opened, user, revoked in rows
         ]
 
