@@ -258,9 +258,41 @@ def test_sessions_name_their_users_and_hide_keys_of_others(tmp_path: Path) -> No
         assert await anna.list(f"/sessions?cursor={page['next']}", "user") == ["anna"]
         asked = {"name": "job", "token": token}
         problem_of(await anna.send("POST", "/locks:break", asked), 403, "forbidden")
+        place = f"/locks/job/{id:016x}"
+        for method, path, body in (
+            ("DELETE", f"/kv/{place}", None),
+            ("PUT", f"/kv/{place}", b"1"),
+            ("DELETE", f"/locks/job?session={id}", None),
+            ("POST", "/kv:txn", {"then": [{"put": {"key": place, "value": ""}}]}),
+            ("POST", "/kv:txn", {"else": [{"delete": {"prefix": "/lo"}}]}),
+        ):
+            problem_of(await anna.send(method, path, body), 403, "forbidden")
+        await anna.do("PUT", "/kv//locks/job", b"1")
+        await anna.do("POST", "/kv:txn", {"then": [{"get": {"key": place}}]})
         for _ in range(2):
             assert (await root.send("POST", "/locks:break", asked)).is_success
         assert "broke" in (await root.send("POST", f"/locks/job?session={id}")).json()["detail"]
+
+    play(tmp_path, scenario)
+
+
+def test_only_the_user_of_a_session_frees_its_lock_at_once(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        root = await upgrade(node)
+        anna = await add_user(node, "anna", "author", "etl_*")
+        bob = await add_user(node, "bob", "author", "etl_*")
+        for path in ("/sessions/{}", "/locks/job?session={}"):
+            for holder, other in ((anna, bob), (anna, root), (root, anna)):
+                id = (await holder.do("POST", "/sessions", {"name": "s"}))["session"]
+                await holder.do("POST", f"/locks/job?session={id}&wait=20000")
+                assert (await other.send("DELETE", path.format(id))).status_code == 204
+                await other.send("DELETE", path.format(id))
+                assert (await root.get("/locks/job"))["holder"]["session"]["revoked"]
+                await holder.send("DELETE", path.format(id))
+                assert await root.list("/locks") == []
+        id = (await anna.do("POST", "/sessions", {"name": "without a lock"}))["session"]
+        await bob.send("DELETE", f"/sessions/{id}")
+        assert id not in await root.list("/sessions", "id")
 
     play(tmp_path, scenario)
 

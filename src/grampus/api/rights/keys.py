@@ -10,11 +10,14 @@ from collections.abc import Sequence
 
 from grampus.api.rights.rights import Rights
 from grampus.cluster.monitor import SERVERS, WORKERS
+from grampus.cluster.server_side.server import ClusterServer
 from grampus.domain.access.caller import CallerKind
 from grampus.domain.access.roles import Role
+from grampus.domain.cluster.key_names import LOCKS
 from grampus.domain.service import SERVICE_KEYS
 from grampus.domain.workbench import KERNEL_KEYS
 from grampus.ledger.keys.commands import Compare, GetOp, Op, PutOp
+from grampus.ledger.keys.holders import keys_of_lock_owners
 
 _RESERVED = b"/grampus/"
 _PEOPLE = b"/grampus/people/"
@@ -53,6 +56,15 @@ def check_write(rights: Rights, key: bytes, *, is_prefix: bool = False) -> None:
         return
     if any(_touches(key, is_prefix, each) for each in (_RESERVED, SERVERS, WORKERS)):
         _refuse(rights, key)
+
+
+async def check_break(rights: Rights, keys: ClusterServer, start: bytes, end: bytes = b"") -> None:
+    """Changing a lock's key ends its session, so it takes the right to delete all of that session's
+    keys. `end` is that of the prefix `start`, or empty for one key. Raises Forbidden."""
+    if _touches(start, bool(end), LOCKS) and not rights.caller.is_admin:
+        end = end or start + b"\0"
+        for key in await keys.query(lambda queries: keys_of_lock_owners(queries, start, end)):
+            check_write(rights, key)
 
 
 def check_txn(rights: Rights, compare: Sequence[Compare], ops: Sequence[Op]) -> None:

@@ -83,6 +83,15 @@ def list_sessions(
     return [(each, sorted(queries.session_keys(each.id))) for each in sessions]
 
 
+def keys_of_lock_owners(queries: KeyQueries, start: bytes, end: bytes) -> list[bytes]:
+    """Returns all keys of the sessions that own a lock's key in this range."""
+    rows = queries.database.query(
+        "SELECT DISTINCT session FROM kv WHERE key >= ? AND key < ?",
+        (max(start, LOCKS), min(end, end_of_prefix(LOCKS))),
+    )
+    return [key for (session,) in rows for key in queries.session_keys(session)]
+
+
 def _claim(
     queries: KeyQueries, key: bytes, value: bytes | None, created: int, session: int
 ) -> Claim:

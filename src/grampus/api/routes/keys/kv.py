@@ -23,7 +23,7 @@ from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import read_body
 from grampus.api.requests.conditional_requests import MAX_HEADER_LENGTH, is_unchanged, write_if
 from grampus.api.responses import respond
-from grampus.api.rights.keys import check_list, check_read, check_write, may_read
+from grampus.api.rights.keys import check_break, check_list, check_read, check_write, may_read
 from grampus.api.rights.rights import Rights, TheRights, rights_of
 from grampus.api.routes.runs.streams import SSE, check_stream_limit, sse
 from grampus.api.run_notifier import MAX_STREAMS
@@ -324,7 +324,9 @@ async def put_key(
         Query(ge=1, le=NUMBER, description="Delete the key when this session ends."),
     ] = None,
 ) -> Response:
-    check_write(rights_of(request), key)
+    rights = rights_of(request)
+    check_write(rights, key)
+    await check_break(rights, backend.keys, key)
     value = b"".join([piece async for piece in read_body(request, VALUE_LIMIT, "a value")])
     origin, ephemeral = (None, False) if session is None else (Origin(session), True)
     if if_match is not None or if_none_match is not None:
@@ -354,6 +356,7 @@ async def delete_key(
     if_none_match: IfNoneMatch = None,
 ) -> Response:
     check_write(rights, key)
+    await check_break(rights, backend.keys, key)
     if if_match is not None or if_none_match is not None:
         done = await write_if(backend.keys, key, DeleteOp(key), if_match, if_none_match)
         revision, count = done.revision, 1

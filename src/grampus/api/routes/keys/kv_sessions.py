@@ -18,11 +18,12 @@ from fastapi import Depends, Path, Query, Request
 from grampus.api.dependencies import TheBackend, TheState, new_router
 from grampus.api.problems import HttpProblem, responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.rights.keys import check_write
+from grampus.api.rights.keys import check_break, check_write
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES
 from grampus.api.schemas.keys.keys import NUMBER
 from grampus.api.schemas.keys.sessions import LockAnswer, SessionAnswer, SessionRequest
+from grampus.cluster.locks import place_key
 
 router = new_router("/api/v1", tags=["sessions"])
 
@@ -87,7 +88,8 @@ async def keep_alive(backend: TheBackend, session: TheSession) -> None:
     "/sessions/{session}",
     operation_id="closeSession",
     summary="End a session",
-    description="Its ephemeral keys and its locks are deleted before the response is sent.",
+    description="Its ephemeral keys and its locks are deleted before the response is sent. If"
+    " it is another user's session, its locks are broken instead, as by `breakLock`.",
     responses=responses(*KEY_WRITES, "session-unknown"),
 )
 async def close_session(backend: TheBackend, rights: TheRights, session: TheSession) -> None:
@@ -136,5 +138,8 @@ async def take_lock(
     summary="Release a lock, or stop waiting for it",
     responses=responses(*KEY_WRITES, "session-unknown", "lock-lost"),
 )
-async def give_up_lock(backend: TheBackend, name: LockName, session: OfSession) -> None:
+async def give_up_lock(
+    backend: TheBackend, rights: TheRights, name: LockName, session: OfSession
+) -> None:
+    await check_break(rights, backend.keys, place_key(name, session))
     await backend.keys.unlock(name, session)

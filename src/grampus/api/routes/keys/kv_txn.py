@@ -9,7 +9,7 @@ from fastapi import Response
 from grampus.api.dependencies import TheBackend, new_router
 from grampus.api.problems import responses
 from grampus.api.requests.bodies import json_body
-from grampus.api.rights.keys import check_txn, check_write
+from grampus.api.rights.keys import check_break, check_txn, check_write
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.keys.kv import KEY_WRITES, SEEN
 from grampus.api.schemas.keys.keys import (
@@ -71,6 +71,11 @@ async def change_keys(
     then = [_op(each, f"then.{n}") for n, each in enumerate(body.then)]
     orelse = [_op(each, f"else.{n}") for n, each in enumerate(body.orelse)]
     check_txn(rights, compare, (*then, *orelse))
+    for op in (*then, *orelse):
+        if isinstance(op, PutOp):
+            await check_break(rights, backend.keys, op.key)
+        elif isinstance(op, DeleteOp):
+            await check_break(rights, backend.keys, op.start, op.end)
     origin = _origin(body, (*then, *orelse))
     if origin is not None and origin.seq and not rights.caller.is_admin:
         # A number makes the session's lower ones invalid, so it takes the right to end the session.
