@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+import psutil
 import pytest
 from cli_node import Node, published
 
@@ -223,9 +224,34 @@ def test_a_command_is_ended_before_its_lock_is_lost(node: Node, trap: str) -> No
     node.cut_off = False
 
 
+@pytest.mark.parametrize("is_broken", [True, False])
+def test_a_lock_passes_on_once_its_processes_have_stopped(client: Client, is_broken: bool) -> None:
+    child = (
+        'trap "sleep 0.2; echo told; exit" TERM; echo $$; for n in $(seq 400); do sleep 0.05; done'
+    )
+    process = lock("--ttl", "10s", "job", "sh", "-c", f"sh -c '{child}'; echo next step")
+    assert process.stdout is not None
+    pid = int(process.stdout.readline())
+    if is_broken:
+        client.kv.delete(client.holders.lock("job").holder.key)
+    else:
+        process.terminate()
+    assert process.wait(PATIENCE) == (4 if is_broken else 143)
+    assert (alive(pid), client.holders.locks()) == (False, [])
+    out, err = process.communicate()
+    assert (out, "somebody broke" in err) == ("told\n", is_broken)
+
+
+def test_a_command_does_not_outlive_a_killed_holder(node: Node) -> None:
+    with lock("job", "sh", "-c", "echo $$; exec sleep 40") as process:
+        assert process.stdout is not None
+        pid = int(process.stdout.readline())
+        process.kill()
+        within(20, lambda: not alive(pid))
+
+
 def alive(pid: int) -> bool:
     try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
+        return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
         return False
-    return True

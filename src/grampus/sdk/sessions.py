@@ -20,7 +20,7 @@ from urllib.parse import quote
 import msgspec
 
 from grampus.clock import SystemClock
-from grampus.domain.cluster.session_deadline import SessionDeadline
+from grampus.domain.cluster.session_deadline import SessionDeadline, revoked_text
 from grampus.errors import (
     GrampusError,
     Lagging,
@@ -95,6 +95,8 @@ class Session(Closable):
         #: True once the program has asked about the session after its loss, or has a callback.
         self._is_loss_known = False
         self._was_closed_alive = False
+        #: True if somebody broke one of its locks. The servers then keep it until its deadline.
+        self._is_revoked = False
         #: Set when a server says that the session is over, and by `close`.
         self._ended = threading.Event()
         #: Shared with the thread that sends the keep-alives, and protected by `_guard`.
@@ -135,6 +137,14 @@ class Session(Closable):
             if self._closing.is_set() or not self._deadline.is_alive(now):
                 return 0.0
             return (self._deadline.deadline - now) / 1000
+
+    def _time_to_stop(self) -> float:
+        """Like `left`, but a broken lock isn't passed on before the deadline either."""
+        left = self.left
+        with self._guard:
+            if self._is_revoked:
+                return max(self._deadline.deadline - self._clock.ticks(), 0) / 1000
+        return left
 
     @property
     def lost(self) -> bool:
@@ -243,7 +253,7 @@ class Session(Closable):
         self._ended.set()
         self._thread.join()
         self._servers.close()
-        if self._was_closed_alive:
+        if self._was_closed_alive or self._is_revoked:
             end_session(self._transport, self.id)
 
     def _keep_alive(self) -> None:
@@ -265,8 +275,9 @@ class Session(Closable):
                 self._deadline.on_sent(now)
             try:
                 self._servers.request(path, now)
-            except SessionUnknown:
+            except SessionUnknown as error:
                 with self._guard:
+                    self._is_revoked = revoked_text(self.id) in str(error)
                     self._deadline.on_lost()
                 self._ended.set()
                 return

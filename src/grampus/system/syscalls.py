@@ -10,11 +10,12 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cache
 
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
+_PR_SET_PDEATHSIG = 1
 _SPAWN_SETSIGDEF, _SPAWN_SETSIGMASK, _SPAWN_SETSID = 0x04, 0x08, 0x80
 #: Buffer size in bytes, larger than any structure of <spawn.h> and <signal.h> (336 in glibc).
 _STRUCT_SIZE = 512
@@ -33,6 +34,19 @@ def pidfd_send_signal(fd: int, number: int) -> None:
         signal.pidfd_send_signal(fd, number)
     else:
         _call(_libc().syscall, _PIDFD_SEND_SIGNAL, fd, int(number), None, 0)
+
+
+def parent_death_hook() -> Callable[[], None]:
+    """Returns a `preexec_fn` that has the child killed when the calling thread ends. It takes no
+    locks, so it is safe in a process with threads."""
+    prctl, parent = _libc().prctl, os.getpid()
+
+    def prepare() -> None:
+        _call(prctl, _PR_SET_PDEATHSIG, int(signal.SIGKILL))
+        if os.getppid() != parent:
+            os._exit(1)
+
+    return prepare
 
 
 def memfd_create(name: str) -> int:

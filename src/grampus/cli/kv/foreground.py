@@ -11,7 +11,8 @@ from contextlib import contextmanager
 from types import FrameType
 
 from grampus.errors import UsageError
-from grampus.system.portable import IS_WINDOWS
+from grampus.system.portable import IS_LINUX, IS_WINDOWS
+from grampus.system.syscalls import parent_death_hook
 
 #: How often the lock and the command are checked.
 POLL_INTERVAL_S = 0.05
@@ -35,8 +36,18 @@ def until_signal(report: Callable[[], None], check: Callable[[], None] = lambda:
 
 
 @contextmanager
-def running(command: Sequence[str], variables: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
-    """Starts the command, and passes signals on to it during the block."""
+def running(
+    command: Sequence[str],
+    variables: dict[str, str],
+    *,
+    dies_with_us: bool = False,
+    before_term: Callable[[int], None] = lambda pid: None,
+) -> Iterator[subprocess.Popen[bytes]]:
+    """Starts the command, and passes signals on to it during the block.
+
+    `dies_with_us`: on Linux, the command is killed if this process is.
+    `before_term`: called with the command's process ID before SIGTERM is passed on."""
+    prepare = parent_death_hook() if dies_with_us and IS_LINUX else None
     process: subprocess.Popen[bytes] | None = None
     early: list[int] = []
 
@@ -44,11 +55,15 @@ def running(command: Sequence[str], variables: dict[str, str]) -> Iterator[subpr
         if process is None:
             early.append(number)
         elif number != signal.SIGINT:  # The terminal sends Ctrl-C to the command too.
+            if number == signal.SIGTERM and process.returncode is None:
+                before_term(process.pid)
             process.send_signal(number)
 
     with _handling_signals(pass_on):
         try:
-            process = subprocess.Popen(list(command), env=os.environ | variables)
+            process = subprocess.Popen(
+                list(command), env=os.environ | variables, preexec_fn=prepare
+            )
         except OSError as error:
             why = error.strerror or error
             raise UsageError(f"{command[0]} cannot be started: {why}") from None

@@ -1,8 +1,8 @@
 """`grampus kv lock`: holds a lock while a command runs, or until Ctrl-C.
 
 Rule: the command ends before another client can get the lock. If no keep-alive of the session was
-confirmed for 60 % of its time to live, the command gets SIGTERM, and at 80 % SIGKILL. Processes
-that the command has started are not ended: the fencing token protects against them.
+confirmed for 60 % of its time to live, the command gets SIGTERM, and at 80 % SIGKILL. If the lock
+is broken, SIGTERM comes at once. Only the fencing token protects against detached processes.
 """
 
 from __future__ import annotations
@@ -10,6 +10,9 @@ from __future__ import annotations
 import subprocess
 import time
 from collections.abc import Sequence
+from contextlib import suppress
+
+import psutil
 
 from grampus.cli.kv.foreground import POLL_INTERVAL_S, exit_code, running
 from grampus.cli.output import note
@@ -26,8 +29,16 @@ def run(lock: Lock, ttl: float, command: Sequence[str]) -> int:
 
     Raises LockLost if the lock was lost before the command ended."""
     variables = {"GRAMPUS_LOCK": lock.name, "GRAMPUS_FENCING_TOKEN": str(lock.token)}
-    with running(command, variables) as process:
+    # A shell that dies of SIGTERM leaves its children running, so they are noted beforehand.
+    stopping: list[psutil.Process] = []
+
+    def note_children(pid: int) -> None:
+        with suppress(psutil.Error):
+            stopping.extend(psutil.Process(pid).children(recursive=True))
+
+    with running(command, variables, dies_with_us=True, before_term=note_children) as process:
         ended = _supervise(process, lock, ttl)
+        _stop(stopping, lock, ttl)
     if ended:
         raise LockLost(f"lock {lock.name} could not be kept: its command was stopped")
     if not lock.held:
@@ -39,17 +50,44 @@ def run(lock: Lock, ttl: float, command: Sequence[str]) -> int:
 def _supervise(process: subprocess.Popen[bytes], lock: Lock, ttl: float) -> bool:
     """Waits until the command ends, and ends it before the lock is lost. Returns True if it had to
     end the command."""
-    asked = False
+    session = lock.session
     while process.poll() is None:
-        left = lock.session.left
-        if left < KILL_LEFT * ttl:
+        if session.left < TERM_LEFT * ttl:
+            if session._is_revoked:
+                note(f"somebody broke lock {lock.name}; the command gets SIGTERM")
+            elif session.left >= KILL_LEFT * ttl:
+                why = session.refusal or "no server has confirmed it in time"
+                note(f"lock {lock.name}: {why}; the command gets SIGTERM")
+            with suppress(psutil.Error):
+                _stop([psutil.Process(process.pid)], lock, ttl)
             process.kill()
             process.wait()
             return True
-        if left < TERM_LEFT * ttl and not asked:
-            asked = True
-            why = lock.session.refusal or "no server has confirmed it in time"
-            note(f"lock {lock.name}: {why}; the command gets SIGTERM")
-            process.terminate()
         time.sleep(POLL_INTERVAL_S)
-    return asked
+    return False
+
+
+def _stop(left: list[psutil.Process], lock: Lock, ttl: float) -> None:
+    """Ends processes and their descendants. A parent may want to stop its children itself, so they
+    get SIGTERM only when it has ended."""
+    asked: set[psutil.Process] = set()
+    while (left := _with_descendants(left)) and lock.session._time_to_stop() >= KILL_LEFT * ttl:
+        for each in left:
+            with suppress(psutil.Error):
+                if each not in asked and each.parent() not in left:
+                    asked.add(each)
+                    each.terminate()
+        time.sleep(POLL_INTERVAL_S)
+    for each in left:
+        with suppress(psutil.Error):
+            each.kill()
+
+
+def _with_descendants(processes: list[psutil.Process]) -> list[psutil.Process]:
+    """Returns the processes that are still running, and all below them."""
+    found: list[psutil.Process] = []
+    for each in processes:
+        with suppress(psutil.Error):
+            if each not in found and each.is_running() and each.status() != psutil.STATUS_ZOMBIE:
+                found += [each, *each.children(recursive=True)]
+    return found
