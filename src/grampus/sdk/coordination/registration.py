@@ -139,7 +139,7 @@ class Registration(Closable):
     def _report_loss(self) -> None:
         self._wake.set()
         if self._on_lost is None:
-            log.warning("%s has lost its entry in %s, and registers again", self.address, self.name)
+            log.warning("%s has lost its entry in %s; registering again", self.address, self.name)
         call_back(self._on_lost)
 
 
