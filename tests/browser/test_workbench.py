@@ -17,6 +17,7 @@ from playwright.sync_api import Browser, Page
 from tests.acceptance.node import Ground, Node
 from tests.browser.conftest import PICTURES
 from tests.ports import free_port
+from tests.waiting import until
 
 pytestmark = pytest.mark.workbench
 
@@ -245,6 +246,11 @@ def test_cells_that_are_run_at_once_wait_for_the_interpreter(
         notice = page.locator("#grampus-notice")
         notice.wait_for(timeout=PATIENCE * 1000)
         assert "no worker in group gpu" in notice.inner_text()
+        may_leave = "dispatchEvent(new Event('beforeunload', {cancelable: true}))"
+        assert page.evaluate(may_leave)
+        page.locator(".jp-Notebook:visible .cm-content").first.click()
+        page.keyboard.press("Shift+Enter")
+        until(lambda: not page.evaluate(may_leave), every=0.5)
         node.stop()
     except BaseException:
         PICTURES.mkdir(parents=True, exist_ok=True)

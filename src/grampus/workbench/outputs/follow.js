@@ -39,7 +39,14 @@
         this.#hasHeartbeat = true;
         this.#follow();
       };
-      for (const [name, listener] of [['grampus-steps', onSteps], ['grampus-state', onHeartbeat]]) {
+      // Only this page has the cells that wait for a connection, so the browser asks before it closes.
+      const onLeave = (event) => {
+        if (!this.#kernel?._pendingMessages.some(({ header }) => header.msg_type === 'execute_request')) return;
+        event.preventDefault();
+        const message = "Some cells haven't reached the kernel yet. They won't run if you close this page.";
+        window.jupyterapp.commands.execute('apputils:notify', { message, type: 'warning', options: { autoClose: 10000 } });
+      };
+      for (const [name, listener] of [['grampus-steps', onSteps], ['grampus-state', onHeartbeat], ['beforeunload', onLeave]]) {
         window.addEventListener(name, listener);
         this.#context.disposed.connect(() => window.removeEventListener(name, listener));
       }
