@@ -24,6 +24,7 @@ from grampus.errors import (
     InvalidInput,
     LockLost,
     Overloaded,
+    Problem,
     Refused,
     ServerUnreachable,
     Unauthorized,
@@ -76,7 +77,7 @@ class Wire:
         if target.endswith(":txn"):
             try:
                 self.after_txn()
-            except ExchangeFailed:
+            except (ExchangeFailed, InvalidInput):
                 response.close()
                 raise
         return response
@@ -238,7 +239,7 @@ def test_a_list_of_members_catches_up(client, wire, monkeypatch, caplog, error):
         client.kv.put(f"/members/s/{name}", name)
     client.kv.put("/members/s2/x", "x")
     members = wire.kv.members("s", on_change=lambda now: 1 / 0)
-    until(lambda: members._watch)
+    assert members.connected
     wire.cut(error)
     client.kv.delete("/members/s/c")
     client.kv.put("/members/s/a", "a")
@@ -252,6 +253,13 @@ def test_a_list_of_members_catches_up(client, wire, monkeypatch, caplog, error):
     wire.mend()
     until(lambda: members.connected and members.addresses == ["a", "b", "d"])
     assert "ZeroDivisionError" in caplog.text
+
+
+def test_a_list_that_could_not_be_kept_up_to_date_is_refused(client, monkeypatch):
+    monkeypatch.setattr("grampus.api.routes.keys.kv.MAX_STREAMS", 0)
+    monkeypatch.setattr("grampus.sdk.coordination.members.RECONNECT_TIMEOUT_S", 0)
+    with pytest.raises(Overloaded, match="watches are open"):
+        client.kv.members("s")
 
 
 def test_a_forked_child_leaves_its_parents_recipes_alone_and_an_exit_ends_them(client):
@@ -319,6 +327,9 @@ def test_no_loss_goes_unnoticed(client, caplog):
 
 def test_a_key_with_a_lifetime_expires_unless_it_is_replaced(client):
     kv = client.kv
+    for wrong in (0.9, 3601, "5s"):
+        with pytest.raises(UsageError, match="from 1 to 3600"):
+            kv.put("/t/wrong", "1", ttl=wrong)
     kv.put("/t/kept", "1", ttl=2)
     kv.put("/t/kept", "2")
     kv.put("/t/long", "1", ttl=600)
@@ -410,6 +421,15 @@ def test_a_write_is_not_repeated_once_the_servers_have_forgotten_it(client, wire
             writes.flush()
     assert [each.may_be_applied for each in unsent.value.writes] == [True]
     assert client.kv.get("/q").version == 3
+
+
+def test_a_queue_says_that_the_server_is_too_old(wire):
+    def refuse():
+        raise InvalidInput([Problem("there is no such field", field="sequence")])
+
+    wire.after_txn = refuse
+    with pytest.raises(WritesNotSent, match="newest Grampus"), wire.kv.queue() as writes:
+        writes.put("/q", "1")
 
 
 def test_a_late_copy_of_a_numbered_request_is_refused(client):

@@ -19,9 +19,9 @@ from grampus.sdk.access.users import Users
 from grampus.sdk.answers import ServiceInfo
 from grampus.sdk.backfills import Backfills
 from grampus.sdk.deploying.operations import DeploymentOperations
+from grampus.sdk.holders import Holders
 from grampus.sdk.http.discovery import find_servers
 from grampus.sdk.http.task_addresses import cell_addresses, task_addresses
-from grampus.sdk.holders import Holders
 from grampus.sdk.kv import Keys
 from grampus.sdk.operations.alerts import Alerts
 from grampus.sdk.operations.approvals import ApprovalOperations

@@ -11,16 +11,20 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from grampus.domain.cluster.session_deadline import LIFETIME_INSTANCE
-from grampus.errors import GrampusError, OutcomeUnknown, SessionUnknown
+from grampus.errors import GrampusError, OutcomeUnknown, SessionUnknown, UsageError
 from grampus.http_client.transport import Transport
 from grampus.sdk.sessions import SESSIONS, open_session
 
 #: The session of an earlier put may be ending just now. The next try gets a new one.
 MAX_TRIES, PAUSE_S = 5, 0.1
+#: The servers' limit for any session.
+MAX_TTL_S = 3600
 
 
 def put_with_ttl(transport: Transport, key: str, ttl: float, write: Callable[[int], int]) -> int:
     """`write` puts the key into a session, and returns the revision."""
+    if not isinstance(ttl, int | float) or not 1 <= ttl <= MAX_TTL_S:
+        raise UsageError(f"a key's ttl is a number of seconds from 1 to {MAX_TTL_S}, not {ttl!r}")
     ttl_ms = round(ttl * 1000)
     instance = LIFETIME_INSTANCE + hashlib.sha256(f"{ttl_ms} {key}".encode()).hexdigest()
     for _ in range(MAX_TRIES):

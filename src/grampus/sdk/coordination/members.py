@@ -20,6 +20,9 @@ from grampus.sdk.coordination.key_store import KeyStore
 from grampus.sdk.http.subscriptions import Subscription, is_outage
 from grampus.sdk.http.threads import Closable, in_thread
 
+#: After so many seconds without a watch, the list is read again.
+RECONNECT_TIMEOUT_S = 5.0
+
 
 class Member(msgspec.Struct, frozen=True):
     """A registered program.
@@ -82,12 +85,9 @@ class Members(Closable):
         self._changed = threading.Condition()
         self._closing = threading.Event()
         self._error: GrampusError | None = None
-        self._watch: Subscription[KeysChanged] | None = None
-        self._members, revision = self._read()
+        self._members, self._watch = self._open()
         recipes.add(self)
-        threading.Thread(
-            target=self._follow, args=(revision,), name=f"grampus-members-{name}", daemon=True
-        ).start()
+        threading.Thread(target=self._follow, name=f"grampus-members-{name}", daemon=True).start()
 
     def __iter__(self) -> Iterator[Member]:
         return iter(self._current())
@@ -106,7 +106,7 @@ class Members(Closable):
     @property
     def connected(self) -> bool:
         """False while no server is sending changes, so that the list may be out of date."""
-        return self._watch is None or self._watch.connected
+        return self._watch.connected and self._error is None
 
     def wait(self, count: int = 1, timeout: float | None = 60.0) -> list[Member]:
         """Returns the members once there are at least `count`. Raises Refused after `timeout`
@@ -128,8 +128,7 @@ class Members(Closable):
         with self._changed:
             self._closing.set()
             self._changed.notify_all()
-        if self._watch is not None:
-            self._watch.close()
+        self._watch.close()
 
     def _current(self) -> list[Member]:
         if self._error is not None:
@@ -141,33 +140,35 @@ class Members(Closable):
             )
         return self._members
 
-    def _read(self) -> tuple[list[Member], int]:
-        """Returns the members, and the revision after which a watch misses none of their
-        changes."""
+    def _open(self) -> tuple[list[Member], Subscription[KeysChanged]]:
+        """Returns the members, and a watch that misses none of their changes."""
         pages = list(self._keys._pages(self._prefix))
         members = [member_of(each.key, each.value) for page in pages for each in page.items]
-        return members, pages[0].revision
+        watch = self._keys.watch(
+            self._prefix, first=pages[0].revision + 1, reconnect_timeout=RECONNECT_TIMEOUT_S
+        )
+        if not watch.connected:
+            next(watch)  # Raises the reason.
+        return members, watch
 
-    def _follow(self, revision: int | None) -> None:
+    def _follow(self) -> None:
         call_back(self._on_change, list(self._members))
         failures = 0
         while not self._closing.is_set():
             try:
-                if revision is None:
-                    members, revision = self._read()
+                if failures:
+                    members, self._watch = self._open()
+                    failures = 0
                     self._publish(members)
-                self._apply_changes(revision)
+                    continue  # `close` may have missed this watch.
+                for changed in self._watch:
+                    self._publish(with_changes(self._members, changed))
             except GrampusError as error:
                 if not (is_outage(error) or isinstance(error, Compacted | WrongHistory)):
                     self._fail(error)
-                revision, failures = None, failures + 1
+                failures += 1
                 self._closing.wait(pause_after(failures))
-
-    def _apply_changes(self, revision: int) -> None:
-        with self._keys.watch(self._prefix, first=revision + 1) as self._watch:
-            if not self._closing.is_set():
-                for changed in self._watch:
-                    self._publish(with_changes(self._members, changed))
+        self._watch.close()
 
     def _publish(self, members: list[Member]) -> None:
         with self._changed:
