@@ -13,6 +13,7 @@ import pytest
 
 from grampus.sdk.loading.load import load
 from grampus.tasks.dynamic.effects import ReplayEffects
+from grampus.tasks.effects import compiled_calls
 from grampus.worker.cache.file_contents import NotCacheable
 from grampus.worker.warm_pool.import_watch import ImportWatch
 from tests.integration.test_cache_watcher import Task
@@ -199,6 +200,14 @@ def test_forks(ground, code, objecting):
         module = importlib.import_module(ground.name)
     assert bool(watch.effect or watch.files_read) == ("f" in objecting), watch.effect
     assert type(module.now) is type(len)
+
+
+def test_only_a_query_that_draws_numbers_is_random(monkeypatch):
+    monkeypatch.setitem(sys.modules, "driver", SimpleNamespace(paramstyle="qmark"))
+    monkeypatch.setattr(compiled_calls, "effect_of_reading", lambda *_: None)
+    for query, kinds in (("select 1", []), ("select random()", ["RANDOM"])):
+        calls = compiled_calls.CompiledCalls(None)
+        assert [x.kind.name for x in calls._effects_of_opening("driver", "sql", [query])] == kinds
 
 
 def test_forks_dont_share_the_seed_of_a_duckdb_connection(ground, monkeypatch):

@@ -34,7 +34,7 @@ from grampus.http_client.problems import raise_problem
 from grampus.rpc.wire.remote_errors import from_details, to_details
 
 #: Errors that a process raises only for itself when it ends.
-OWN = {
+OWN = {errors.WritesNotSent, 
     errors.FolderError, errors.FolderCopied, errors.Diverged, errors.Outdated,
     errors.ProtocolError, Stopped,
 }  # fmt: skip

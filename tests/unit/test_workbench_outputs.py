@@ -50,7 +50,12 @@ class Kernel(Followers):
 
 @pytest.mark.parametrize(
     ("text", "shown"),
-    [("a\nb\nc", "a\nb\nc"), ("a\n 9 %\r10\r\nb", "a\n10 %\nb"), ("a\nbc\b\b\bd", "a\nd")],
+    [
+        ("a\nb\nc", "a\nb\nc"),
+        ("a\n 9 %\r10\r\nb", "a\n10 %\nb"),
+        ("a\nbc\b\b\bd", "a\nd"),
+        ("ab\bc", "ac"),
+    ],
 )
 def test_a_stream_is_the_same_wherever_a_page_joins(text, shown):
     for split in range(len(text)):
