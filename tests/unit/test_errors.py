@@ -33,10 +33,10 @@ from grampus.http_client.connections import Response
 from grampus.http_client.problems import raise_problem
 from grampus.rpc.wire.remote_errors import from_details, to_details
 
-#: Errors that a process raises only for itself when it ends.
-OWN = {errors.WritesNotSent, 
+#: Errors that a process raises only for itself.
+OWN = {
     errors.FolderError, errors.FolderCopied, errors.Diverged, errors.Outdated,
-    errors.ProtocolError, Stopped,
+    errors.ProtocolError, errors.WritesNotSent, Stopped,
 }  # fmt: skip
 #: Only servers tell these apart. Their texts say what to do.
 OF_VAULT: dict[type[GrampusError], type[GrampusError]] = {
