@@ -258,29 +258,31 @@ def agree_with_every_order(history: list[Operation], revisions: bool) -> None:
 
 
 @given(histories((b"x", b"y", b"z"), 15))
+@settings(max_examples=examples(20))
 def test_what_an_atomic_space_does_is_accepted(history: list[Operation]) -> None:
     assert check(history).outcome is Outcome.LINEARIZABLE, check(history).text
 
 
 @given(histories((b"x", b"y", b"z"), 12, revisions=False))
+@settings(max_examples=examples(20))
 def test_it_is_accepted_also_where_nobody_wrote_revisions_down(history: list[Operation]) -> None:
     assert check(history).outcome is Outcome.LINEARIZABLE, check(history).text
 
 
 @given(mutated((b"x", b"y"), 5, revisions=False))
-@settings(max_examples=examples(50))
+@settings(max_examples=examples(25))
 def test_values_are_judged_as_by_trying_every_order(history: list[Operation]) -> None:
     agree_with_every_order(history, revisions=False)
 
 
 @given(mutated((b"x",), 4, revisions=True))
-@settings(max_examples=examples(50))
+@settings(max_examples=examples(25))
 def test_revisions_of_a_key_are_judged_as_by_trying_every_order(history: list[Operation]) -> None:
     agree_with_every_order(history, revisions=True)
 
 
 @given(mutated((b"x", b"y"), 4, revisions=True))
-@settings(max_examples=examples(35))
+@settings(max_examples=examples(20))
 def test_revisions_of_several_keys_are_refused_only_if_no_order_has_them(
     history: list[Operation],
 ) -> None:

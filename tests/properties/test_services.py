@@ -166,7 +166,10 @@ class History:
         self.control("finish")  # This ends the probation.
 
 
-@pytest.mark.parametrize("block", range(4))
+BLOCKS = [0, 1, *(pytest.param(n, marks=pytest.mark.more_seeds) for n in (2, 3))]
+
+
+@pytest.mark.parametrize("block", BLOCKS)
 def test_once_workers_are_well_a_service_has_what_it_wants(block: int) -> None:
     for seed in range(block * 8, block * 8 + 8):
         history = History(seed)
@@ -210,7 +213,7 @@ def assert_same_when_replayed(book: ServiceBook) -> None:
     assert replayed.checksum() == book.ledger.checksum()
 
 
-@pytest.mark.parametrize("block", range(4))
+@pytest.mark.parametrize("block", BLOCKS)
 def test_without_faults_never_fewer_answer_than_wanted(block: int) -> None:
     for seed in range(1_000 + block * 8, 1_008 + block * 8):
         history = History(seed)
