@@ -24,6 +24,10 @@ def ground(tmp_path: Path) -> Iterator[Machines]:
         yield made
 
 
+@pytest.mark.covered_by(
+    "acceptance/test_cluster_wires.py",
+    "acceptance/test_coordination_faults.py",
+)
 def test_cables_are_pulled_and_nothing_that_was_answered_is_lost(ground: Machines) -> None:
     ground.grow()
     with Crew(lambda: ground.client(timeout=3.0), count=3) as crew:
