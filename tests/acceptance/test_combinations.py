@@ -37,9 +37,14 @@ def write_project(folder, workflows):
 
 
 @pytest.fixture(scope="module")
-def client(tmp_path_factory):
+def client(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("combinations")
-    workflows = [program.source(dynamic) for (program, dynamic), _, _ in cases(0)]
+    selected = {item.name for item in request.session.items}
+    workflows = [
+        program.source(dynamic)
+        for (program, dynamic), _, name in cases(0)
+        if program.seed == 0 or f"test_on_a_node[{name}]" in selected
+    ]
     path = write_project(tmp_path_factory.mktemp("programs"), workflows)
     ground = Ground(folder)
     with ground.up(slots=2), ground.client(timeout=60) as client:
@@ -72,6 +77,7 @@ def assert_right_or_warned(program, result, warnings, expected):
         assert "return" in text.lower()
 
 
+@pytest.mark.rotates("dynamic")
 @pytest.mark.parametrize(("program", "dynamic"), cases(35))
 def test_locally(tmp_path, path, program, dynamic, expected):
     with imported(path) as module, contextlib.chdir(tempfile.mkdtemp(dir=tmp_path)):
@@ -91,7 +97,7 @@ def warnings_of(client, run):
 
 
 @pytest.mark.rotates("dynamic")
-@pytest.mark.parametrize(("program", "dynamic"), cases(10))
+@pytest.mark.parametrize(("program", "dynamic"), cases(3))
 def test_on_a_node(client, program, dynamic, expected):
     for _ in range(2 if "_cached" in program.body else 1):  # The second run uses the cache.
         run = client.wait(client.start(program.name(dynamic)), timeout=120)

@@ -118,13 +118,12 @@ def commands_in(text):
 both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
 
 
-@pytest.mark.rotates("variant")
-@pytest.mark.parametrize("variant", range(4))
-@pytest.mark.parametrize("edit", EDITS)
-def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, edit, variant):
+@pytest.mark.rotates("seed")
+@pytest.mark.parametrize("seed", range(2 * len(EDITS)))
+@both_kinds
+def test_a_rerun_equals_a_fresh_run_of_the_new_code(project, seed, dynamic):
     """Each kind of edit has two programs, and each of those a graph and a dynamic form."""
-    program, dynamic = divmod(variant, 2)
-    compare_with_fresh_run(project, program * len(EDITS) + EDITS.index(edit), bool(dynamic))
+    compare_with_fresh_run(project, seed, dynamic)
 
 
 @pytest.mark.more_seeds
@@ -204,6 +203,7 @@ def FLOW():
 
 
 @both_kinds
+@pytest.mark.rotates("inner")
 @pytest.mark.parametrize("inner", [False, True])
 def test_sub_workflows_continue(project, dynamic, inner):
     run = project.start(f"""
@@ -231,6 +231,10 @@ def FLOW():
     assert project.calls() == ["fetch:a", "load:a", "report"]
 
 
+@pytest.mark.covered_by(
+    "acceptance/test_reruns.py::test_a_repair_names_the_task_to_add_after_a_rename",
+    "acceptance/test_reruns.py::test_the_advice_for_a_run_works",
+)
 @both_kinds
 def test_a_renamed_task_is_not_repeated_unasked(project, dynamic):
     run = project.start(f"@workflow(dynamic={dynamic})\ndef FLOW(): return report(load(fetch(1)))")
