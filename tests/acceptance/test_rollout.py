@@ -129,12 +129,6 @@ def has_reached(cluster: Site, step: int) -> bool:
 
 
 @pytest.mark.raft
-@pytest.mark.covered_by(
-    "unit/test_rollouts.py",
-    "acceptance/test_rollout.py::test_a_version_that_fails_is_rejected_and_no_client_sees_it",
-    "acceptance/test_cluster_predictions.py",
-    "acceptance/test_service_scaling.py::test_load_is_summed_over_gateways_and_outlives_the_leader",
-)
 def test_an_update_goes_on_when_the_leader_is_killed_in_each_step(tmp_path: Path) -> None:
     with site(tmp_path) as cluster:
         cluster.grow()
