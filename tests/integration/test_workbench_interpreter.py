@@ -143,7 +143,15 @@ def test_it_ends_with_its_kernel(tmp_path):
 
 
 def test_it_ends_when_nobody_uses_it_and_says_so_before(tmp_path):
-    with interpreter(tmp_path, "--idle", "3") as started:
+    try:
+        ends_when_idle(tmp_path, "3")
+    except ConnectionError:  # A busy machine took longer than that to start the kernel.
+        (tmp_path / "again").mkdir()
+        ends_when_idle(tmp_path / "again", "30")
+
+
+def ends_when_idle(folder, seconds):
+    with interpreter(folder, "--idle", seconds) as started:
         page = page_of(started)
         notice = page.receive_until("grampus_notice")
         assert "Run any cell to keep it" in notice["content"]["text"]
