@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
+import subprocess
 import sys
 from collections.abc import Generator
 from importlib.util import find_spec
@@ -156,3 +158,33 @@ def _forget_shared_graphs():
     """A graph lives until it is collected, and some tests patch what it is computed with."""
     if graph_cache := sys.modules.get("grampus.ledger.runs.graph_cache"):
         graph_cache._shared.clear()
+
+
+@pytest.fixture(scope="module")
+def eager_forks():
+    """Makes the file's nodes fork Python attempts from the first one on."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TESTS_EAGER_FORKS", "1")
+        yield
+
+
+@pytest.fixture(scope="module")
+def mlflow_forks(tmp_path_factory):
+    """Lets the file's servers share one import of MLflow, which takes seconds."""
+    folder = tmp_path_factory.mktemp("mlflow")
+    path, script = str(folder / "s"), Path(__file__).with_name("fork_shortcuts.py")
+    env = os.environ | {"MLFLOW_DISABLE_TELEMETRY": "true", "OMP_NUM_THREADS": "1"}
+    with socket.create_server(path, family=socket.AF_UNIX) as listener:
+        command = [sys.executable, "-P", "-Wignore", script, str(listener.fileno())]
+        server = subprocess.Popen(
+            command, cwd=folder, env=env, stdin=subprocess.PIPE, pass_fds=[listener.fileno()]
+        )
+    with server, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TESTS_MLFLOW_FORKS", path)
+        try:
+            yield
+            with socket.socket(socket.AF_UNIX) as last:
+                last.connect(path)
+            server.wait(90)
+        finally:
+            server.kill()

@@ -98,12 +98,14 @@ if __name__ == "__main__":
                 raise
     witness = runpy.run_path(str(Path(__file__).parent / "witnesses/commands.py"))
     witness["record_commands"](os.environ["WITNESSED"])
+    shortcuts = runpy.run_path(str(Path(__file__).with_name("fork_shortcuts.py")))
     gc.freeze()
     gc.enable()
     with warnings.catch_warnings():
         # Python warns if a process with threads forks.
         warnings.simplefilter("error")
         serve(socket.socket(fileno=int(sys.argv[1])))
+    shortcuts["apply"]()
     if sys.argv[0] == "grampus":
         main()
     else:

@@ -14,6 +14,7 @@ from tests.acceptance.test_mlflow_address import PLAIN, cli, engines, train
 
 # Each of these tests starts MLflow several times.
 pytestmark = [
+    pytest.mark.usefixtures("mlflow_forks"),
     pytest.mark.serving,
     pytest.mark.timeout(900),
     pytest.mark.filterwarnings("ignore"),
