@@ -15,11 +15,11 @@ soaks = pytest.mark.skipif("SOAK" not in os.environ, reason="make soak plays it"
 
 
 def in_turn(seeds: Iterable[int], size: int):
-    """Parametrizes a test by batches of seeds. CI runs one batch per commit."""
+    """Parametrizes a test by batches of seeds. `make soak` runs them."""
     ordered = sorted(seeds)
     batches = [ordered[first : first + size] for first in range(0, len(ordered), size)]
     each = pytest.mark.parametrize("seeds", batches, ids=lambda batch: "-".join(map(str, batch)))
-    return lambda test: pytest.mark.rotates("seeds")(each(test))
+    return lambda test: pytest.mark.more_seeds(each(test))
 
 
 class Seeds:

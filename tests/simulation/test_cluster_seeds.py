@@ -19,7 +19,7 @@ pytestmark = pytest.mark.raft
 SEEDS = Seeds(run_seed, MODULE)
 BATCH = 8
 #: Together, these seeds contain every fault and rare event.
-COVERING = (2, 3, 7, 9, 11, 13, 20, 29, 31, 33)
+COVERING = (1, 2, 6, 8, 11, 13, 17, 20, 24)
 
 
 @pytest.mark.more_seeds
@@ -29,7 +29,7 @@ def test_a_cluster_agrees_and_answers_whatever_fails(first: int) -> None:
 
 
 def test_a_seed_is_one_history_of_a_cluster() -> None:
-    SEEDS.is_one_history(7)
+    SEEDS.is_one_history(2)
 
 
 # It computes for half a minute, and ten times as long on a busy machine.
@@ -64,7 +64,7 @@ def test_most_seeds_of_a_soak_begin_at_the_newest_version() -> None:
     assert (versions.count(NEWEST), versions.count(1)) == (24, 8)
 
 
-@in_turn({*range(1, 22), 34} - set(COVERING), size=2)
+@in_turn({*range(1, 22), 29, 31, 33, 34} - set(COVERING), size=2)
 def test_further_seeds_end_well(seeds):
     SEEDS.end_well(seeds)
 

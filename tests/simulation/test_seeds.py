@@ -24,8 +24,12 @@ def test_a_seed_is_one_history() -> None:
     SEEDS.is_one_history(7)
 
 
-def test_the_seeds_reach_what_they_are_for() -> None:
-    seen = SEEDS.end_well(range(1, 41))
+@pytest.mark.parametrize(
+    ("seeds", "at_newest"),
+    [((4, 5, 19, 22, 26, 28, 40), 4), pytest.param(range(1, 41), 30, marks=pytest.mark.more_seeds)],
+)
+def test_the_seeds_reach_what_they_are_for(seeds, at_newest) -> None:
+    seen = SEEDS.end_well(seeds)
     wanted = [f"fault {kind}" for kind in FAULT_KINDS]
     wanted += ["LOST", "CANCELLED", "FAILED", "TIMED_OUT", "SUCCEEDED", "outlived its worker"]
     wanted += ["tick run", "tick missed", "tick paused", "tick skipped"]
@@ -44,7 +48,7 @@ def test_the_seeds_reach_what_they_are_for() -> None:
         "ended at version 1",
     ]
     assert [what for what in wanted if not seen[what]] == []
-    assert seen[f"ended at version {newest()}"] - seen["upgraded"] >= 30
+    assert seen[f"ended at version {newest()}"] - seen["upgraded"] >= at_newest
 
 
 @in_turn(range(41, 51), size=2)
