@@ -23,7 +23,7 @@ _MIGRATIONS = tuple(versions.migrations())
 _WITHOUT_WAL = b"\x01\x01"
 
 
-@lru_cache(maxsize=32)
+@lru_cache(maxsize=64)
 def _migrated(content, version):
     connection = apsw.Connection(":memory:")
     connection.deserialize("main", content[:18] + _WITHOUT_WAL + content[20:])

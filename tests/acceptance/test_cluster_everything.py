@@ -12,7 +12,7 @@ from tests.acceptance import aged
 from tests.soak.cluster.checks import check_all
 from tests.soak.cluster.setup import busy_cluster
 
-pytestmark = [pytest.mark.raft, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.more_seeds, pytest.mark.raft, pytest.mark.timeout(600)]
 
 
 def test_everything_at_once_keeps_its_promises_under_faults(tmp_path: Path) -> None:

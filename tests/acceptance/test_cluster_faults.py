@@ -12,7 +12,7 @@ from grampus.testing.linearizability.checker import assert_linearizable
 from tests.acceptance.cluster import Site, site
 from tests.acceptance.recorder import Crew, last_look
 
-pytestmark = [pytest.mark.raft, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.more_seeds, pytest.mark.raft, pytest.mark.timeout(300)]
 #: Answers that have to come after each fault before the next one.
 ANSWERS = 40
 

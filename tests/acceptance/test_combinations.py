@@ -12,7 +12,10 @@ from tests.differential import shared_grampus
 from tests.differential.combinations import generated_combination, module_source
 from tests.differential.running import imported, write
 
-pytestmark = pytest.mark.filterwarnings("ignore::UserWarning")
+pytestmark = [
+    pytest.mark.filterwarnings("ignore::UserWarning"),
+    pytest.mark.usefixtures("eager_forks"),
+]
 
 PROGRAMS = [generated_combination(seed) for seed in range(210 if "SOAK" in os.environ else 35)]
 
@@ -78,7 +81,7 @@ def assert_right_or_warned(program, result, warnings, expected):
 
 
 @pytest.mark.rotates("dynamic")
-@pytest.mark.parametrize(("program", "dynamic"), cases(35))
+@pytest.mark.parametrize(("program", "dynamic"), cases(10))
 def test_locally(tmp_path, path, program, dynamic, expected):
     with imported(path) as module, contextlib.chdir(tempfile.mkdtemp(dir=tmp_path)):
         run = getattr(module, program.name(dynamic)).local()
@@ -96,8 +99,8 @@ def warnings_of(client, run):
     return found
 
 
-@pytest.mark.rotates("dynamic")
-@pytest.mark.parametrize(("program", "dynamic"), cases(3))
+@pytest.mark.rotates("program")
+@pytest.mark.parametrize(("program", "dynamic"), cases(10))
 def test_on_a_node(client, program, dynamic, expected):
     for _ in range(2 if "_cached" in program.body else 1):  # The second run uses the cache.
         run = client.wait(client.start(program.name(dynamic)), timeout=120)

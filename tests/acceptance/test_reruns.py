@@ -15,6 +15,8 @@ from tests.differential.edits import EDITS, generated_edit
 from tests.differential.running import imported
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("eager_forks")
+
 
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory):
@@ -116,6 +118,7 @@ def commands_in(text):
 
 
 both_kinds = pytest.mark.parametrize("dynamic", [False, True], ids=["graph", "dynamic"])
+in_turn = pytest.mark.rotates("dynamic")
 
 
 @pytest.mark.rotates("seed")
@@ -164,6 +167,7 @@ def compare_with_fresh_run(project, seed, dynamic):
         assert was_stopped == (kind == "argument")
 
 
+@in_turn
 @both_kinds
 def test_results_follow_their_arguments(project, dynamic):
     run = project.start(f"""
@@ -182,6 +186,7 @@ def FLOW():
     assert (project.calls(), again.warnings) == (["report"], ())
 
 
+@in_turn
 @both_kinds
 def test_only_failed_and_selected_elements_run(project, dynamic):
     run = project.start(f"""
@@ -248,6 +253,7 @@ def test_a_renamed_task_is_not_repeated_unasked(project, dynamic):
     assert project.calls() == ["load:fetch:1", "report"]
 
 
+@in_turn
 @both_kinds
 def test_selected_tasks_bypass_the_cache(project, dynamic):
     run = project.start(f"""
@@ -342,6 +348,7 @@ def publish(project, suffix, schedule, wait=None):
     return name
 
 
+@in_turn
 @both_kinds
 def test_a_repair_covers_dates_and_dependents(project, dynamic):
     client, cron, day = project.client, "0 0 29 2 *", "2024-02-29"
@@ -378,6 +385,7 @@ def test_a_repair_covers_dates_and_dependents(project, dynamic):
     assert "nothing to do" in repair(*whole).stderr
 
 
+@in_turn
 @both_kinds
 def test_a_repair_names_the_task_to_add_after_a_rename(project, dynamic):
     day, body = "2024-02-29", "def FLOW():\n    report(fetch(1))"

@@ -12,6 +12,8 @@ from tests.acceptance import called_workflows
 from tests.acceptance.node import Ground
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("eager_forks")
+
 
 @pytest.fixture(scope="module")
 def ground(tmp_path_factory):
@@ -43,6 +45,7 @@ def plain(function=None, **_):
     return function
 
 
+@pytest.mark.rotates("name", always=["catches", "large_elements"])
 @pytest.mark.parametrize("name", ["from_graph", "from_function", "catches", "large_elements"])
 def test_an_unpublished_trial_and_local_give_what_python_gives(client, tmp_path, monkeypatch, name):
     path = tmp_path / "code/calling.py"

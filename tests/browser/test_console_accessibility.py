@@ -27,6 +27,7 @@ def violations(page: Page) -> list[str]:
     ]
 
 
+@pytest.mark.rotates("theme")
 @pytest.mark.parametrize("theme", ["light", "dark"])
 def test_pages_are_accessible(site: Site, tabs: Tabs, theme: Theme) -> None:
     routes = [

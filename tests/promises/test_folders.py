@@ -160,6 +160,7 @@ def check_vault(client: Client, folder: Path) -> None:
     assert [path.read_text() for path in folder.rglob("delay.py")] == [MODEL]
 
 
+@pytest.mark.rotates("release", always=["373c609", NEWEST])
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folder_of_a_lone_node_opens_and_its_runs_go_on(release: str, tmp_path: Path) -> None:
     unpack(release, "node", tmp_path)
@@ -209,7 +210,7 @@ def adopt_worker(site):
 
 # Every run opens the ledger of each release above, and the oldest and newest Raft folders here.
 @pytest.mark.raft
-@pytest.mark.rotates("release", always=["373c609", NEWEST])
+@pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", with_marks(RELEASES))
 def test_the_folders_of_a_cluster_open_and_its_runs_go_on(release: str, site: Site) -> None:
     unpack(release, "cluster", site.folder)

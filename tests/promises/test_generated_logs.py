@@ -70,7 +70,7 @@ def compare(release, version, seed):
                 assert today.entries[-1] == released, f"{story} {index}: {tag_of(released.command)}"
 
 
-@pytest.mark.rotates("version", always=[RELEASED])
+@pytest.mark.rotates("version")
 @pytest.mark.parametrize("version", VERSIONS)
 def test_generated_commands_have_the_effects_that_they_had_in_the_release(release, version):
     compare(release, version, seed=0)

@@ -134,7 +134,7 @@ def use_commands(site: Site) -> None:
     assert "0 0 1 1 * Europe/Paris" in ask(site, "schedule list")
 
 
-@pytest.mark.rotates("release", always=RELEASES[-1:])
+@pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", RELEASES)
 def test_commands_of_a_release_work_with_a_server_of_today(
     release: str, site: Site, programs: Path
@@ -143,7 +143,7 @@ def test_commands_of_a_release_work_with_a_server_of_today(
     use_commands(site)
 
 
-@pytest.mark.rotates("release", always=RELEASES[-1:])
+@pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", RELEASES)
 def test_a_python_program_of_a_release_works_with_a_server_of_today(
     release: str, site: Site, programs: Path
@@ -232,6 +232,7 @@ def recorded(flag: str):
 """
 
 
+@pytest.mark.rotates("release")
 @pytest.mark.parametrize(
     ("release", "client_is_new"), [("09e5bd9", False), ("09e5bd9", True), ("6317416", False)]
 )
@@ -279,8 +280,13 @@ def upgraded(tmp_path: Path) -> Iterator[Upgraded]:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.rotates("release", always=RELEASES[-1:])
-@pytest.mark.parametrize("release", COMPLETE)
+@pytest.mark.parametrize(
+    "release",
+    [
+        pytest.param(each, marks=() if each == RELEASES[-1] else pytest.mark.peers)
+        for each in COMPLETE
+    ],
+)
 def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
     release: str, upgraded: Upgraded, programs: Path
 ) -> None:

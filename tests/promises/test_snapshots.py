@@ -29,7 +29,7 @@ def restore(ground, file, *options):
     return done.stderr
 
 
-@pytest.mark.rotates("release", always=[NEWEST])
+@pytest.mark.rotates("release")
 @pytest.mark.parametrize("release", with_marks(["ce5ea6d", "09e5bd9", NEWEST]))
 def test_a_released_snapshot_restores_with_everything_and_can_be_backed_up_again(release, tmp_path):
     unpack(release, "snapshot", tmp_path)

@@ -19,7 +19,7 @@ QUICK_SECONDS, QUICK_SECONDS_PER_CASE = 0.5, 0.01
 #: It may also wait for this long.
 QUICK_WAIT_SECONDS = 2.0
 #: Markers that take a case out of CI. Except for `rotates`, the others name something to install.
-SOAK_MARKERS = ("more_seeds", "teeth")
+SOAK_MARKERS = ("more_seeds", "teeth", "covered_by")
 OUTSIDE_CI = ("peers", *SOAK_MARKERS)
 _HEAD = """\
 # Written by `make costs`. CPU time includes all child processes. Times are in seconds.

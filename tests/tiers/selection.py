@@ -15,7 +15,9 @@ def belongs_to(tier, file, cost):
     if tier == "peers":
         return "peers" in cost.markers or "rotates" in cost.markers
     if tier == "soak":
-        return "more_seeds" in cost.markers or file.startswith(_RANDOM_FOLDERS)
+        return not {"more_seeds", "covered_by"}.isdisjoint(cost.markers) or file.startswith(
+            _RANDOM_FOLDERS
+        )
     return tier_of(file, cost) == tier
 
 

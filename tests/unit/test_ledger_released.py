@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import random
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -23,7 +24,7 @@ from grampus.ledger.keys.commands import encode_command as encode_key_command
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs import commands as c
 from grampus.ledger.runs.commands import Refusal, encode_command, pack_definition
-from tests.promises.ledger_logs import read_logs, replay, tag_of, tags_of_version
+from tests.promises.ledger_logs import Log, read_logs, replay, tag_of, tags_of_version
 
 #: By seed: checksums of the answers and events, and of the ledger, as computed by the first
 #: release.
@@ -162,8 +163,14 @@ def test_version_1_makes_of_a_log_what_it_always_did(seed: int) -> None:
 RELEASED_VERSIONS = range(versions.FIRST, versions.RELEASED + 1)
 
 
+@cache
+def replayed(entries):
+    """Many logs are recorded for several versions."""
+    return replay(Log("", entries))
+
+
 def first_difference(recorded):
-    now = replay(recorded)
+    now = replayed(tuple(map(tuple, recorded.entries)))
     sums = zip(recorded.entries, recorded.entry_sums, now.entry_sums, strict=True)
     for index, (entry, before, after) in enumerate(sums, 1):
         if before != after:
@@ -171,6 +178,7 @@ def first_difference(recorded):
     return None if now.ledger_sum == recorded.ledger_sum else "other rows at the end"
 
 
+@pytest.mark.rotates("version", always=[versions.RELEASED])
 @pytest.mark.parametrize("version", RELEASED_VERSIONS)
 def test_a_released_version_makes_of_its_recorded_logs_what_it_always_did(version):
     differences = {log.name: first_difference(log) for log in read_logs(version)}

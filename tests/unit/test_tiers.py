@@ -27,7 +27,7 @@ def test_the_tiers_in_the_manifest_follow_from_its_costs():
     assert manifest.MANIFEST.read_text() == manifest.render(COSTS), "run: make costs"
 
 
-def has_tests_for_ci(source):
+def has_tests_for_ci(source, name=""):
     """Reads the markers without importing the file, which may need a heavy program."""
 
     def is_outside(nodes):
@@ -39,7 +39,9 @@ def has_tests_for_ci(source):
     if is_outside(each for each in assignments if ast.unparse(each.targets[0]) == "pytestmark"):
         return False
     return any(
-        each.name.startswith("test") and not is_outside(each.decorator_list)
+        each.name.startswith("test")
+        and name in ("", each.name)
+        and not is_outside(each.decorator_list)
         for each in ast.walk(tree)
         if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef)
     )
@@ -51,6 +53,17 @@ def test_no_test_hides_in_a_file_that_ci_never_collects():
         if cost.cases == 0:
             source = (manifest.ROOT / file).read_text()
             assert not has_tests_for_ci(source), f"run: make costs ONLY={file}"
+
+
+def test_whatever_covers_another_test_runs_in_ci():
+    for file in (file for file, cost in COSTS.items() if "covered_by" in cost.markers):
+        for call in ast.walk(ast.parse((manifest.ROOT / file).read_text())):
+            if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "covered_by":
+                assert call.args, file
+                for cover in map(ast.literal_eval, call.args):
+                    path, _, name = cover.partition("[")[0].partition("::")
+                    source = (manifest.ROOT / "tests" / path).read_text()
+                    assert has_tests_for_ci(source, name), f"{file} relies on {cover}"
 
 
 def test_the_quick_tier_is_large_and_fits_its_budget():
