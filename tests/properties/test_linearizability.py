@@ -7,6 +7,7 @@ from itertools import permutations
 from typing import Any
 
 import msgspec
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -26,6 +27,8 @@ from grampus.testing.linearizability.history import (
     Wrote,
 )
 from tests.examples import examples
+
+pytestmark = pytest.mark.covered_by("unit/test_testing_linearizability_checker.py")
 
 VALUES = (b"A", b"B", b"C")
 

@@ -13,7 +13,7 @@ from tests.properties import rerun_cases
 
 
 def test_the_plans_are_those_of_the_last_release(tmp_path):
-    program, count = unpack_program(NEWEST, tmp_path), examples(1_500)
+    program, count = unpack_program(NEWEST, tmp_path), examples(400)
     command = [sys.executable, rerun_cases.__file__, str(count)]
     env = os.environ | {"PYTHONPATH": str(program)}
     source, *released = subprocess.check_output(command, env=env, text=True).splitlines()

@@ -166,10 +166,11 @@ class History:
         self.control("finish")  # This ends the probation.
 
 
-BLOCKS = [0, 1, *(pytest.param(n, marks=pytest.mark.more_seeds) for n in (2, 3))]
+BLOCKS = range(4)
 
 
 @pytest.mark.parametrize("block", BLOCKS)
+@pytest.mark.rotates("block")
 def test_once_workers_are_well_a_service_has_what_it_wants(block: int) -> None:
     for seed in range(block * 8, block * 8 + 8):
         history = History(seed)
@@ -214,6 +215,7 @@ def assert_same_when_replayed(book: ServiceBook) -> None:
 
 
 @pytest.mark.parametrize("block", BLOCKS)
+@pytest.mark.rotates("block")
 def test_without_faults_never_fewer_answer_than_wanted(block: int) -> None:
     for seed in range(1_000 + block * 8, 1_008 + block * 8):
         history = History(seed)

@@ -291,6 +291,7 @@ def _take_failed_download_for_deletion(receiver, path, reason):
     ],
     ids=["no swap", "no condition", "trust after a reboot", "trust after a restore", "download"],
 )
+@pytest.mark.teeth
 def test_a_planted_bug_loses_content(monkeypatch, where, name, bug):
     monkeypatch.setattr(where, name, bug)
     for seed in range(2000):

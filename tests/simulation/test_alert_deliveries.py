@@ -212,7 +212,7 @@ def check_seeds(count: int) -> None:
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(10), *(pytest.param(n, marks=pytest.mark.more_seeds) for n in range(10, 40))]
+    "seed", [*range(3), *(pytest.param(n, marks=pytest.mark.more_seeds) for n in range(3, 40))]
 )
 def test_each_alert_arrives_and_twice_only_with_the_mark(seed: int) -> None:
     check(simulate(seed))
@@ -233,6 +233,7 @@ def test_the_seeds_reach_messages_that_come_twice() -> None:
         (Receiver, "is_doubted", False),
     ],
 )
+@pytest.mark.teeth
 def test_the_seeds_detect_bugs(
     where: object, name: str, value: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -16,6 +16,7 @@ def test_a_clone_never_repeats_what_its_original_still_runs() -> None:
     assert all(seen[f"fault {kind}"] for kind in ("cloned disk", "cloned ID", "empty ID"))
 
 
+@pytest.mark.teeth
 def test_trusting_the_ids_is_noticed(monkeypatch) -> None:
     monkeypatch.setattr(worker_sessions, "SITE_VERSION", 1000)
     with pytest.raises(

@@ -54,5 +54,6 @@ def counts_with_the_first_lease(patch):
 
 
 @pytest.mark.parametrize("name", TEETH.names())
+@pytest.mark.teeth
 def test_some_seed_catches(name, monkeypatch):
     TEETH.bite(name, monkeypatch)

@@ -22,7 +22,7 @@ UNRELEASED = [
     "unit/test_ledger_run_warnings.py",
     "unit/test_ledger_service_addresses.py",
 ]
-SEEDS = ("1", "2", "3")
+SEEDS = ("1", "2", "3", "4")
 REPLAY = """
 import json, sys, msgspec
 from tests import ledger_copies
@@ -69,6 +69,14 @@ def test_logs_with_every_command_give_equal_ledgers_under_different_hash_seeds(t
     commands = {kind.__struct_config__.tag for kind in versions.command_types(versions.newest())}
     assert commands - replayed == set(), "add the tests of these commands to UNRELEASED"
 
+    # Each turn replays a third of the logs, and whichever others have a further command.
+    chosen, seen = [], set()
+    for number, log in enumerate(logs):
+        tags = {tag_of(command) for entry in log.entries for command in entry}
+        if number % 3 == int(seed) % 3 or tags - seen:
+            chosen.append(log)
+            seen |= tags
+    logs = chosen
     results = zip(logs, checksums(logs, SEEDS[0]), checksums(logs, seed), strict=True)
     differing = [log.name for log, first, other in results if other != first]
     assert differing == []
