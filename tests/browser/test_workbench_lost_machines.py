@@ -89,6 +89,11 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
             (old,) = client.interpreters.list()
             lan.pull(home)
             if form == "short":
+                # As if a list of sessions had been read between the old kernel and the new one.
+                page.evaluate(f"""() => {{
+                    const old = {SESSION}.session, change = old.changeKernel.bind(old);
+                    old.changeKernel = (options) => [change(options), old.dispose()][0];
+                }}""")
                 notice.get_by_role("button").click()
             else:
                 page.evaluate(f"{SESSION}.restartKernel()")
