@@ -31,7 +31,9 @@ def register(
         bool, typer.Option(help="With --no-wait, start even during an outage, and register later.")
     ] = True,
 ) -> None:
-    """Register an address for service discovery while COMMAND runs, or until Ctrl-C.
+    """Register an address for service discovery.
+
+    The address stays registered while COMMAND runs, or until Ctrl-C.
 
     COMMAND keeps running during an outage, and is registered again afterwards. The exit code is
     that of COMMAND. Options come before NAME. To see who is registered, run `grampus kv
