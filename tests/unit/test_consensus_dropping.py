@@ -26,6 +26,7 @@ class Pipe:
     """A fake connection that records messages."""
 
     closed = False
+    retransmissions = 0
 
     def __init__(self, *, writable: bool = True) -> None:
         self.writable = writable
