@@ -21,6 +21,7 @@ from grampus.clock import Clock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
 from grampus.domain.cluster.expiry import Expiring
+from grampus.domain.health.condition import Condition
 from grampus.domain.resources.room import Room, Wish
 from grampus.domain.secrets.connection import Connection, ConnectionKind
 from grampus.domain.values.trailer import Trailer
@@ -459,6 +460,8 @@ class Backend:
     vault: Vault
     storage: Storage = field(default_factory=_NoStorage)
     expiries: Expiries = field(default_factory=_NoExpiries)
+    #: Returns the health conditions, errors first. It needs no leader.
+    conditions: Callable[[], list[Condition]] = list
     #: Time in ms since this server last heard from the leader; 0 on the leader.
     unheard: Callable[[], int] = lambda: 0
     gateway: Callable[[], GatewayStatus] = GatewayStatus

@@ -42,6 +42,7 @@ from grampus.protocol import Hello
 from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.deadline_driver import DeadlineDriver
 from grampus.scheduler.driver import SchedulerDriver
+from grampus.scheduler.health.board import HealthBoard
 from grampus.scheduler.leadership import LeaderService, Leadership
 from grampus.scheduler.notification_driver import NotificationDriver
 from grampus.scheduler.restarted_service import ENDS_LEADERSHIP, restarted
@@ -167,6 +168,7 @@ class LeaderServices:
         self._work_delays: dict[WorkKey, str] = {}
         self.proposer = Proposer(replica)
         queries = RunQueries(connections.loop_reader, GraphCache())
+        self.health = HealthBoard()
         #: Secrets and connections; the owner runs `vault.keys.share`.
         self.vault = Vault(config.data, queries, self.proposer, self.clock)
         alert_runs = AlertRuns(self.proposer, connections.run_readers, self.clock)
@@ -366,6 +368,7 @@ class LeaderServices:
             connected_workers=ForwardedWorkers(status, leader),
             read_room=ForwardedWorkers(status, leader).read_room,
             status=status,
+            conditions=self.health.conditions,
             clock=self.clock,
             clock_status=ForwardedClockStatus(clock_is_own, self.clock, leader),
             entropy=os.urandom,

@@ -20,3 +20,11 @@ class Condition(Struct, frozen=True):
     severity: str = "error"
     #: When it began, in ms since the epoch. Rules leave it at 0, unless they know.
     since: int = 0
+
+
+class Unknown(Struct, frozen=True):
+    """Says that a rule can't tell yet, so that a listed condition neither ends nor alerts."""
+
+    kind: str
+    #: None stands for every subject.
+    subject: str | None = None
