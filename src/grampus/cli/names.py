@@ -34,7 +34,7 @@ GROUPS = {
     "service": Noun("service.commands", "Deploy model APIs, dashboards and other servers."),
     "worker": Noun("commands.worker", "Start, list, drain and remove workers."),
     "server": Noun("commands.server", "Start a cluster server."),
-    "cluster": Noun("commands.cluster", "Check, change, back up and restore a cluster."),
+    "cluster": Noun("cluster.commands", "Check, change, back up and restore a cluster."),
     "user": Noun("access.user", "Manage users and their roles."),
     "quota": Noun("commands.quota", "Limit the slots, GPUs and priority of a team."),
     "token": Noun("access.token", "Create and revoke API tokens."),
