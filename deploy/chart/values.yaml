@@ -10,6 +10,9 @@ createSecrets: true
 platformUser: false
 # For a cluster whose pods have only IPv6 addresses.
 ipv6: false
+# The logs of servers and workers. The level is debug, info, warning or error, and the format is
+# text or json. GRAMPUS_LOG_LEVEL or GRAMPUS_LOG_FORMAT in an `env` takes precedence.
+log: {level: info, format: text}
 
 # The servers' bucket.toml. Set one of the two, then run `grampus cluster storage set URL` once.
 bucket:

@@ -33,6 +33,7 @@ FILE = "grampus.toml"
 BUCKET_FILE = "bucket.toml"
 DEFAULT_NOTES_LIMIT = 10 << 30
 CONTAINMENTS = ("auto", "pid-namespace", "cgroup", "subreaper")
+LOG_LEVELS, LOG_FORMATS = ("debug", "info", "warning", "error"), ("text", "json")
 _UNITS = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
 _DURATION = re.compile(r"(?:\d{1,9}(?:ms|s|m|h|d|w))+\Z")
 _BYTES = {"": 1, "M": 10**6, "Mi": 2**20, "G": 10**9, "Gi": 2**30, "T": 10**12, "Ti": 2**40}
@@ -95,6 +96,9 @@ class Config(Struct, frozen=True, kw_only=True):
     trusted_proxies: tuple[str, ...]
     #: Folder in which a server keeps copies of logs; None means `logs` in the data folder.
     log_dir: Path | None
+    #: Level of the node's own log; None means `warning` for `grampus up`, and otherwise `info`.
+    log_level: str | None
+    log_format: str
     #: Address of the web console in messages to people; None means that of the API.
     url: str | None
     #: The public addresses of the gateway and the Workbench behind a proxy, without a path.
@@ -305,6 +309,12 @@ def _containment(value: object) -> str:
     raise ValueError(", ".join(CONTAINMENTS))
 
 
+def _choice(value: object, allowed: tuple[str, ...]) -> str:
+    if isinstance(value, str) and value.lower() in allowed:
+        return value.lower()
+    raise ValueError(", ".join(allowed))
+
+
 def _pass_env(value: object) -> tuple[str, ...]:
     parts = [value] if isinstance(value, str) else value
     if isinstance(parts, list | tuple) and all(isinstance(part, str) for part in parts):
@@ -374,6 +384,8 @@ _READ: dict[str, Callable[[object], Any]] = {
     "access_log": _path,
     "trusted_proxies": _networks,
     "log_dir": _path,
+    "log_level": lambda value: _choice(value, LOG_LEVELS),
+    "log_format": lambda value: _choice(value, LOG_FORMATS),
     "url": _url,
     "gateway_url": _origin,
     "workbench_url": _origin,
@@ -534,6 +546,8 @@ def _defaults(data: Path) -> dict[str, Any]:
         "access_log": None,
         "trusted_proxies": (),
         "log_dir": None,
+        "log_level": None,
+        "log_format": "text",
         "url": None,
         "gateway_url": None,
         "workbench_url": None,

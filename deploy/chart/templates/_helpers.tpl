@@ -88,6 +88,15 @@ annotations: {{ toJson . }}
 {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
 {{- end }}
 
+{{- define "grampus.logEnv" -}}
+{{- range $key, $value := .root.Values.log }}
+{{- $name := printf "GRAMPUS_LOG_%s" (upper $key) }}
+{{- if not (hasKey ($.part.env | default dict) $name) }}
+- {name: {{ $name }}, value: {{ $value }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "grampus.env" -}}
 {{- range $name, $value := . }}
 {{- if kindIs "map" $value }}

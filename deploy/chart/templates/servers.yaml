@@ -93,6 +93,7 @@ spec:
             - {name: GRAMPUS_{{ $setting }}, value: "https://{{ . }}"}
             {{- end }}
             {{- end }}
+            {{- include "grampus.logEnv" $owner | indent 12 }}
             {{- include "grampus.env" $servers.env | indent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}

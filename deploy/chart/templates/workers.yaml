@@ -77,6 +77,7 @@ spec:
             timeoutSeconds: 5
           env:
             - {name: TMPDIR, value: /data}
+            {{- include "grampus.logEnv" $owner | indent 12 }}
             {{- include "grampus.env" $worker.env | indent 12 }}
           volumeMounts:
             - {name: data, mountPath: /data}

@@ -93,6 +93,18 @@ CheckpointDir = Annotated[
         " another worker (default: as at the last start, else in the data folder).",
     ),
 ]
+LogLevel = Annotated[
+    str | None,
+    typer.Option(
+        metavar="LEVEL",
+        help="How much the node logs: debug, info, warning or error (default: info, or warning for"
+        " `grampus up`).",
+    ),
+]
+LogFormat = Annotated[
+    str | None,
+    typer.Option(metavar="FORMAT", help="Format of the node's log: text or json (default: text)."),
+]
 Authority = Annotated[
     str | None,
     typer.Option(

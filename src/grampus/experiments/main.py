@@ -12,8 +12,10 @@ from pathlib import Path
 from msgspec import msgpack
 
 from grampus.system import garbage_collector
+from grampus.system.process_log import start_child_logging
 
 if __name__ == "__main__":
+    start_child_logging()
     garbage_collector.begin_start()  # Before MLflow is imported.
 
 from grampus.experiments import messages

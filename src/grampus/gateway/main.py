@@ -52,7 +52,7 @@ from grampus.gateway.supervision.succession import next_parent
 from grampus.rpc.file_limits import limit_connections, raise_file_limit
 from grampus.rpc.wire.frames import FrameReader, frame
 from grampus.system.event_loop import find_runner
-from grampus.system.process_log import start_logging
+from grampus.system.process_log import start_child_logging
 
 log = logging.getLogger("grampus.gateway")
 
@@ -64,7 +64,7 @@ def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="grampus.gateway")
     parser.add_argument("--control", required=True, type=int, help="socket of the parent")
     options = parser.parse_args(argv)
-    start_logging()
+    start_child_logging()
     raise_file_limit()
     # The event loop is imported before the forks, so that they share its memory.
     run = find_runner()

@@ -6,11 +6,16 @@ import asyncio
 import atexit
 import contextlib
 import logging
+import os
 import re
+import sys
 import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+
+from grampus.system.log_formats import TEXT, JsonFormatter, PrintedLines
+from grampus.system.recent_log import RECENT_LOG
 
 #: A line is written this many times within `WINDOW_S` seconds. Further ones are counted.
 SHOWN, WINDOW_S = 3, 60.0
@@ -18,6 +23,10 @@ SHOWN, WINDOW_S = 3, 60.0
 MAX_LINES, MAX_LENGTH = 1_000, 2_000
 #: Clients connect from another port each time, which does not make it another line.
 _CLIENT_PORT = re.compile(r"^(connection to \S+):\d+ ")
+
+_LEVEL, _FORMAT = "GRAMPUS_LOG_LEVEL", "GRAMPUS_LOG_FORMAT"
+#: Environment variables for the child processes that share this one's stderr.
+CHILD_VARIABLES: dict[str, str] = {}
 
 _Key = tuple[str, int, str]
 
@@ -81,14 +90,32 @@ class RepeatFilter(logging.Filter):
                     self._emit(record)
 
 
-def start_logging(level: int = logging.NOTSET) -> None:
-    """Writes the log to stderr: warnings, and the lines of Grampus from `level` on."""
-    handler = logging.StreamHandler()
-    repeats = RepeatFilter(handler.handle)
-    handler.addFilter(repeats)
-    atexit.register(repeats.flush, 0)
-    logging.basicConfig(
-        format="%(asctime)s %(levelname)s %(name)s: %(message)s", handlers=[handler]
-    )
-    if level:
-        logging.getLogger("grampus").setLevel(level)
+def start_logging(level: str, format: str) -> None:
+    """Writes the log to stderr, as the settings `log_level` and `log_format` say.
+
+    Libraries log only warnings and errors, because their details can contain credentials.
+    `RECENT_LOG` gets the level `info` even if stderr doesn't."""
+    CHILD_VARIABLES.update({_LEVEL: level, _FORMAT: format})
+    stderr = logging.StreamHandler()
+    stderr.setLevel(level.upper())
+    for handler in (stderr, RECENT_LOG):
+        repeats = RepeatFilter(handler.handle)
+        handler.addFilter(repeats)
+        atexit.register(repeats.flush, 0)
+    if format == "json":
+        stderr.setFormatter(JsonFormatter())
+        sys.stderr = PrintedLines(stderr.handle)
+        logging.captureWarnings(True)
+        sys.excepthook = lambda kind, error, traceback: _log_uncaught(error)
+        threading.excepthook = lambda failure: _log_uncaught(failure.exc_value)
+    logging.basicConfig(format=TEXT, handlers=[stderr, RECENT_LOG])
+    logging.getLogger("grampus").setLevel(min(stderr.level, logging.INFO))
+
+
+def start_child_logging() -> None:
+    """Logs like the node that has started this process with `CHILD_VARIABLES`."""
+    start_logging(os.environ.get(_LEVEL, "warning"), os.environ.get(_FORMAT, "text"))
+
+
+def _log_uncaught(error: BaseException | None) -> None:
+    logging.getLogger("grampus").error("uncaught exception", exc_info=error)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from grampus.cli.command_group import CommandGroup
-from grampus.cli.options import DataFolder
+from grampus.cli.options import DataFolder, LogFormat, LogLevel
 
 if TYPE_CHECKING:
     from grampus.config import Config, Listen
@@ -92,6 +92,8 @@ def start(
             help="Add a name to the certificate, such as a load balancer's. Can be repeated.",
         ),
     ] = None,
+    log_level: LogLevel = None,
+    log_format: LogFormat = None,
 ) -> None:
     """Start a cluster server.
 
@@ -112,7 +114,6 @@ def start(
           --join 10.0.0.1:8470 --token-file token
     """
     import asyncio
-    import logging
 
     from grampus.cli.peer_options import read_peer_options
     from grampus.config import load_config, require_data_folder
@@ -124,11 +125,12 @@ def start(
     if peers is not None and (init or join or token_file):
         raise UsageError("--peers founds or joins by itself: omit --init, --join and --token-file")
     names = {"name": name, "advertise": advertise, "tls_names": tls_names or None}
-    config = load_config({"data": data, "listen": listen, **names})
+    logs = {"log_level": log_level, "log_format": log_format}
+    config = load_config({"data": data, "listen": listen, **names, **logs})
     peer_options = read_peer_options(peers, secret_file, worker_secrets, config.listen.port)
     require_data_folder(config)
     fork_if_init()
-    start_logging(logging.INFO)
+    start_logging(config.log_level or "info", config.log_format)
     restore_privacy(config.data)
     asyncio.run(_run(config, _start_options(config, init, join, token_file, peer_options)))
 

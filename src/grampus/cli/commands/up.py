@@ -6,7 +6,17 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from grampus.cli.options import CheckpointDir, Cpu, DataFolder, Gpus, Labels, Memory, PassEnv
+from grampus.cli.options import (
+    CheckpointDir,
+    Cpu,
+    DataFolder,
+    Gpus,
+    Labels,
+    LogFormat,
+    LogLevel,
+    Memory,
+    PassEnv,
+)
 
 if TYPE_CHECKING:
     from grampus.config import Config
@@ -51,6 +61,8 @@ def up(
     detach: Annotated[
         bool, typer.Option("--detach", help="Let running tasks continue when the node stops.")
     ] = False,
+    log_level: LogLevel = None,
+    log_format: LogFormat = None,
 ) -> None:
     """Start a node: a server and a worker in one process.
 
@@ -58,8 +70,8 @@ def up(
     running tasks get SIGTERM and, after their grace period (default: 10s), SIGKILL. With --detach
     they continue, and the next start with the same data folder takes them over.
 
-    The next start in a data folder uses the same options again, except --detach, unless an option
-    or setting says otherwise.
+    The next start in a data folder uses the same options again, except --detach and those for the
+    log, unless an option or setting says otherwise.
 
     \b
     Example:
@@ -75,11 +87,12 @@ def up(
 
     said = {"data": data, "listen": listen, "slots": slots, "name": name}
     said["checkpoint_dir"] = checkpoint_dir
+    said |= {"log_level": log_level, "log_format": log_format}
     offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
     config = load_config({**said, **offered, "containment": containment, "pass_env": pass_env})
     require_data_folder(config)
     fork_if_init()
-    start_logging()
+    start_logging(config.log_level or "warning", config.log_format)
     config, restored = with_last_options(fit_to_container(config))
     asyncio.run(_run(config, restored, detach))
 

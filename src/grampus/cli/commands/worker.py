@@ -18,6 +18,8 @@ from grampus.cli.options import (
     Format,
     Gpus,
     Labels,
+    LogFormat,
+    LogLevel,
     Memory,
     Output,
     PassEnv,
@@ -152,6 +154,8 @@ def start(
             help="Keep this file while the worker can run tasks, for a readiness probe.",
         ),
     ] = None,
+    log_level: LogLevel = None,
+    log_format: LogFormat = None,
 ) -> None:
     """Start a worker, which runs tasks for a node or a cluster.
 
@@ -167,7 +171,6 @@ def start(
       grampus worker start --data ./w1 --join 10.0.0.1:8470 --token-file token
     """
     import asyncio
-    import logging
     import os
     from pathlib import Path
 
@@ -191,11 +194,12 @@ def start(
         raise UsageError("pass either --secret-file or a join token, not both")
     said = {"name": name, "group": group, "slots": slots, "containment": containment}
     said |= {"checkpoint_dir": checkpoint_dir, "address": address, "relay": relay}
+    said |= {"log_level": log_level, "log_format": log_format}
     offered = {"gpus": gpus, "labels": labels, "memory": memory, "cpu": cpu}
     fork_if_init()
     with data_folder(data) as folder:
         config = load_config({**said, **offered, "data": folder, "pass_env": pass_env})
-        start_logging(logging.INFO)
+        start_logging(config.log_level or "info", config.log_format)
         config = fit_to_container(config)
         last = read_last_options(config.data)
         config = with_last_options(config, last)

@@ -18,6 +18,8 @@ import sys
 import time
 from collections.abc import Callable
 
+from grampus.system.process_log import CHILD_VARIABLES
+
 #: How long the fork server waits for the last gateway after its parent has ended, in s.
 LAST_WAIT_S = 1.0
 
@@ -71,6 +73,7 @@ class ForkServer:
         # The gateway reads requests of unknown clients, so it gets no secrets. It runs in a POSIX
         # session of its own, so that Ctrl-C in a terminal does not end it: it ends with its parent.
         env = {name: value for name, value in os.environ.items() if not name.startswith("GRAMPUS_")}
+        env |= CHILD_VARIABLES
         with theirs:
             self._process = subprocess.Popen(
                 [*command, "--control", str(theirs.fileno())], env=env, stdin=subprocess.DEVNULL,

@@ -21,6 +21,7 @@ import msgspec
 import pynvml as nvml
 from msgspec.structs import replace
 
+from grampus.system.process_log import start_child_logging
 from grampus.worker.gpus.devices import Cuda, Device, Reading, count_nvidia, read_amd
 
 _PR_SET_PDEATHSIG = 1
@@ -177,4 +178,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    start_child_logging()
     main()

@@ -10,6 +10,7 @@ import sys
 
 import msgspec
 
+from grampus.system.process_log import CHILD_VARIABLES
 from grampus.worker.gpus.devices import Cuda, Reading
 
 #: How long a reading may take, and the first one of a process, which may have to load the driver.
@@ -77,7 +78,7 @@ class ReaderProcess:
             raise TimeoutError
         hidden = ("CUDA_VISIBLE_DEVICES", "GRAMPUS_TOKEN")
         env = {name: text for name, text in os.environ.items() if name not in hidden}
-        env |= self._variables
+        env |= CHILD_VARIABLES | self._variables
         self._socket, theirs = socket.socketpair()
         self._socket.setblocking(False)
         with theirs:
