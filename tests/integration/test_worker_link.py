@@ -239,6 +239,44 @@ def test_a_server_of_a_restored_cluster_counts_as_a_rejection(
     play(blobs, scenario)
 
 
+@pytest.mark.usefixtures("any_connection_lasts")
+@pytest.mark.parametrize("has_moved", [True, False])
+def test_a_new_address_of_the_worker_replaces_its_bulk_connection(blobs, has_moved):
+    async def scenario(cluster):
+        cluster.elect(0)
+        link = cluster.link(0)
+        await link.request(HasBlob("0" * 64), PATIENCE)
+        old = link._bulk.connection
+        if has_moved:
+            old.local_host = "127.0.0.9"
+        cluster.registered.clear()
+        link.reregister("a test")
+        await cluster.settled(0)
+        assert old.closed == has_moved
+        await until(lambda: link._bulk.is_open)
+        await link.request(HasBlob("0" * 64), PATIENCE)
+
+    play(blobs, scenario)
+
+
+def test_a_bulk_connection_without_responses_is_replaced(blobs, monkeypatch):
+    async def scenario(cluster):
+        cluster.elect(0)
+        link = cluster.link(0)
+        await link.request(HasBlob("0" * 64), PATIENCE)
+        old = link._bulk.connection
+        old._transport.pause_reading()
+        for silence_s, is_closed in ((3600, False), (0.015, True)):
+            monkeypatch.setattr("grampus.worker.link.bulk.NODE_SILENCE_S", silence_s)
+            with pytest.raises(TimeoutError):
+                await link.request(HasBlob("0" * 64), 0.01)
+            assert old.closed == is_closed
+        await until(lambda: link._bulk.is_open)
+        await link.request(HasBlob("0" * 64), PATIENCE)
+
+    play(blobs, scenario)
+
+
 def test_another_server_names_the_leader(blobs: LocalBlobStore) -> None:
     async def scenario(cluster: FakeCluster) -> None:
         cluster.elect(2)

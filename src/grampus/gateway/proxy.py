@@ -26,6 +26,13 @@ from grampus.gateway.connections.tunnel import Tunnel
 from grampus.gateway.core.answers import unavailable
 from grampus.gateway.core.replica_selection import Replica
 from grampus.gateway.core.request import Request
+from grampus.system.dead_peers import (
+    CHECK_EVERY_S,
+    CLIENT_SILENCE_S,
+    NODE_SILENCE_S,
+    abort_if_dead,
+    probe_when_idle,
+)
 
 log = logging.getLogger("grampus.gateway")
 
@@ -112,6 +119,7 @@ class Proxy:
     async def run(self) -> None:
         """Closes connections that have exceeded a time limit, and writes the access log, once a
         second. Runs until it is cancelled."""
+        peers_checked = self._loop.time()
         while True:
             await asyncio.sleep(1)
             self.second = now = self._loop.time()
@@ -119,6 +127,9 @@ class Proxy:
             if self.access_log is not None:
                 self.access_log.flush()
             self.end_forbidden()
+            if now - peers_checked >= CHECK_EVERY_S:
+                peers_checked = now
+                self._abort_dead_peers()
             for client in list(self.clients):
                 client.check(now)
             for tunnel in list(self._tunnels):
@@ -130,6 +141,16 @@ class Proxy:
                     connection.exchange.check_route()
                 elif now - connection.idle_since > IDLE_S:
                     connection.transport.close()
+
+    def _abort_dead_peers(self) -> None:
+        for client in list(self.clients):
+            abort_if_dead(client.transport, CLIENT_SILENCE_S)
+        for connection in list(self._connections):
+            abort_if_dead(connection.transport, NODE_SILENCE_S)
+        for tunnel in list(self._tunnels):
+            to_client, to_endpoint = tunnel.ends
+            abort_if_dead(to_client.transport, CLIENT_SILENCE_S)
+            abort_if_dead(to_endpoint.transport, NODE_SILENCE_S)
 
     def end_forbidden(self) -> None:
         """Ends the WebSockets and the open answers whose visitors have lost their right."""
@@ -233,6 +254,8 @@ class Proxy:
             transport, connection = await self._loop.create_connection(
                 make, host, port, ssl=None if tls is None else tls.context
             )
+        if view.relay and not transport.is_closing():
+            probe_when_idle(transport.get_extra_info("socket"), NODE_SILENCE_S)
         if tls is not None:
             try:
                 session = transport.get_extra_info("ssl_object")

@@ -6,6 +6,8 @@ import socket
 
 from msgspec import Struct
 
+from grampus.system.dead_peers import NODE_SILENCE_S, probe_when_idle
+
 
 class Limits(Struct, frozen=True):
     """Limits of one connection."""
@@ -21,14 +23,12 @@ class Limits(Struct, frozen=True):
 
 
 def set_socket_options(sock: socket.socket) -> None:
-    """Disables Nagle's algorithm, so that small frames are sent immediately, and enables keep-alive
-    probes, which detect after 30 s that the other machine has failed.
-    """
+    """Disables Nagle's algorithm, so that small frames are sent immediately, and makes the kernel
+    close the connection after `NODE_SILENCE_S` in which the other node takes no data, or answers no
+    probe."""
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 15)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 1000 * NODE_SILENCE_S)
+    probe_when_idle(sock, NODE_SILENCE_S)
 
 
 def retransmissions(sock: socket.socket) -> int:

@@ -425,7 +425,7 @@ class ServerLink:
             self.keeps_metrics = answer.keeps_metrics
             self.finds_deleted = answer.finds_deleted
             self._drains = answer.drains
-            self._bulk.set_home(address)
+            self._bulk.set_home(address, connection.local_host)
             self._listener.on_confirmed(sent)
             self._listener.on_registered(answer.session)
             self.on_messages(connection, early)

@@ -18,6 +18,7 @@ import uvicorn
 from grampus.api.http.plain_connection import PlainConnection
 from grampus.api.problems import problem
 from grampus.rpc.network_fairness import network_of
+from grampus.system.dead_peers import CLIENT_SILENCE_S, PeerWatch
 
 #: Timeout for the head of a request, from its first byte or from the start of the connection. The
 #: TLS handshake before has the same timeout.
@@ -70,16 +71,18 @@ class LimitedSocket(socket.socket):
 
 
 class HttpConnection(PlainConnection):
-    """One HTTP/1.1 connection, which is closed if no request arrives in time."""
+    """One HTTP/1.1 connection. It is closed if a request is late, or if its client is gone."""
 
     _timer: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
+        self._peer_watch = PeerWatch(transport, CLIENT_SILENCE_S)
         self._start_timer()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._stop_timer()
+        self._peer_watch.cancel()
         super().connection_lost(exc)
 
     def send_400_response(self, msg: str) -> None:

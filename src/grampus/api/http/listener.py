@@ -30,6 +30,7 @@ from grampus.domain.access.table import AccessTable
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.errors import Refused, UsageError
 from grampus.rpc.file_limits import limit_connections
+from grampus.system.dead_peers import CLIENT_SILENCE_S, probe_when_idle
 from grampus.system.side_work import keep_running
 
 #: Maximum number of connections; lower if the process may open only few files. `RequestGuard` has
@@ -136,6 +137,7 @@ class ApiServer:
             listener.max_per_network = listener.max_connections * 3 // 4
         try:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            probe_when_idle(listener, CLIENT_SILENCE_S)
             listener.setblocking(False)
             listener.bind(address)
             listener.listen(BACKLOG)

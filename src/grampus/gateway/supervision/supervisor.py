@@ -40,6 +40,7 @@ from grampus.gateway.messages import (
 from grampus.gateway.supervision.fork_server import ForkServer
 from grampus.gateway.supervision.succession import hold_address, new_meeting_point, take_over
 from grampus.rpc.wire.frames import FrameReader, frame
+from grampus.system.dead_peers import CLIENT_SILENCE_S, probe_when_idle
 
 log = logging.getLogger("grampus.gateway")
 
@@ -54,9 +55,6 @@ START_TIMEOUT_S = 30.0
 BACKLOG = 512
 #: How long the process may take to end after `Stop`, in s. Then it is killed.
 STOP_TIMEOUT_S = 4.0
-#: TCP keepalive, in s. It closes the connection of a client that has lost its network, or sleeps,
-#: after two minutes of silence.
-KEEP_ALIVE = {socket.TCP_KEEPIDLE: 60, socket.TCP_KEEPINTVL: 15, socket.TCP_KEEPCNT: 4}
 
 
 class ProcessSupervisor:
@@ -352,10 +350,7 @@ async def _listen(host: str, port: int) -> socket.socket:
     listener = socket.socket(family, socket.SOCK_STREAM)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        # Accepted connections inherit the keepalive options.
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for option, value in KEEP_ALIVE.items():
-            listener.setsockopt(socket.IPPROTO_TCP, option, value)
+        probe_when_idle(listener, CLIENT_SILENCE_S)
         listener.setblocking(False)
         listener.bind(address)
         listener.listen(BACKLOG)

@@ -13,6 +13,8 @@ from collections.abc import Awaitable, Callable
 from grampus.errors import GrampusError, ServerUnreachable
 from grampus.protocol import Message
 from grampus.rpc.connection import Connection
+from grampus.rpc.wire.calls import RequestTimedOut
+from grampus.system.dead_peers import NODE_SILENCE_S
 from grampus.worker.server_selection import FIRST_PAUSE_S, MAX_PAUSE_S, Address
 
 log = logging.getLogger("grampus.worker")
@@ -38,6 +40,8 @@ class BulkConnection:
         self._home_changed = asyncio.Event()
         self._is_connected = asyncio.Event()
         self._is_wanted = asyncio.Event()
+        #: When the first request since the last response was sent, in seconds of the event loop.
+        self._waits_since: float | None = None
 
     @property
     def is_open(self) -> bool:
@@ -48,15 +52,18 @@ class BulkConnection:
         if not self.is_open:
             self._is_wanted.set()
 
-    def set_home(self, home: Address) -> None:
+    def set_home(self, home: Address, local_host: str) -> None:
+        """Follows a new control connection, which leads from `local_host` to `home`."""
         if home != self.home:
             self.home = home
             if self.connection is not None:
                 self.connection.close(_MOVED)
             self._home_changed.set()
+        elif (old := self.connection) and (old.local_host != local_host or old.retransmissions):
+            old.close("the network has changed")
 
     def on_closed(self) -> None:
-        self.connection = None
+        self.connection = self._waits_since = None
         self._is_connected.clear()
 
     async def request(self, message: Message, timeout_s: float) -> Message:
@@ -69,7 +76,25 @@ class BulkConnection:
             raise ServerUnreachable("no server is connected") from None
         if self.connection is None:
             raise ServerUnreachable("no server is connected")
-        return await self.connection.request(message, timeout_s)
+        return await self._send(self.connection, message, timeout_s)
+
+    async def _send(self, connection: Peer, message: Message, timeout_s: float) -> Message:
+        """Closes a connection that brings no responses. TCP doesn't notice that if a proxy on the
+        way acknowledges the data."""
+        now = asyncio.get_running_loop().time
+        if self._waits_since is None:
+            self._waits_since = now()
+        try:
+            response = await connection.request(message, timeout_s)
+        except RequestTimedOut:
+            if self._waits_since is not None and now() - self._waits_since >= NODE_SILENCE_S:
+                connection.close(f"no request got a response for {NODE_SILENCE_S} s")
+            raise
+        except GrampusError:
+            self._waits_since = None
+            raise
+        self._waits_since = None
+        return response
 
     async def run(self) -> None:
         """Keeps the connection to `home` open until cancelled."""
