@@ -27,24 +27,35 @@ def ip(*arguments: str) -> None:
     assert done.returncode == 0, (arguments, done.stderr)
 
 
+def _switch_on(link: str) -> None:
+    """The link gets no IPv6 address. The first command fails on a machine without IPv6."""
+    subprocess.run(["ip", "link", "set", link, "addrgenmode", "none"], capture_output=True)
+    ip("link", "set", link, "up")
+
+
 class Lan:
     """A bridge, and a namespace for each machine with a cable to it. Host .1 is this machine."""
 
     def __init__(self, machines: str) -> None:
         self._mark = secrets.token_hex(2)
-        third = secrets.randbelow(250)
+        routes = subprocess.run(["ip", "route"], capture_output=True, text=True).stdout
+        third = secrets.choice([n for n in range(250) if f"{NET}.{n}.0/" not in routes])
         self.host = f"{NET}.{third}.1"
         self._cuts: list[tuple[str, str]] = []
         self.bridge = f"gb{self._mark}"
         self.hosts = {name: f"{NET}.{third}.{10 + at}" for at, name in enumerate(machines)}
         ip("link", "add", self.bridge, "type", "bridge")
-        ip("addr", "add", f"{self.host}/24", "dev", self.bridge)
-        ip("link", "set", self.bridge, "up")
+        _switch_on(self.bridge)
+        # Routes stand in for an address. Whenever this machine gains or loses an address, the
+        # browsers of other tests abort their requests with ERR_NETWORK_CHANGED.
+        ip("route", "add", "local", self.host, "dev", self.bridge)
+        ip("route", "add", f"{NET}.{third}.0/24", "dev", self.bridge, "src", self.host)
         for name, host in self.hosts.items():
             space, cable = self.space(name), self._cable(name)
             ip("netns", "add", space)
             ip("link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", space)
-            ip("link", "set", cable, "master", self.bridge, "up")
+            ip("link", "set", cable, "master", self.bridge)
+            _switch_on(cable)
             ip("-n", space, "addr", "add", f"{host}/24", "dev", "eth0")
             ip("-n", space, "link", "set", "eth0", "up")
             ip("-n", space, "link", "set", "lo", "up")
