@@ -69,6 +69,7 @@ EXPECTED = {
     "POST /api/v1/cluster/storage/snapshots",
     "GET /api/v1/cluster/held",
     "POST /api/v1/cluster/held/{action}",
+    "GET /api/v1/cluster/diagnostics",
     "GET /api/v1/cluster/expiry",
     "PUT /api/v1/cluster/expiry/snapshot",
     "POST /api/v1/cluster/authority/renew",

@@ -44,6 +44,7 @@ from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,
     cluster,
+    diagnostics,
     expiry,
     held,
     login,
@@ -173,7 +174,7 @@ MODULES = (
     secrets, passwords, variables, attempts, rest,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held,
-    topics,
+    topics, diagnostics,
     users, tokens, audit,
 )  # fmt: skip
 #: Models to which the OpenAPI document refers by name, and which no signature declares.

@@ -32,6 +32,7 @@ from grampus.ledger.proposer import AnyCommand
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.ledger.runs.reason_codes import Explanation
+from grampus.ledger.runs.views import WorkerView
 from grampus.protocol import Invocation, LogChunk, ReadLog, ServiceTraffic, Traffic
 
 
@@ -195,6 +196,17 @@ class ReadTraffic(Protocol):
         """Returns counts and latencies of the requests to a service, summed over all gateways; None
         if the leader does not answer. `span`: ms of history to include."""
         ...
+
+
+#: Returns the archive of `grampus cluster diagnostics`. It takes the names of the nodes to ask, or
+#: none for all; the workers; and more JSON files by name. Raises NotFound and Overloaded.
+CollectDiagnostics = Callable[
+    [Sequence[str], Sequence[WorkerView], Mapping[str, object]], Awaitable[bytes]
+]
+
+
+async def _no_diagnostics(*arguments: object) -> bytes:
+    raise Refused("this server collects no diagnostics")
 
 
 async def _no_invocation(run: str, task: str) -> Invocation:
@@ -485,6 +497,7 @@ class Backend:
     run_counts: RunCounts = field(default_factory=RunCounts)
     #: Returns the size of the copies of logs on this server. Called on a thread.
     log_bytes: Callable[[], int] = lambda: 0
+    collect_diagnostics: CollectDiagnostics = _no_diagnostics
     #: The setting `notes_limit`, in bytes.
     notes_limit: int = DEFAULT_NOTES_LIMIT
     #: The setting `url`.

@@ -37,6 +37,7 @@ from grampus.ledger.services.queries.services import list_endpoints, list_wanted
 from grampus.ledger.services.queries.views import EndpointView, ScaledService
 from grampus.processes.gateway import ServerGateway
 from grampus.processes.ledger_connections import LedgerConnections
+from grampus.processes.self_description import describe_node
 from grampus.processes.supervised_tasks import in_background
 from grampus.protocol import Hello
 from grampus.scheduler.core.traffic import TrafficCounts
@@ -94,6 +95,7 @@ from grampus.server.api_backend.node_status import NodeStatus
 from grampus.server.api_backend.traffic import ForwardedTraffic
 from grampus.server.api_backend.visits import forward_visit
 from grampus.server.api_backend.workers import ForwardedWorkers
+from grampus.server.diagnostics.collector import Collector
 from grampus.server.maintenance.orphaned_interpreters import OrphanedInterpreters
 from grampus.server.maintenance.released_blobs import ReleasedBlobs
 from grampus.server.task_logs.async_store import AsyncLogStore
@@ -217,6 +219,14 @@ class LeaderServices:
         )  # fmt: skip
         self.released_blobs = ReleasedBlobs(blobs, reads, replica.read_barrier, self.clock)
         self.status = NodeStatus(replica, self.leadership, self.workers)
+        self.diagnostics = Collector(
+            config.name, partial(describe_node, config), replica, self.workers, token,
+            self.vault.all_secret_texts,
+            lambda: {
+                "not_ready": self.status.not_ready_reason(),
+                "conditions": self.health.conditions(),
+            },
+        )  # fmt: skip
         self.traffic = ForwardedTraffic(self.status, self._traffic_counts, leader, SystemClock())
         folder, worker = logs_of
         own_logs = FolderLogs(folder, worker, AttemptLogs(attempts), LogTimes(attempts))
@@ -390,6 +400,7 @@ class LeaderServices:
             ),
             run_counts=self._run_counts,
             log_bytes=lambda: folder_bytes(self._log_folder),
+            collect_diagnostics=self.diagnostics.collect,
             notes_limit=self._config.notes_limit,
             url=self._config.url,
             find_client=lambda peer, told: proxies.find_sender(Sender(peer, "", ""), told).address,

@@ -60,6 +60,7 @@ from grampus.server.bootstrap.assembly import PeerOptions
 from grampus.server.bootstrap.identity import ServerIdentity
 from grampus.server.bucket.service import BucketService
 from grampus.server.bucket.transfers import Transfers
+from grampus.server.diagnostics.other_servers import OtherServers
 from grampus.server.maintenance.blob_repair import BlobRepair
 from grampus.server.maintenance.blob_replication import BlobReplicator
 from grampus.server.maintenance.bucket_handover import BucketHandover
@@ -169,6 +170,7 @@ class ClusterNode:
             log_peers=ServerLogPeers(replica, peers),
         )  # fmt: skip
         self._services.listeners.ask_others = partial(ask_peers, replica, peers)
+        services.diagnostics.others = OtherServers(replica, peers)
         self._bucket_handover = BucketHandover(
             identity.me.name, replica, self._controller, partial(transfers.query, read_problems)
         )
@@ -266,6 +268,7 @@ class ClusterNode:
             ),
             KeyHandler(self._keys, MemberDirectory(replica)),
             services.log_copies, services.advice_on_kept, services.listeners,
+            diagnose=services.diagnostics.answer,
         )  # fmt: skip
 
     async def run(

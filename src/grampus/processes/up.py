@@ -51,6 +51,7 @@ from grampus.processes.node_token import (
     read_renewals,
     write_token_file,
 )
+from grampus.processes.self_description import describe_node
 from grampus.processes.supervised_tasks import SupervisedTasks, clear_cancellation, in_background
 from grampus.processes.up_options import remember_options
 from grampus.protocol import HELLO_FRAME, HELLO_TIMEOUT, Hello, Message
@@ -347,7 +348,7 @@ class StandaloneNode:
 
     def _make_worker(self, port: int, authority: Path | None) -> Worker:
         config = self._config
-        return Worker(
+        worker = Worker(
             config.data / "worker", name=config.name, slots=config.slots,
             addresses=[(LOOPBACK, port)], blobs=self._blobs,
             credential=self._credential, cluster=self._cluster_id, group=config.group,
@@ -355,6 +356,8 @@ class StandaloneNode:
             state=config.state, authority=authority, pass_env=config.pass_env,
             offer=Offer.of(config),
         )  # fmt: skip
+        worker.enable_diagnostics(partial(describe_node, config))
+        return worker
 
     def _accepts_worker(self, hello: Hello) -> bool:
         return hmac.compare_digest(hello.credential.encode(), self._credential.encode())

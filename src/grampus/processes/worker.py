@@ -30,6 +30,7 @@ from grampus.domain.workbench import WorkerKernels, kernels_key
 from grampus.errors import GrampusError, UsageError
 from grampus.processes.exit_reason import exit_error
 from grampus.processes.exit_timer import ExitTimer
+from grampus.processes.self_description import describe_node
 from grampus.processes.supervised_tasks import clear_cancellation
 from grampus.protocol import PROTOCOL_VERSION, Hello
 from grampus.rpc.subject import WORKER
@@ -99,6 +100,7 @@ async def run_worker(
             make_relay=lambda host: make_relay(config.data, host, access, config.relay),
             pass_env=config.pass_env, offer=Offer.of(config), ephemeral=departure.ephemeral,
         )  # fmt: skip
+        worker.enable_diagnostics(partial(describe_node, config))
         cleanup = worker.enable_eviction()
         try:
             async with asyncio.TaskGroup() as group:

@@ -24,6 +24,7 @@ from grampus.protocol.attempts import (
     Sync,
     Synced,
 )
+from grampus.protocol.diagnostics import Diagnostics, GetDiagnostics
 from grampus.protocol.endpoints import EndpointContext, EndpointHealth, Health, HealthAck
 from grampus.protocol.handshake import Goodbye, Hello, Stamp, Welcome, accept_welcome
 from grampus.protocol.joining import (
@@ -139,6 +140,7 @@ __all__ = [
     "ConnectedWorker",
     "ConnectedWorkersResponse",
     "CopyLogs",
+    "Diagnostics",
     "Drain",
     "Draining",
     "EndpointContext",
@@ -152,6 +154,7 @@ __all__ = [
     "GetBlob",
     "GetClockStatus",
     "GetConnectedWorkers",
+    "GetDiagnostics",
     "GetExplanation",
     "GetListeners",
     "GetStanding",
@@ -310,4 +313,6 @@ Message = (
     | CommandState
     | OpenPort
     | PortOpened
+    | GetDiagnostics
+    | Diagnostics
 )

@@ -93,6 +93,8 @@ class Register(Struct, frozen=True, array_like=True, tag="register"):
     takes_pins: bool = False
     #: Files that tasks wrote in these times may be incomplete, so the leader warns their runs.
     power_cuts: Annotated[tuple[UnsyncedTime, ...], Meta(max_length=MAX_POWER_CUTS)] = ()
+    #: True if it answers `GetDiagnostics`.
+    gives_diagnostics: bool = False
 
 
 class Registered(Struct, frozen=True, array_like=True, tag="registered"):

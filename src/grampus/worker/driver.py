@@ -25,6 +25,7 @@ from grampus.domain.copy_status import COPIES_FOLDER, COPIES_VARIABLE, WORKER_VA
 from grampus.errors import GrampusError, Refused
 from grampus.http_client.contact import CONTACT_VARIABLE, ContactFile
 from grampus.protocol import Message, ReadLog, Reports
+from grampus.protocol.diagnostics import Describe
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.system.side_work import contained, keep_running
@@ -316,6 +317,10 @@ class Worker:
     def blobs_in_use(self) -> set[str]:
         """Returns the blobs that a server with the same store must not evict."""
         return self._staged.blobs_in_use()
+
+    def enable_diagnostics(self, describe: Describe) -> None:
+        """Lets the leader ask for this node's settings and log. Call it before `run`."""
+        self._registration.describe = describe
 
     def enable_eviction(self) -> BlobCleanup:
         """Lets the worker evict blobs. Don't call it if a server shares the store."""

@@ -22,6 +22,7 @@ from grampus.protocol import (
     Assign,
     Forget,
     GetBlob,
+    GetDiagnostics,
     Goodbye,
     HealthAck,
     Kill,
@@ -34,6 +35,7 @@ from grampus.protocol import (
     Sync,
     UseCommand,
 )
+from grampus.protocol.diagnostics import Describe
 from grampus.protocol.session import MAX_RESULTS, UnsyncedTime
 from grampus.storage.machine_id import boot_id, machine_id
 from grampus.worker.core.inputs import (
@@ -96,6 +98,8 @@ class Registration:
         self.changed = asyncio.Event()
         #: For `Register.draining`.
         self.is_draining = False
+        #: Set by the process, which has the settings.
+        self.describe: Describe | None = None
         self._supervisor = supervisor
         self._staged = staged
         self._logs = logs
@@ -159,6 +163,7 @@ class Registration:
             runs_images=self._offered_images,
             takes_visits=self._visits is not None,
             power_cuts=self._power_cuts(),
+            gives_diagnostics=self.describe is not None,
         )
 
     def on_confirmed(self, sent: int) -> None:
@@ -233,6 +238,8 @@ class Registration:
                 return await self._logs.read(message)
             case StartCommand() | UseCommand() | OpenPort() if self._visits is not None:
                 return await self._visits.answer(message)
+            case GetDiagnostics() if self.describe is not None:
+                return await self.describe(message.limit)
             case GetBlob():
                 return await self._transfer.read(message)
             case _:

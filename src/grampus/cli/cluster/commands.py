@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from grampus.cli.cluster import backups, join_tokens, ledger_check, membership, status
+from grampus.cli.cluster import backups, diagnostics, join_tokens, ledger_check, membership, status
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.commands.expiry import expiry, renew_ca
 from grampus.cli.commands.held import held
@@ -14,6 +14,7 @@ app = CommandGroup("cluster")
 app.command()(status.status)
 app.command()(status.members)
 app.command()(ledger_check.check)
+app.command()(diagnostics.diagnostics)
 app.command()(membership.remove)
 app.command()(membership.replace)
 app.command()(membership.transfer)

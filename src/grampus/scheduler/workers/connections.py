@@ -40,6 +40,7 @@ from grampus.protocol import (
     FindDeleted,
     Forget,
     GetBlob,
+    GetDiagnostics,
     Goodbye,
     HasBlob,
     Health,
@@ -208,6 +209,7 @@ class WorkerConnections:
         #: `Register.definitions`, by session.
         self._definitions: dict[int, int] = {}
         self._takes_visits: set[int] = set()
+        self._gives_diagnostics: set[int] = set()
         self._ignores_pins: set[int] = set()
         #: Name and boot ID of each connected worker, by session.
         self._boots: dict[int, tuple[str, str]] = {}
@@ -359,6 +361,7 @@ class WorkerConnections:
             self._containments.pop(session, None)
             self._definitions.pop(session, None)
             self._takes_visits.discard(session)
+            self._gives_diagnostics.discard(session)
             self._ignores_pins.discard(session)
             self._boots.pop(session, None)
             self._results.pop(session, None)
@@ -411,6 +414,8 @@ class WorkerConnections:
         self._definitions[answer] = message.definitions
         if message.takes_visits:
             self._takes_visits.add(answer)
+        if message.gives_diagnostics:
+            self._gives_diagnostics.add(answer)
         if message.takes_pins:
             self._ignores_pins.discard(answer)
         else:
@@ -535,6 +540,7 @@ class WorkerConnections:
         self._containments.clear()
         self._definitions.clear()
         self._takes_visits.clear()
+        self._gives_diagnostics.clear()
         self._ignores_pins.clear()
         self._boots.clear()
         self._results.clear()
@@ -567,6 +573,14 @@ class WorkerConnections:
         if request.session not in self._takes_visits:
             raise Refused(f"worker {worker} is too old for this: install the newest Grampus there")
         return await self.request_worker(worker, request, within)
+
+    async def diagnose(self, question: GetDiagnostics, within: float) -> Message:
+        """Passes the question to the worker of its session."""
+        if question.session not in self._control:
+            raise ServerUnreachable("it is not connected to the leader")
+        if question.session not in self._gives_diagnostics:
+            raise Refused("it runs an older Grampus")
+        return await self.request_worker(self._names[question.session], question, within)
 
     async def request_worker(self, worker: str, message: Message, within: float) -> Message:
         """Sends a request over the bulk connection of a worker and returns its answer. `within` is

@@ -120,7 +120,13 @@ from grampus.sdk.answers.tasks import (
     TaskRun,
 )
 from grampus.sdk.answers.tracking import MetricRow, MetricValues, TaskFile, TaskFiles
-from grampus.sdk.answers.upkeep import ExpiryInfo, ExpiryItem, HeldWork, RenewedAuthority
+from grampus.sdk.answers.upkeep import (
+    DiagnosedNode,
+    ExpiryInfo,
+    ExpiryItem,
+    HeldWork,
+    RenewedAuthority,
+)
 from grampus.sdk.answers.workflows import Applied, Origin, WorkflowInfo, WorkflowVersion
 
 __all__ = [
@@ -140,6 +146,7 @@ __all__ = [
     "DependentRun",
     "Deployment",
     "DeploymentChange",
+    "DiagnosedNode",
     "ExpiryInfo",
     "ExpiryItem",
     "Explanation",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,6 +17,7 @@ from grampus.http_client.transport import BACKUP_KEY, SNAPSHOT, create_private
 from grampus.sdk.answers import (
     BucketSnapshot,
     ClusterInfo,
+    DiagnosedNode,
     ExpiryInfo,
     HeldWork,
     JoinToken,
@@ -28,6 +30,7 @@ from grampus.sdk.answers import (
     TokenLine,
     Worker,
 )
+from grampus.sdk.answers.upkeep import DIAGNOSTICS_FOLDER, DIAGNOSTICS_SUMMARY
 from grampus.sdk.http.documents import API
 from grampus.sdk.http.naming import segment
 from grampus.sdk.operations.base import Operations
@@ -159,6 +162,24 @@ class ClusterOperations(Operations):
         if key is not None:
             self._save_backup_key(key)
         return msgspec.json.decode(response.content, type=BucketSnapshot)
+
+    def save_diagnostics(self, file: str | Path, nodes: Names = ()) -> list[DiagnosedNode]:
+        """Writes the status, settings and recent log of these nodes, or of all, to a tar.gz file.
+        Returns the nodes that were asked. Those that didn't answer have a `problem`."""
+        import tarfile
+
+        query = {"nodes": (nodes if isinstance(nodes, str) else ",".join(nodes)) or None}
+        path = f"{API}/cluster/diagnostics"
+        content = self._transport.request("GET", path, query=query, work=120).content
+        try:
+            with create_private(Path(file)) as out:
+                out.write(content)
+        except OSError as error:
+            raise Refused(f"{file} cannot be written: {error.strerror}") from error
+        with tarfile.open(fileobj=io.BytesIO(content)) as archive:
+            summary = archive.extractfile(f"{DIAGNOSTICS_FOLDER}/{DIAGNOSTICS_SUMMARY}")
+            assert summary is not None
+            return msgspec.json.decode(summary.read(), type=list[DiagnosedNode])
 
     def held(self) -> list[HeldWork]:
         """Returns the runs and backfills that `cluster restore --hold` has held."""

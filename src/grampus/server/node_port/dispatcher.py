@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Protocol
 
 from msgspec.structs import replace
@@ -24,6 +24,7 @@ from grampus.protocol import (
     PROTOCOL_VERSION,
     CopyLogs,
     GetBlob,
+    GetDiagnostics,
     GetListeners,
     Goodbye,
     HasBlob,
@@ -50,6 +51,7 @@ from grampus.server.node_port.peer_handler import PeerHandler
 from grampus.server.task_logs.reader import LogCopies
 
 Peer = Connection[Message]
+Diagnose = Callable[[GetDiagnostics], Awaitable[Message]]
 #: Minimum time between two checks whether a worker may still use its connection, in seconds.
 RECHECK_INTERVAL_S = 3.0
 #: Maximum number of connections of one node, and of all nodes together if this process may open
@@ -106,6 +108,7 @@ class NodePort:
         logs: LogCopies | None = None,
         advice_on_name: Callable[[str], list[str]] = lambda name: [],
         listeners: TopicListeners | None = None,
+        diagnose: Diagnose | None = None,
     ) -> None:
         """`advice_on_name` returns sentences about attempts that keep a worker's name taken."""
         self._advice_on_name = advice_on_name
@@ -124,7 +127,9 @@ class NodePort:
         self._handlers: dict[str, _ClientHandler] = {
             WORKER: workers,
             JOIN: joins,
-            SERVER: _ServerHandler(peers, blobs, leader, logs, listeners or TopicListeners()),
+            SERVER: _ServerHandler(
+                peers, blobs, leader, logs, listeners or TopicListeners(), diagnose
+            ),
             KEYS: keys,
         }
 
@@ -277,7 +282,9 @@ class _ServerHandler:
         leader: LeaderHandler,
         logs: LogCopies | None,
         listeners: TopicListeners,
+        diagnose: Diagnose | None,
     ) -> None:
+        self._diagnose = diagnose
         self._listeners = listeners
         self._logs = logs
         self._peers = peers
@@ -306,6 +313,9 @@ class _ServerHandler:
         if isinstance(message, GetListeners):
             self._check_member(hello)
             return self._listeners.here(message.topic)
+        if isinstance(message, GetDiagnostics) and self._diagnose is not None:
+            self._check_member(hello)
+            return await self._diagnose(message)
         if isinstance(message, LeaderRequest):
             self._check_member(hello)
             return await self._leader.answer(message)

@@ -6,8 +6,10 @@ decrypted each time they are read. This module keeps only vault keys in memory.
 
 from __future__ import annotations
 
+import asyncio
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -32,6 +34,7 @@ from grampus.domain.secrets.secret import (
     CONNECTIONS,
     MAX_ATTEMPT_BYTES,
     MAX_VALUE_BYTES,
+    MIN_VALUE_BYTES,
     SECRETS,
     check_value,
     describe_item,
@@ -48,7 +51,7 @@ from grampus.ledger.commands import Refusal
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.vault.commands import PutItem
-from grampus.ledger.vault.queries import SealedItem, sealed_items
+from grampus.ledger.vault.queries import SealedItem, list_items, sealed_items
 from grampus.server.vault.vault_keys import VaultKeys
 
 #: Maximum number of encryptions of a value. It is encrypted again if its key is not in the ledger.
@@ -171,6 +174,19 @@ class Vault:
             raise SecretMissing(full, text)
         kind = ConnectionKind(item.kind)
         return Connection(kind, all_fields(kind, self._open(full, item)))
+
+    async def all_secret_texts(self) -> list[str]:
+        """Returns the encrypted values of all items that this server can open, for masking. Texts
+        that are too short for a secret are left out, because they occur anywhere."""
+        texts: set[str] = set()
+        for name in {item.name for item in list_items(self._queries)}:
+            for item in sealed_items(self._queries, name):
+                with suppress(VaultLocked):
+                    for field, value in self._open(name, item).items():
+                        if value != item.fields.get(field):
+                            texts.update((value, *mask_field(field, value)))
+            await asyncio.sleep(0)
+        return [text for text in texts if len(text.encode()) >= MIN_VALUE_BYTES]
 
     def _open(self, name: str, item: SealedItem) -> dict[str, str]:
         return item.fields | _DECODER.decode(
