@@ -34,8 +34,9 @@ def expiry(connect: Connect, output: Output = Format.text) -> None:
 def renew_ca(connect: Connect, output: Output = Format.text) -> None:
     """Renew the certificate authority, and print the new ca.pem.
 
-    It is valid for ten more years, and keeps its key. Servers and workers pick it up by themselves.
-    A client's copy of the old ca.pem works until that expires.
+    It is valid for ten more years, and keeps its key. Servers pick it up at once, and each worker
+    when it next renews its certificate. A client's copy of the old ca.pem works until that
+    expires.
 
     \b
     Example:
@@ -50,6 +51,10 @@ def renew_ca(connect: Connect, output: Output = Format.text) -> None:
     note(
         f"the certificate authority is valid until {renewed.expires:%Y-%m-%d}. Give this file to"
         " every client that has a copy of ca.pem, before that copy expires"
+    )
+    note(
+        "workers keep their old ca.pem for now, and need nothing from you: each gets the new one"
+        " when it next renews its certificate, before the old one expires"
     )
 
 

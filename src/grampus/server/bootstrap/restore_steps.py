@@ -6,15 +6,18 @@ from pathlib import Path
 
 import msgspec
 
+from grampus.config import BUCKET_FILE
 from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.ledger.apply_versions import ELASTIC_VERSION, RESTORE_VERSION
+from grampus.ledger.bucket.queries import read_setting
 from grampus.ledger.keys.join_token_commands import RevokeToken
 from grampus.ledger.keys.join_tokens import list_tokens
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.queries import read_peers
 from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.workers.kept_attempts import commands_for_kept
 
 
@@ -67,6 +70,7 @@ def steps_after_restore(
             has_reusable_token = bool(db.one("SELECT 1 FROM join_token WHERE reusable"))
         names = [name for (name,) in db.query("SELECT name FROM worker_key ORDER BY name")]
         kept = commands_for_kept(db, GraphCache(), only_unreachable=False)
+        bucket = read_setting(RunQueries(db, GraphCache()))
     finally:
         ledger.close()
     clients = f"Give clients the new API token, {folder / 'token'}"
@@ -81,6 +85,13 @@ def steps_after_restore(
     ]
     workers = [name for name in names if name not in ephemeral]
     steps += _join_with_secrets(workers) if peers else _join_with_tokens(me, workers)
+    if bucket is not None:
+        steps.append([
+            f"Every server needs the credentials for {bucket.url}. Copy {BUCKET_FILE} into the data"
+            " folder of each other server, unless its setting bucket_credentials names the file."
+            " Then check:",
+            "grampus cluster storage show",
+        ])  # fmt: skip
     if has_reusable_token or (ephemeral and not peers):
         steps.append([
             "Give ephemeral workers a new token, unless they join with a secret:",

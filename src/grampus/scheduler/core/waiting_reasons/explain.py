@@ -22,6 +22,7 @@ from grampus.scheduler.core.inputs import LiveAttempt
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.booked import describe_members, gives_way, member_name
+from grampus.scheduler.core.waiting_reasons.elements import explain_held_elements
 from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_again
 from grampus.scheduler.core.waiting_reasons.other_dags import waiting_in_all_slots
 from grampus.scheduler.core.waiting_reasons.placement import explain_placement, is_retrying
@@ -169,6 +170,7 @@ def _explain_open_task(
     elif task.state == TaskState.RUNNING and task.elements is not None:
         yield _elements(task.elements)
         if scheduler is not None:
+            yield from explain_held_elements(scheduler, status.run.id, task)
             yield from explain_next_element(scheduler, status.run.id, task.index, now)
     elif task.state == TaskState.RUNNING and task.sub_run is not None:
         yield _waits_for_run(task, task.sub_run)
