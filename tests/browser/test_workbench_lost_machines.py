@@ -89,11 +89,6 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
             (old,) = client.interpreters.list()
             lan.pull(home)
             if form == "short":
-                # As if a list of sessions had been read between the old kernel and the new one.
-                page.evaluate(f"""() => {{
-                    const old = {SESSION}.session, change = old.changeKernel.bind(old);
-                    old.changeKernel = (options) => [change(options), old.dispose()][0];
-                }}""")
                 notice.get_by_role("button").click()
             else:
                 page.evaluate(f"{SESSION}.restartKernel()")
@@ -110,6 +105,7 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
         except BaseException:
             PICTURES.mkdir(parents=True, exist_ok=True)
             page.screenshot(path=PICTURES / "lost-machines.png")
+            print(page.locator("body").inner_text()[-600:], client.interpreters.list())
             raise
         finally:
             page.context.close()

@@ -14,6 +14,7 @@ import msgspec
 import pytest
 
 from grampus.api.backend import WorkerLoad
+from grampus.api.notes import note_sessions
 from grampus.api.notes.kernels import idlest_workers
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
 from grampus.cluster.monitor import About, worker_key
@@ -183,6 +184,29 @@ def test_a_session_follows_its_note_and_gets_other_kernels(tmp_path):
         assert (await node.client.delete(at)).status_code == 204
         assert (await node.client.get(SESSIONS)).json()["items"] == []
         problem_of(await node.client.delete(at), 404, "not-found")
+
+    play(tmp_path, scenario)
+
+
+def test_a_session_stays_listed_while_its_kernel_is_changed(tmp_path, monkeypatch):
+    async def scenario(node: Node) -> None:
+        session = await open_note(node)
+        start, seen = note_sessions.start_interpreter, []
+
+        async def look():
+            items = (await node.client.get(SESSIONS)).json()["items"]
+            seen.append([each["interpreter"]["kernel"] for each in items])
+
+        async def start_slowly(*arguments):
+            await look()
+            await start(*arguments)
+            await look()
+
+        monkeypatch.setattr(note_sessions, "start_interpreter", start_slowly)
+        new = (await node.client.patch(f"{SESSIONS}/{session['id']}", json={"kernel": "ir"})).json()
+        await node.client.delete(f"{INTERPRETERS}/{new['interpreter']['id']}")
+        await look()
+        assert seen == [["python3"], ["ir"], []]
 
     play(tmp_path, scenario)
 

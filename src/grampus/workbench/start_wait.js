@@ -29,23 +29,7 @@
       if (waited > SERVER_WITHIN_MS) return void notify("No new kernel was started, because the cluster doesn't respond.", 'error', false);
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
-    void reattach(session, id);
     await session.changeKernel({ name });
-  };
-
-  // JupyterLab drops a session that is missing from one list, which can happen between two kernels. The page
-  // would then say "Initializing" for good, although the new kernel runs.
-  const reattach = async (context, oldKernel) => {
-    const { sessionManager: manager, _pendingSessionRequest: lastStart } = context;
-    for (const begin = Date.now(); Date.now() - begin < SERVER_WITHIN_MS && !context.isDisposed; ) {
-      await new Promise((resolve) => setTimeout(resolve, 1000));
-      if (context.session) continue;
-      await manager.refreshRunning().catch(() => {});
-      const model = [...manager.running()].find(({ path, kernel }) => path === context.path && kernel && kernel.id !== oldKernel);
-      if (!model || context.session || context.isDisposed || context._pendingSessionRequest !== lastStart) continue;
-      context._isChangingKernel = false;
-      context._handleNewSession(manager.connectTo({ model }));
-    }
   };
 
   const replaceKernel = (session) => {

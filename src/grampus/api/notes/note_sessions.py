@@ -63,6 +63,8 @@ class NoteSession(Struct, frozen=True):
     started: bool = False
     #: For the start of its interpreter. The note is taken from the path.
     setup: InterpreterSetup = InterpreterSetup()
+    #: The interpreter that it had before the last change of its kernel.
+    previous: str = ""
 
 
 class StoredSession(NamedTuple):
@@ -86,11 +88,17 @@ def key_of(path: str, owner: str = NODE_USER) -> bytes:
 async def list_sessions(backend: Backend) -> list[tuple[StoredSession, InterpreterView]]:
     """Returns the sessions whose interpreter has not ended."""
     views = {view.id: view for view in await backend.reads.query(list_interpreters)}
-    return [
-        (stored, views[stored.session.interpreter])
-        async for stored in _read_all(backend.keys)
-        if stored.session.interpreter in views
-    ]
+    listed = []
+    async for stored in _read_all(backend.keys):
+        session = stored.session
+        view = views.get(session.interpreter)
+        if view is None and session.previous in views:
+            # Its kernel is being changed. A page drops a session that is missing from one list.
+            new = await backend.reads.query(read_interpreter, run_id_of_key(session.interpreter))
+            view = new if new or session.started else views[session.previous]
+        if view is not None and view.state != InterpreterState.ENDED:
+            listed.append((stored, view))
+    return listed
 
 
 async def open_session(
@@ -122,6 +130,8 @@ async def change_session(
     for _ in range(MAX_TRIES):
         found = await find_session(backend.keys, owner, id)
         session = msgspec.structs.replace(found.session, **change)
+        if session.interpreter != found.session.interpreter and found.session.started:
+            session = msgspec.structs.replace(session, previous=found.session.interpreter)
         new_path = found.path if path is None else path.strip("/")
         if new_path == found.path:
             stored = await _write(backend.keys, owner, new_path, session, found.modified)
