@@ -29,7 +29,7 @@ from grampus.scheduler.core.inputs import (
 from grampus.scheduler.core.invariants import check
 from grampus.scheduler.core.leases import UNREACHABLE_AFTER_MS
 from grampus.scheduler.core.scheduler import Scheduler
-from grampus.scheduler.owner_loader import OwnerLoader
+from grampus.scheduler.state_loader import StateLoader
 
 
 class World:
@@ -37,7 +37,7 @@ class World:
 
     def __init__(self, slots: int = 3) -> None:
         self.ledger = Ledger(None)
-        self.owners = OwnerLoader(self.ledger.database)
+        self.loader = StateLoader(self.ledger.database, GraphCache())
         self.now = 1_000
         #: By how much the time since boot is ahead of the wall clock.
         self.skew = 0
@@ -83,7 +83,7 @@ class World:
     def turn(self) -> None:
         """Steps until nothing is left to react to; bounded."""
         for _ in range(1_000):
-            events, self.pending = self.owners.with_owners(self.pending), []
+            events, self.pending = self.loader.complete(self.pending), []
             turn = self.scheduler.step(self.now, events, uptime=self.now + self.skew)
             check(self.scheduler)
             self.carry_out(turn.messages)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from grampus.protocol import EnvironmentState
 from grampus.scheduler.core.inputs import PartialLine, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.environment_placement import place_with_environment
 from grampus.scheduler.core.placement.placement import WorkerCapacity
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.placement.worker_environments import PAUSE_MS
 from grampus.scheduler.core.ready_queue import ReadyQueue
 
@@ -25,7 +27,9 @@ class Ground:
 
     def place(self, now: int = 0) -> tuple[list[str], list[str]]:
         """Returns where tasks start, and which workers are asked to make the environment."""
-        placed, asked = place_with_environment(self.queue, LINE, self.workers, 100, now)
+        placed, asked = place_with_environment(
+            self.queue, LINE, self.workers, Avoidance(Teams(), {}), 100, now
+        )
         return [worker.name for worker, _ in placed], [worker.name for worker, _ in asked]
 
 

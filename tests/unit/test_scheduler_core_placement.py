@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from grampus.domain.flow.elements import element_index
 from grampus.ledger.runs.apply.attempts import SLOT_OVERCOMMIT, SLOT_OVERCOMMIT_8
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.candidates import Candidates, place_group
 from grampus.scheduler.core.placement.placement import (
     ELEMENTS_AHEAD_PER_SLOT,
@@ -19,6 +20,7 @@ from grampus.scheduler.core.placement.placement import (
     VERY_SHORT_ATTEMPT_MS,
     WorkerCapacity,
 )
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.ready_queue import ReadyQueue
 from grampus.worker.core.worker import MAX_QUEUED
 
@@ -43,7 +45,10 @@ def placed(places: list[WorkerCapacity], tasks: int, now: int, slots: int = 1) -
     for index in range(tasks):
         queue.put(now, ReadyTask("r1", index, 1, now, "default", slots, 0))
     return [
-        where.session for where, _ in place_group(queue, "default", Candidates(places), 100, now)
+        where.session
+        for where, _ in place_group(
+            queue, "default", Candidates(places), Avoidance(Teams(), {}), 100, now
+        )
     ]
 
 
@@ -158,7 +163,12 @@ def place_readers(
         queue.inputs.on_result(LiveAttempt(session, n, "r1", index, 1, 1, 0, 0), n << 20, [1])
     for index in readers:
         queue.put(0, ReadyTask("r1", index, 1, 0, "default", 1, 0))
-    return [where.session for where, _ in place_group(queue, "default", Candidates(workers), 9, 0)]
+    return [
+        where.session
+        for where, _ in place_group(
+            queue, "default", Candidates(workers), Avoidance(Teams(), {}), 9, 0
+        )
+    ]
 
 
 def test_among_equally_free_workers_the_one_with_the_largest_input_wins() -> None:

@@ -6,7 +6,9 @@ import pytest
 
 from grampus.domain.flow.calls import DRIVERS_PER_DEPTH as FULL
 from grampus.scheduler.core.inputs import ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.drivers import place_drivers
+from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.ready_queue import ReadyQueue
 
 
@@ -33,6 +35,6 @@ def test_each_driver_goes_to_the_worker_with_the_fewest(running, depth, limit, e
     drivers = [ReadyTask(f"r{n}", 0, 1, 0, "g", 0, 0, definitions=9, depth=depth) for n in range(4)]
     for each in drivers:
         queue.put(1, each)
-    placed, _ = place_drivers(queue, drivers[0].line, workers, limit, 1)
+    placed, _ = place_drivers(queue, drivers[0].line, workers, Avoidance(Teams(), {}), limit, 1)
     assert "".join(worker.name for worker, _ in placed) == expected
     assert len(queue) == 4 - len(expected)

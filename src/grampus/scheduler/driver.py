@@ -141,7 +141,7 @@ class SchedulerDriver:
             clock_trusted, uptime = self._clock.is_trusted(), self._clock.ticks()
             decisions = self.scheduler.step(
                 self._clock.now(),
-                self._state_loader.owners.with_owners(inputs),
+                self._state_loader.complete(inputs),
                 not clock_trusted,
                 uptime,
                 self._workers.stall_detector.update(uptime),

@@ -16,6 +16,7 @@ from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
+from grampus.ledger.runs.events import RunRetried, RunStarted
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -26,6 +27,8 @@ from grampus.scheduler.core.inputs import (
     LiveAttempt,
     ReadyTask,
     RunLoaded,
+    RunPlan,
+    SchedulerInput,
     StateLoaded,
     WorkerSession,
 )
@@ -47,6 +50,12 @@ FROM attempt a JOIN run r ON r.id = a.run WHERE a.ended IS NULL ORDER BY a.sessi
 _CANCELLED = f"""
 (SELECT mark = 'cancel' FROM task_run t WHERE t.run = a.run AND t.idx =
     CASE WHEN a.task < {FIRST_ELEMENT} THEN a.task ELSE a.task / {FIRST_ELEMENT} - 1 END)
+"""
+#: The workers on which a range of tasks has failed.
+_FAILED_ON = """
+SELECT s.name FROM attempt a JOIN session s ON s.id = a.session
+WHERE a.run = ? AND a.task >= ? AND a.task < ? AND a.state IN ('FAILED', 'TIMED_OUT')
+GROUP BY s.name ORDER BY min(a.attempt)
 """
 #: If more tasks than this follow a task, they are not started early (`core.early_starts`): the time
 #: of one more commit hardly matters for so many.
@@ -79,16 +88,18 @@ class StateLoader:
         self._graphs = graphs
         self.owners = OwnerLoader(db)
         self._ahead: dict[str, _ReadAhead] = {}
+        self._loaded_revision = 0
 
     def load_state(self) -> StateLoaded:
         """Reads everything in one transaction."""
         db = self._db
         with db.transaction():
+            ready, live = self._ready(" ORDER BY r.seq, t.idx"), self._live()
             return StateLoaded(
                 revision=db.value("SELECT value FROM meta WHERE key = 'revision'"),
                 sessions=self._sessions(),
-                ready=self._ready(" ORDER BY r.seq, t.idx"),
-                live=self._live(),
+                ready=ready,
+                live=live,
                 cancelling=tuple(
                     row[0]
                     for row in db.query(
@@ -109,7 +120,49 @@ class StateLoader:
                 + self._cleanup_limits(),
                 hard=self._hard(),
                 pools=self._pools(),
+                plans=self._plans(),
+                failures=self._failures(ready, live),
             )
+
+    def complete(self, inputs: list[SchedulerInput]) -> list[SchedulerInput]:
+        """Returns the inputs of a step, with what events don't say about their runs."""
+        result: list[SchedulerInput] = []
+        for each in self.owners.with_owners(inputs):
+            if type(each) is RunStarted or type(each) is RunRetried:
+                # A run that the loaded state has seen end would never be forgotten.
+                is_new = each.revision > self._loaded_revision
+                if is_new and (graph := self._graphs.get(self._db, each.workflow, each.version)):
+                    result.append(RunPlan(each.run, each.workflow, graph.tasks))
+            elif type(each) is StateLoaded:
+                self._loaded_revision = each.revision
+            result.append(each)
+        return result
+
+    def _plans(self) -> tuple[RunPlan, ...]:
+        rows = self._db.query(
+            "SELECT id, workflow, version FROM run"
+            " WHERE state IN ('RUNNING', 'PAUSED', 'CANCELLING') ORDER BY seq"
+        )
+        return tuple(
+            RunPlan(run, workflow, graph.tasks)
+            for run, workflow, version in rows
+            if (graph := self._graphs.get(self._db, workflow, version))
+        )
+
+    def _failures(
+        self, ready: Iterable[ReadyTask], live: Iterable[LiveAttempt]
+    ) -> tuple[tuple[str, int, str], ...]:
+        works: dict[tuple[str, int], ReadyTask | LiveAttempt] = {each.key: each for each in live}
+        works |= {(task.run, task.index): task for task in ready if not task.looking}
+        found = []
+        for (run, index), work in works.items():
+            if work.attempt > 1 and work.endpoint is None:
+                rows = [*self._db.query(_FAILED_ON, (run, index, index + 1))]
+                if work.needs is not None and work.needs.nodes > 1:
+                    members = element_index(index, 1), element_index(index, work.needs.nodes)
+                    rows += self._db.query(_FAILED_ON, (run, *members))
+                found += [(run, index, worker) for (worker,) in rows]
+        return tuple(found)
 
     def _cleanup_limits(self) -> tuple[tuple[str, int], ...]:
         """Returns when the cancelled dynamic runs have to stop cleaning up."""

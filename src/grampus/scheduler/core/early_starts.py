@@ -70,13 +70,19 @@ def start_early(
         ):
             continue
         holders = scheduler.queue.inputs.holders(task)
-        worker = scheduler.candidates.of(line).pick(task.slots, now, holders)
+        workers = scheduler.candidates.of(line)
+        if scheduler.avoidance.concerns(task):
+            preference = scheduler.avoidance.preference(task, workers.able(task.slots))
+            worker = workers.pick_preferred(preference, task.slots, now, holders)
+        else:
+            worker = workers.pick(task.slots, now, holders)
         if worker is None:
             continue
         # Until the report is applied, the ended attempt and the new one are both counted.
         most = (1 + MAX_AHEAD_PER_SLOT) * worker.slots
         if worker.busy_slots + task.slots + freed <= most:
             worker.reserve(task)
+            scheduler.avoidance.on_placed(task, worker)
             pools.take(task.claims)
             placed.append((worker, task))
     if before is not None and ended is not None:

@@ -16,7 +16,7 @@ from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.service import WORKBENCH
 from grampus.domain.training.booking import Booking, Gpu, Restart
 from grampus.domain.training.checkpoint_paths import COPYING_VERSION
-from grampus.domain.workflow import PoolClaim
+from grampus.domain.workflow import PoolClaim, Task
 from grampus.ledger.access.events import AccessChanged
 from grampus.ledger.bookings.commands import Preempt, StartBooked
 from grampus.ledger.pools.events import PoolChanged
@@ -131,6 +131,7 @@ class PartialLine(NamedTuple):
     claims: tuple[PoolClaim, ...] = ()
     depth: int = 0
     owner: str = ""
+    detour: tuple[object, ...] = ()
 
 
 class BookedLine(NamedTuple):
@@ -194,6 +195,9 @@ class ReadyTask(Struct, frozen=True):
     owner: str = ""
     #: By how much the quota of its team has lowered `priority`.
     excess_priority: int = 0
+    #: Set once it has passed up a worker because of failures there. It then has a line of its own,
+    #: with the tasks that did so for the same reason.
+    detour: tuple[object, ...] = ()
 
     @property
     def books(self) -> bool:
@@ -228,10 +232,11 @@ class ReadyTask(Struct, frozen=True):
         """The queue to which the task belongs: that of its group, or one for tasks that do not fit
         on all of its workers."""
         if self.endpoint is None and self.needs is None:
-            if self.needs_special_worker or self.definitions or self.claims or self.owner:
+            is_apart = self.claims or self.owner or self.detour
+            if self.needs_special_worker or self.definitions or is_apart:
                 return PartialLine(
                     self.group, self.spark, self.notebook, self.environment, self.secrets,
-                    self.definitions, self.claims, self.depth, self.owner,
+                    self.definitions, self.claims, self.depth, self.owner, self.detour,
                 )  # fmt: skip
             return self.group
         return self.booked_line
@@ -245,6 +250,7 @@ class ReadyTask(Struct, frozen=True):
         workers = PartialLine(
             self.group, self.spark, needs_jupyter(endpoint) if endpoint else self.notebook,
             self.environment, self.secrets, definitions, self.claims, owner=self.owner,
+            detour=self.detour,
         )  # fmt: skip
         if needs is None:
             assert endpoint is not None
@@ -281,6 +287,14 @@ class WorkerSession(Struct, frozen=True):
     processors: int = 0
 
 
+class RunPlan(Struct, frozen=True):
+    """What a run executes. It comes before the first task of the run."""
+
+    run: str
+    workflow: str
+    tasks: tuple[Task, ...]
+
+
 class StateLoaded(Struct, frozen=True):
     """The state of the ledger when leadership began. Events after `revision` follow as inputs."""
 
@@ -298,6 +312,9 @@ class StateLoaded(Struct, frozen=True):
     hard: tuple[str, ...] = ()
     #: Pools with their numbers of places.
     pools: tuple[tuple[str, int], ...] = ()
+    plans: tuple[RunPlan, ...] = ()
+    #: Where the tasks of `ready` and `live` have failed: run, index and worker.
+    failures: tuple[tuple[str, int, str], ...] = ()
 
 
 class RunLoaded(Struct, frozen=True):
@@ -449,6 +466,7 @@ SchedulerInput = (
     | QuotaChanged
     | StateLoaded
     | RunLoaded
+    | RunPlan
     | TeamsLoaded
     | OwnerLoaded
     | CommandRefused

@@ -8,6 +8,7 @@ tasks of a group with the same needs.
 - Tasks that need a Spark service, an environment or Jupyter have lines, because only some workers
   have these.
 - Tasks that need a place in a pool have lines, so that they delay no others while they wait for it.
+- Tasks that wait for another worker because of failures have lines (`placement.avoidance`).
 - Each owner has its own lines, so that owners can take turns (`turns`).
 
 Retries that are not due yet wait in a heap of their own. Removing or replacing a task leaves its
@@ -20,6 +21,8 @@ import heapq
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator
 from itertools import chain
+
+from msgspec.structs import replace
 
 from grampus.domain.workflow import PoolClaim
 from grampus.scheduler.core.input_locations import InputLocations
@@ -42,8 +45,8 @@ def _without_owner(line: Line) -> Line:
     if isinstance(line, str):
         return PartialLine(line, "", False)
     if isinstance(line, BookedLine):
-        return line._replace(workers=line.workers._replace(owner=""))
-    return line._replace(owner="")
+        return line._replace(workers=line.workers._replace(owner="", detour=()))
+    return line._replace(owner="", detour=())
 
 
 class ReadyQueue:
@@ -309,6 +312,13 @@ class ReadyQueue:
         assert task is not None
         heapq.heappop(self._lines[group])
         return task
+
+    def divert(self, task: ReadyTask, detour: tuple[object, ...]) -> None:
+        """Moves the first task of a line to the line of a detour. It keeps its rank."""
+        self.set_aside(task.line)
+        key = task.run, task.index
+        self._entries[key] = self._entries[key][0], replace(task, detour=detour)
+        self._push(*self._entries[key])
 
     def put_back(self, task: ReadyTask) -> None:
         known = self._entries.get((task.run, task.index))

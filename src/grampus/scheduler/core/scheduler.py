@@ -69,6 +69,7 @@ from grampus.scheduler.core.inputs import (
     ReadyTask,
     ResultsTaken,
     RunLoaded,
+    RunPlan,
     SchedulerCommand,
     SchedulerInput,
     SecretsLocked,
@@ -82,6 +83,7 @@ from grampus.scheduler.core.inputs import (
     WorkerTroubled,
 )
 from grampus.scheduler.core.leases import Leases
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.bookings import Bookings
 from grampus.scheduler.core.placement.candidates import CandidateCache
 from grampus.scheduler.core.placement.placement import WorkerCapacity
@@ -123,6 +125,7 @@ class Scheduler:
         #: Attempts that are not final, by session and number.
         self.live: dict[int, dict[int, LiveAttempt]] = {}
         self.live_by_run: dict[str, dict[tuple[int, int], None]] = {}
+        self.avoidance = Avoidance(self.teams, self.live)
         self.booked = BookedPlacement(
             self.queue, self.workers, self.live, self.attempts_of, self._is_ended
         )
@@ -249,7 +252,10 @@ class Scheduler:
                 self.paused.pop(event.run, None)
                 self.run_timeouts.cancel(event.run)
                 self._on_run_cancelling(event.run, event.by, event.hard is True)
+            case RunPlan():
+                self.avoidance.plans[event.run] = event
             case RunFinished():
+                self.avoidance.forget_run(event.run)
                 self.teams.owners.pop(event.run, None)
                 self.cancelling.pop(event.run, None)
                 self.paused.pop(event.run, None)
@@ -271,8 +277,10 @@ class Scheduler:
             case WorkerDraining():
                 if worker := self.workers.get(event.session):
                     worker.draining = event.draining
+                    self.avoidance.pardon(worker)
             case WorkerSessionEnded():
-                self.workers.pop(event.session, None)
+                if worker := self.workers.pop(event.session, None):
+                    self.avoidance.remove_worker(worker)
                 self.leases.remove_session(event.session)
                 self.live.pop(event.session, None)
                 self._next_sync.cancel(event.session)
@@ -337,6 +345,7 @@ class Scheduler:
     def _load_state(self, now: int, loaded: StateLoaded) -> None:
         self.revision = loaded.revision
         self.pools.load(loaded.pools)
+        self.avoidance.load(loaded, self._uptime)
         for session in loaded.sessions:
             self._add_worker(now, session)
         for attempt in loaded.live:
@@ -384,6 +393,7 @@ class Scheduler:
         )
         worker.on_freed, worker.on_booked = self.candidates.on_freed, self.booked.on_changed
         self.workers[session.session] = worker
+        self.avoidance.add_worker(worker)
 
     def _set_limits(self, session: int, limits: EndpointLimits | UnsetType) -> None:
         """Stores how many endpoints the worker can run. Bookings can depend on the memory of the
@@ -460,6 +470,8 @@ class Scheduler:
                 self.booked.on_finished(worker, attempt, event.at)
             worker.release(attempt)
             worker.on_attempt_finished(n, event.at)
+            if attempt.endpoint is None and not self._is_ended(attempt):
+                self.avoidance.on_finished(worker, attempt, event, self._uptime)
         attempts = self.live_by_run[attempt.run]
         del attempts[(session, n)]
         if not attempts:
@@ -606,8 +618,8 @@ class Scheduler:
 
     def _place_tasks(self, now: int) -> tuple[SchedulerCommand, ...]:
         placed, asked = place_tasks(
-            self.queue, self.candidates, self.pools, self.teams, self.booked, self.secrets_locked,
-            MAX_STARTS_PER_STEP, now, self._uptime,
+            self.queue, self.candidates, self.pools, self.teams, self.booked, self.avoidance,
+            self.secrets_locked, MAX_STARTS_PER_STEP, now, self._uptime,
         )  # fmt: skip
         for worker, task in asked:
             self._messages.append(RequestEnvironment(worker.session, task.run, task.index))
@@ -628,7 +640,7 @@ class Scheduler:
             expiry = max(expiry, now + EXPIRE_RETRY_MS)
         since_boot: tuple[int | None, ...] = self.leases.next_due(), self._next_sync.next_due()
         if not self.stopping:
-            since_boot += (self.booked.next_due(),)
+            since_boot += (self.booked.next_due(), self.avoidance.next_due)
         dues = [due + self._wall_offset for due in since_boot if due is not None]
         dues += [due for due in (self.queue.next_due(), expiry) if due is not None]
         return min(dues, default=None)

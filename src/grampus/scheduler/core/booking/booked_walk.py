@@ -12,7 +12,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from msgspec.structs import replace
@@ -33,11 +33,14 @@ from grampus.scheduler.core.booking.room_index import RoomIndex
 from grampus.scheduler.core.booking.selection import Rank, Ranking, first_cohort
 from grampus.scheduler.core.booking.spread import pick_worker
 from grampus.scheduler.core.inputs import BookedLine, LiveAttempt, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Preference
 from grampus.scheduler.core.placement.bookings import Used
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.ready_queue import Key
 
 Placed = list[tuple[WorkerCapacity, ReadyTask]]
+#: Workers that a task keeps away from.
+Barred = frozenset[WorkerCapacity]
 #: Maximum number of tasks that get a hold by the first two rules in one walk.
 MAX_PROMISES = 256
 
@@ -56,7 +59,7 @@ class BookedWalk:
         #: Workers whose `kept_slots` it has raised.
         self.keeping: dict[WorkerCapacity, None] = {}
         self._touched: list[WorkerCapacity] = []
-        self._rankings: dict[tuple[BookedLine, str], Ranking] = {}
+        self._rankings: dict[tuple[BookedLine, str, Barred], Ranking] = {}
         self._reserved: dict[str, set[WorkerCapacity]] = {}
         self._promises = 0
         #: Slots that tasks will take when their environment is made.
@@ -78,7 +81,25 @@ class BookedWalk:
         if endpoint is not None:
             found = pick_worker((each for each in room.roomy if rank(each) is not None), endpoint)
             return [] if found is None else [found]
-        return self._best(line, "now", room.roomy, rank)
+        return self._best(line, "now", room.roomy, rank, frozenset())
+
+    def able(self, line: BookedLine) -> Collection[WorkerCapacity]:
+        """Returns the workers that could run the tasks of the line, now or later."""
+        workers = self._index.of(line).lacks
+        if not line.workers.environment:
+            return workers
+        return dict.fromkeys(w for w in workers if self._environment_cost(line, w) is not None)
+
+    def find_preferred(
+        self, line: BookedLine, task: ReadyTask, preference: Preference
+    ) -> list[WorkerCapacity]:
+        """As `find`, for a task that keeps away from some workers."""
+        roomy, rank = self._index.of(line).roomy, partial(self._rank_now, line, task)
+        probes = [each for each in preference.probes if each in roomy and rank(each) is not None]
+        best = self._best(line, "now", roomy, rank, preference.avoided)
+        return first_cohort([*probes[:1], *best], line.needs) or self._best(
+            line, "now", roomy, rank, preference.barred
+        )
 
     def start(self, line: BookedLine, task: ReadyTask, workers: list[WorkerCapacity]) -> Placed:
         """Books the room. Returns each member as a task of its own, in the order of their ranks."""
@@ -97,28 +118,45 @@ class BookedWalk:
         for worker, share in left.shares.items():
             self.holds.add(worker, Hold(task, share, "kept"))
 
-    def wait(self, line: BookedLine, task: ReadyTask) -> bool:
+    def wait_briefly(
+        self, line: BookedLine, task: ReadyTask, fallback: list[WorkerCapacity], barred: Barred
+    ) -> None:
+        """Holds room on `fallback` for a retry that hopes for other workers, or a long job could
+        take that room meanwhile. It preempts nothing."""
+        if not self._await_environment(line, task, barred):
+            self._keep_slots(line, task, barred)
+        for worker in fallback:
+            self._hold(line, task, worker, [], "kept")
+
+    def wait(self, line: BookedLine, task: ReadyTask, barred: Barred) -> bool:
         """Prepares the start of a task that does not fit now. Returns True if its room is certain,
         so that the next task of the line can look for its own."""
         if self._promises < MAX_PROMISES and (
-            self._await_environment(line, task) or self._preempt(line, task)
+            self._await_environment(line, task, barred) or self._preempt(line, task, barred)
         ):
             self._promises += 1
             return True
-        self._keep_slots(line, task)
-        self._reserve(line, task)
+        self._keep_slots(line, task, barred)
+        self._reserve(line, task, barred)
         return False
 
     # -- ranks ----------------------------------------------------------------------------------
 
     def _best(
-        self, line: BookedLine, purpose: str, workers: dict[WorkerCapacity, None], rank: Rank
+        self,
+        line: BookedLine,
+        purpose: str,
+        workers: dict[WorkerCapacity, None],
+        rank: Rank,
+        barred: Barred,
     ) -> list[WorkerCapacity]:
         if not workers:
             return []
-        ranking = self._rankings.get((line, purpose))
+        ranking = self._rankings.get((line, purpose, barred))
         if ranking is None:
-            ranking = self._rankings[line, purpose] = Ranking(workers, self._touched)
+            ranking = self._rankings[line, purpose, barred] = Ranking(workers, self._touched)
+        if barred:
+            return ranking.best(lambda each: None if each in barred else rank(each), line.needs)
         return ranking.best(rank, line.needs)
 
     def _rank_now(
@@ -190,7 +228,7 @@ class BookedWalk:
                 worker.environments.request(key, self._now)
                 self.asked.append((worker, task))
 
-    def _await_environment(self, line: BookedLine, task: ReadyTask) -> bool:
+    def _await_environment(self, line: BookedLine, task: ReadyTask, barred: Barred) -> bool:
         def rank(worker: WorkerCapacity) -> tuple[float, ...] | None:
             if not self._has_slots(line, worker, self._awaited[worker]):
                 return None
@@ -199,7 +237,7 @@ class BookedWalk:
 
         if not line.workers.environment:
             return False
-        workers = self._best(line, "environment", self._index.of(line).roomy, rank)
+        workers = self._best(line, "environment", self._index.of(line).roomy, rank, barred)
         self._request(line, task, workers)
         for worker in workers:
             self._awaited[worker] += line.slots
@@ -215,7 +253,7 @@ class BookedWalk:
             for each in (found.attempts if found else ())
         ]
 
-    def _preempt(self, line: BookedLine, task: ReadyTask) -> bool:
+    def _preempt(self, line: BookedLine, task: ReadyTask, barred: Barred) -> bool:
         standing = task.standing
         if self._last is None or self._last <= standing:
             return False
@@ -236,7 +274,7 @@ class BookedWalk:
             first = victims[0].standing if victims else LAST
             return bool(victims), cost, *(-part for part in first), len(victims)
 
-        workers = self._best(line, "preemption", self._index.of(line).hopeful(), rank)
+        workers = self._best(line, "preemption", self._index.of(line).hopeful(), rank, barred)
         self._request(line, task, workers)
         is_ready = all(self._has_environment(line, worker) for worker in workers)
         for worker in workers:
@@ -258,11 +296,12 @@ class BookedWalk:
             worker.kept_slots += slots
             self.keeping[worker] = None
 
-    def _keep_slots(self, line: BookedLine, task: ReadyTask) -> None:
+    def _keep_slots(self, line: BookedLine, task: ReadyTask, barred: Barred) -> None:
         fitting = [
             worker
             for worker in (self._index.of(line).roomy if line.slots else ())
             if worker.is_available
+            and worker not in barred
             and self._has_environment(line, worker)
             and not worker.bookings.lack(line, self.holds.used_for(worker, task))
         ]
@@ -281,9 +320,11 @@ class BookedWalk:
         yielders = self._yielders(worker)
         return [each for each in yielders if each.is_ending or gives_way(each.attempt, task)]
 
-    def _reserve(self, line: BookedLine, task: ReadyTask) -> None:
+    def _reserve(self, line: BookedLine, task: ReadyTask, barred: Barred) -> None:
         kind = "endpoint" if line.kind != "task" else "gpu" if line.needs.gpu else "other"
         lacks, reserved = self._index.of(line).lacks, self._reserved.setdefault(kind, set())
+        if barred:
+            lacks = {worker: lack for worker, lack in lacks.items() if worker not in barred}
         if not lacks.keys().isdisjoint(reserved):
             return
         changed = {*self._touched, *self.holds.on}

@@ -1,14 +1,15 @@
 """Selects workers for the tasks in the queue, once in each step of the scheduler. It does no I/O.
 
 Usually each line takes free slots by itself. All lines are walked in their common order instead
-while tasks wait for pools, have several owners or count towards a quota, and when something has
-changed for endpoints or booked tasks.
+while tasks wait for pools or other workers, have several owners or count towards a quota, and when
+something has changed for endpoints or booked tasks.
 """
 
 from __future__ import annotations
 
 from grampus.scheduler.core.booking.booked_placement import BookedPlacement
 from grampus.scheduler.core.booking.walk import AbleWorkers, Placed, Walk
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.candidates import CandidateCache, place_group
 from grampus.scheduler.core.placement.drivers import place_drivers
 from grampus.scheduler.core.placement.environment_placement import place_with_environment
@@ -23,6 +24,7 @@ def place_tasks(
     pools: Pools,
     teams: Teams,
     booked: BookedPlacement,
+    avoidance: Avoidance,
     secrets_locked: bool,
     limit: int,
     now: int,
@@ -32,6 +34,8 @@ def place_tasks(
 
     Returns the tasks that start, and those whose worker has to make their environment first. The
     members of a gang follow each other. With `secrets_locked`, tasks with secrets wait."""
+    if avoidance.advance(uptime):
+        booked.walk_again()
     needs_walk = booked.prepare(now, uptime)
     if not len(queue):
         return [], []
@@ -43,11 +47,13 @@ def place_tasks(
     placed: Placed = []
     asked: Placed = []
     for drivers in [line for line in able if not isinstance(line, str) and line.depth]:
-        started, lacking = place_drivers(queue, drivers, able.pop(drivers).workers, limit, now)
+        started, lacking = place_drivers(
+            queue, drivers, able.pop(drivers).workers, avoidance, limit, now
+        )
         placed += started
         asked += lacking
     if needs_walk or _must_share(able, teams):
-        walk = Walk(queue, pools, teams, booked, now)
+        walk = Walk(queue, pools, teams, booked, avoidance, now)
         more, lacking = walk.place(able, booked.lines(secrets_locked), limit)
         return [*placed, *more], [*asked, *lacking]
     if pools.kept:
@@ -55,11 +61,13 @@ def place_tasks(
     for line, found in able.items():
         if not isinstance(line, str) and line.environment:
             # A worker that lacks the environment is asked to make it.
-            more, lacking = place_with_environment(queue, line, found.workers, limit, now)
+            more, lacking = place_with_environment(
+                queue, line, found.workers, avoidance, limit, now
+            )
             placed += more
             asked += lacking
         elif found.workers:
-            placed += place_group(queue, line, found, limit, now)
+            placed += place_group(queue, line, found, avoidance, limit, now)
     return placed, asked
 
 
@@ -69,7 +77,7 @@ def _must_share(lines: AbleWorkers, teams: Teams) -> bool:
     for line in lines:
         if isinstance(line, str):
             owners.add("")
-        elif line.claims or teams.limits_slots(line.owner):
+        elif line.claims or teams.limits_slots(line.owner) or (line.detour and len(lines) > 1):
             return True
         else:
             owners.add(line.owner)

@@ -21,7 +21,9 @@ from collections.abc import Mapping, Sequence
 
 from grampus.domain.workflow import PoolClaim
 from grampus.scheduler.core.booking.booked_placement import BookedPlacement
+from grampus.scheduler.core.booking.selection import first_cohort
 from grampus.scheduler.core.inputs import BookedLine, PartialLine, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance, Preference
 from grampus.scheduler.core.placement.candidates import Candidates
 from grampus.scheduler.core.placement.environment_placement import (
     forget_failures,
@@ -42,9 +44,16 @@ class Walk:
     """One walk. It reserves the slots, bookings and places of the tasks that it starts."""
 
     def __init__(
-        self, queue: ReadyQueue, pools: Pools, teams: Teams, booked: BookedPlacement, now: int
+        self,
+        queue: ReadyQueue,
+        pools: Pools,
+        teams: Teams,
+        booked: BookedPlacement,
+        avoidance: Avoidance,
+        now: int,
     ) -> None:
         self._queue, self._pools, self._placement, self._now = queue, pools, booked, now
+        self._avoidance = avoidance
         self._booked = booked.begin_walk(now)
         self._booked.is_blocked = lambda worker: any(worker in each for each in self._held)
         self._placed: Placed = []
@@ -75,7 +84,8 @@ class Walk:
                 having[line] = workers
                 if line.environment:
                     forget_failures(self._queue, line, workers.workers)
-                    having[line] = Candidates(with_environment(workers.workers, line.environment))
+                    ready = with_environment(workers.workers, line.environment)
+                    having[line] = Candidates(ready, workers.workers, line.environment)
                     needy.append(line)
         lines: list[Line] = [line for line, workers in having.items() if workers.workers]
         lines += [line for line in booked if self._has_pools(line.workers)]
@@ -84,7 +94,12 @@ class Walk:
         asked = self._booked.asked
         for line in needy:
             asked += request_environment(
-                self._queue, line, able[line].workers, having[line].workers, self._now
+                self._queue,
+                line,
+                able[line].workers,
+                having[line].workers,
+                self._avoidance,
+                self._now,
             )
         return self._placed, asked
 
@@ -165,13 +180,20 @@ class Walk:
             return True
         if workers not in self._left:
             self._left[workers] = workers.without(self._held)
-        worker = self._left[workers].pick(task.slots, self._now, self._queue.inputs.holders(task))
-        lacking = self._lacking(task)
+        left, holders = self._left[workers], self._queue.inputs.holders(task)
+        worker, lacking = left.pick(task.slots, self._now, holders), self._lacking(task)
+        if worker is not None and not lacking and self._avoidance.concerns(task):
+            preference = self._avoidance.preference(task, workers.able(task.slots))
+            worker = left.pick_preferred(preference, task.slots, self._now, holders)
+            if worker is None:
+                if self._avoidance.step_aside(self._queue, task, preference):
+                    return True
+                workers = Candidates([w for w in workers.workers if w not in preference.barred])
         if worker is not None and not lacking:
             worker.reserve(task)
             self._start(task, [(worker, task)])
             return True
-        if not lacking and workers not in self._held:
+        if not lacking and workers.workers and workers not in self._held:
             self._held.append(workers)
             self._left.clear()
         self._keep_places(task, () if worker is None else lacking)
@@ -181,22 +203,48 @@ class Walk:
         """Returns True if the next task of the line may try. A task that lacks places in a pool
         reserves nothing, and preempts nothing."""
         workers, lacking = self._booked.find(line, task), self._lacking(task)
+        barred = frozenset[WorkerCapacity]()
+        if not lacking and (preference := self._booked_preference(line, task)):
+            barred = preference.barred & preference.suspects
+            fallback = workers
+            if fallback and not (workers := self._booked.find_preferred(line, task, preference)):
+                if not barred:
+                    self._avoidance.on_waiting(task)
+                    self._booked.wait_briefly(line, task, fallback, preference.barred)
+                    self._promise(line, task)
+                    return True
+                if self._avoidance.step_aside(self._queue, task, preference):
+                    return True
         if workers and not lacking:
             self._start(task, self._booked.start(line, task, workers))
             return True
         self._keep_places(task, lacking if workers else ())
-        if lacking or not self._booked.wait(line, task):
+        if lacking or not self._booked.wait(line, task, barred):
             return False
+        self._promise(line, task)
+        return True
+
+    def _booked_preference(self, line: BookedLine, task: ReadyTask) -> Preference | None:
+        """Returns None also if the preference would leave a gang too few workers that suit it."""
+        if not self._avoidance.concerns(task):
+            return None
+        able = self._booked.able(line)
+        preference = self._avoidance.preference(task, able)
+        others = (worker for worker in able if worker not in preference.avoided)
+        return preference if first_cohort(others, line.needs) else None
+
+    def _promise(self, line: BookedLine, task: ReadyTask) -> None:
+        """Sets aside a task whose room is certain."""
         # Otherwise more attempts would be preempted than the pools and the quota let start.
         self._promised.update({each.account: each.amount for each in self._teams.charges(task)})
         kept = self._overtaken.get((task.run, task.index), ())
         self._kept.update({c.pool: c.places for c in task.claims if c not in kept})
         self._aside.append(self._queue.set_aside(line))
-        return True
 
     def _start(self, task: ReadyTask, members: Placed) -> None:
         self._queue.take(task)
-        for _, member in members:
+        for worker, member in members:
+            self._avoidance.on_placed(task, worker)
             self._teams.count(member)
         self._pools.take(task.claims)
         self._placed += members

@@ -5,9 +5,10 @@ checks every start again when it applies it. `booking` does the same for booked 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from grampus.scheduler.core.inputs import PartialLine, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance, Preference
 from grampus.scheduler.core.placement.placement import WorkerCapacity, able_workers
 from grampus.scheduler.core.ready_queue import ReadyQueue
 
@@ -58,12 +59,28 @@ class _ByLoad:
                 return worker
         return None
 
+    def first_except(self, now: int, unwanted: Collection[WorkerCapacity]) -> WorkerCapacity | None:
+        passed = []
+        while (worker := self.first(now)) in unwanted:
+            passed.append(heapq.heappop(self._heap))
+        for entry in passed:
+            heapq.heappush(self._heap, entry)
+        return worker
+
 
 class Candidates:
     """The workers that can run the tasks of a line."""
 
-    def __init__(self, workers: Sequence[WorkerCapacity]) -> None:
+    def __init__(
+        self,
+        workers: Sequence[WorkerCapacity],
+        builders: Sequence[WorkerCapacity] = (),
+        environment: str = "",
+    ) -> None:
+        """If the tasks need an `environment`, `workers` have it, and `builders` could make it."""
         self.workers = workers
+        self._builders, self._environment = builders, environment
+        self._able: dict[int, set[WorkerCapacity]] = {}
         #: The slots of the largest worker.
         self.largest = max((worker.slots for worker in workers), default=0)
         self._positions = {worker: at for at, worker in enumerate(workers)}
@@ -73,18 +90,47 @@ class Candidates:
     def __contains__(self, worker: WorkerCapacity) -> bool:
         return worker in self._positions
 
-    def pick(self, slots: int, now: int, holders: Sequence[int] = ()) -> WorkerCapacity | None:
+    def able(self, slots: int) -> set[WorkerCapacity]:
+        """Returns the workers that could run a task with this many slots, now or later."""
+        if slots not in self._able:
+            key = self._environment
+            later = (each for each in self._builders if not each.environments.is_poor_choice(key))
+            self._able[slots] = {each for each in (*self.workers, *later) if each.slots >= slots}
+        return self._able[slots]
+
+    def pick_preferred(
+        self, preference: Preference, slots: int, now: int, holders: Sequence[int] = ()
+    ) -> WorkerCapacity | None:
+        """As `pick`, for a task that keeps away from some workers."""
+        for worker in preference.probes:
+            has_room = worker.idle_slots >= slots if slots else worker.waiters < worker.max_waiters
+            if has_room and worker in self:
+                return worker
+        best = self.pick(slots, now, holders, preference.avoided)
+        return best or self.pick(slots, now, holders, preference.barred)
+
+    def pick(
+        self,
+        slots: int,
+        now: int,
+        holders: Sequence[int] = (),
+        unwanted: Collection[WorkerCapacity] = (),
+    ) -> WorkerCapacity | None:
         """Returns the worker with `slots` free slots that uses the smallest share of its slots; of
         several, the first of the sessions in `holders`, or else the first one. Tasks without a slot
         go to the worker that has the fewest."""
         if not slots:
             free = (each for each in self.workers if each.waiters < each.max_waiters)
-            return min(free, key=lambda each: each.waiters, default=None)
+            wanted = (each for each in free if each not in unwanted)
+            return min(wanted, key=lambda each: each.waiters, default=None)
         if slots not in self._by_slots:
             self._by_slots[slots] = _ByLoad(self.workers, slots)
-        best = self._by_slots[slots].first(now)
+        by_load = self._by_slots[slots]
+        best = by_load.first_except(now, unwanted) if unwanted else by_load.first(now)
         for session in holders:
             holder = self._by_session.get(session)
+            if holder in unwanted:
+                continue
             if best and holder and holder.idle_slots >= slots and _is_as_free(holder, best):
                 return holder
         return best
@@ -130,14 +176,19 @@ class CandidateCache:
         elif line.spark:  # These follow the replicas of a service.
             return Candidates(able_workers(self._workers.values(), line))
         else:
-            line = line._replace(environment="", claims=(), owner="")
+            line = line._replace(environment="", claims=(), owner="", detour=())
         if line not in self.known:
             self.known[line] = Candidates(able_workers(self._workers.values(), line))
         return self.known[line]
 
 
 def place_group(
-    queue: ReadyQueue, group: str | PartialLine, workers: Candidates, limit: int, now: int
+    queue: ReadyQueue,
+    group: str | PartialLine,
+    workers: Candidates,
+    avoidance: Avoidance,
+    limit: int,
+    now: int,
 ) -> list[tuple[WorkerCapacity, ReadyTask]]:
     """Takes at most `limit` tasks from the front of a group's queue while they fit on its workers.
 
@@ -151,7 +202,15 @@ def place_group(
         if task.slots > workers.largest:
             skipped.append(queue.set_aside(group))
             continue
-        worker = workers.pick(task.slots, now, queue.inputs.holders(task))
+        holders = queue.inputs.holders(task)
+        worker = workers.pick(task.slots, now, holders)
+        if worker is not None and avoidance.concerns(task):
+            preference = avoidance.preference(task, workers.able(task.slots))
+            worker = workers.pick_preferred(preference, task.slots, now, holders)
+            if worker is not None:
+                avoidance.on_placed(task, worker)
+            elif avoidance.step_aside(queue, task, preference):
+                continue
         if worker is None and not task.slots:
             skipped.append(queue.set_aside(group))
             continue

@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from grampus.scheduler.core.inputs import PartialLine, ReadyTask
+from grampus.scheduler.core.placement.avoidance import Avoidance
 from grampus.scheduler.core.placement.candidates import Candidates, place_group
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.ready_queue import ReadyQueue
@@ -43,7 +44,12 @@ def forget_failures(
 
 
 def place_with_environment(
-    queue: ReadyQueue, line: PartialLine, workers: Sequence[WorkerCapacity], limit: int, now: int
+    queue: ReadyQueue,
+    line: PartialLine,
+    workers: Sequence[WorkerCapacity],
+    avoidance: Avoidance,
+    limit: int,
+    now: int,
 ) -> tuple[list[tuple[WorkerCapacity, ReadyTask]], Sequence[tuple[WorkerCapacity, ReadyTask]]]:
     """Places tasks of a queue on the workers that have its environment.
 
@@ -56,11 +62,12 @@ def place_with_environment(
         # After a failure, tasks start one by one, because the next one may be a retry.
         has_failed = bool(having) and having[0].environments.has_failed(line.environment)
         room = min(limit - len(placed), 1 if has_failed else limit)
-        more = place_group(queue, line, Candidates(having), room, now) if having else []
+        candidates = Candidates(having, workers, line.environment)
+        more = place_group(queue, line, candidates, avoidance, room, now) if having else []
         placed += more
         if not (has_failed and more):
             break
-    return placed, request_environment(queue, line, workers, having, now)
+    return placed, request_environment(queue, line, workers, having, avoidance, now)
 
 
 def request_environment(
@@ -68,6 +75,7 @@ def request_environment(
     line: PartialLine,
     workers: Sequence[WorkerCapacity],
     having: Sequence[WorkerCapacity],
+    avoidance: Avoidance,
     now: int,
 ) -> Sequence[tuple[WorkerCapacity, ReadyTask]]:
     """Returns which workers are asked to make the environment of a queue, each with a task that
@@ -77,6 +85,10 @@ def request_environment(
     waiting = queue.count(line)
     if not waiting:
         return asked
+    if (first := queue.peek(line)) and avoidance.concerns(first):
+        able_later = Candidates(having, workers, key).able(first.slots)
+        avoided = avoidance.preference(first, able_later).avoided
+        workers = [worker for worker in workers if worker not in avoided]
     others = [worker for worker in workers if worker.environments.may_make(key)]
     if having:
         others = [worker for worker in others if not worker.environments.is_poor_choice(key)]

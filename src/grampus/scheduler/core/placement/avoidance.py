@@ -1,0 +1,240 @@
+"""Decides which workers a task keeps away from: those on which it has failed, and the suspects of
+`failure_streaks`. Times are in ms since boot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from grampus.domain.flow.elements import task_index
+from grampus.domain.run import AttemptState
+from grampus.ledger.runs.events import AttemptFinished
+from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask, RunPlan, StateLoaded
+from grampus.scheduler.core.placement.failure_streaks import (
+    FORGET_AFTER_MS,
+    FailureStreaks,
+    Scope,
+    Streak,
+    Tally,
+)
+from grampus.scheduler.core.placement.placement import WorkerCapacity
+from grampus.scheduler.core.placement.teams import Teams
+from grampus.scheduler.core.ready_queue import ReadyQueue
+
+#: How long a retry leaves a free slot unused, because it has failed on that worker. Tasks keep away
+#: from a suspect for as long, if nothing runs elsewhere that could settle the matter.
+PATIENCE_MS = 30_000
+#: How often waiting tasks are looked at again, and how often the evidence is weighed.
+RECHECK_MS, REVIEW_MS = 1_000, 2_000
+
+
+class Preference(NamedTuple):
+    """Where a task should start, among the workers that can run it."""
+
+    #: Suspects that come first, to see whether they have recovered.
+    probes: list[WorkerCapacity]
+    #: Workers that come last, and those of them that it doesn't use even if it has to wait.
+    avoided: frozenset[WorkerCapacity]
+    barred: frozenset[WorkerCapacity]
+    #: Those of `avoided` on which other tasks keep failing.
+    suspects: frozenset[WorkerCapacity]
+    #: Tasks with the same value wait for the same workers. See `ReadyTask.detour`.
+    detour: tuple[object, ...]
+
+
+class Avoidance:
+    def __init__(self, teams: Teams, live: Mapping[int, Mapping[int, LiveAttempt]]) -> None:
+        self._teams, self._live = teams, live
+        self.streaks = FailureStreaks()
+        self.plans: dict[str, RunPlan] = {}
+        #: The names of workers that this leader has inherited, and has not seen succeed.
+        self.unproven: set[str] = set()
+        #: When a step is needed even without an input.
+        self.next_due: int | None = None
+        self._workers: dict[str, WorkerCapacity] = {}
+        #: By run and index: where a task has failed, and since when it waits for another worker.
+        self._failed_on: dict[str, dict[int, list[str]]] = {}
+        self._waits_since: dict[str, dict[int, int]] = {}
+        #: The scopes with suspects that have an attempt on some other worker.
+        self._running_elsewhere: set[Scope] = set()
+        self._now = self._reviewed = self._loaded = 0
+
+    # -- what has happened ----------------------------------------------------------------------
+
+    def load(self, loaded: StateLoaded, now: int) -> None:
+        self.plans = {plan.run: plan for plan in loaded.plans}
+        self.unproven, self._loaded = {each.worker for each in loaded.sessions}, now
+        for run, index, worker in loaded.failures:
+            self._failed_on.setdefault(run, {}).setdefault(index, []).append(worker)
+
+    def add_worker(self, worker: WorkerCapacity) -> None:
+        self._workers[worker.name] = worker
+
+    def remove_worker(self, worker: WorkerCapacity) -> None:
+        self._workers.pop(worker.name, None)
+        self.pardon(worker)
+
+    def pardon(self, worker: WorkerCapacity) -> None:
+        self.streaks.forget(worker)
+        self.unproven.discard(worker.name)
+
+    def forget_run(self, run: str) -> None:
+        for by_run in (self.plans, self._failed_on, self._waits_since):
+            by_run.pop(run, None)
+
+    def on_finished(
+        self, worker: WorkerCapacity, attempt: LiveAttempt, event: AttemptFinished, now: int
+    ) -> None:
+        """Call it for each attempt that has ended by itself, except those of endpoints."""
+        if event.state == AttemptState.SUCCEEDED or event.not_yet is True:
+            self.unproven.discard(worker.name)
+            if attempt.run in self._failed_on:
+                self._failed_on[attempt.run].pop(attempt.index, None)
+            if self.streaks.tallies and (scope := self._scope_of(attempt)):
+                self.streaks.on_success(worker, scope)
+        elif event.state in (AttemptState.FAILED, AttemptState.TIMED_OUT):
+            self._on_failure(worker, attempt, now)
+
+    def _on_failure(self, worker: WorkerCapacity, attempt: LiveAttempt, now: int) -> None:
+        run, index = attempt.key
+        self._waits_since.get(run, {}).pop(index, None)
+        names = self._failed_on.setdefault(run, {}).setdefault(index, [])
+        if worker.name in names:
+            return
+        names.append(worker.name)
+        if (scope := self._scope_of(attempt)) is None:
+            return
+        if len(names) == 1:
+            self.streaks.on_failure(worker, scope, attempt.key, now)
+        elif first := self._workers.get(names[0]):
+            self.streaks.excuse(first, scope, attempt.key)
+
+    def advance(self, now: int) -> bool:
+        """Call it in each step. Returns True if waiting tasks have to be looked at again."""
+        self._now = now
+        if now - self._reviewed >= REVIEW_MS:
+            self._review()
+        if self.next_due is None or now < self.next_due:
+            return False
+        self.next_due = None
+        return True
+
+    def _review(self) -> None:
+        self._reviewed, self._running_elsewhere = self._now, set()
+        if self._now - self._loaded >= FORGET_AFTER_MS:
+            self.unproven.clear()
+        scopes, tallies = set(self.streaks.review(self._now)), self.streaks.tallies
+        for worker in self._workers.values() if scopes else ():
+            live = self._live.get(worker.session, {}).values()
+            for scope in filter(None, (self._scope_of(each) for each in live if each.slots)):
+                for each in (scope, scope.wider):
+                    if each in scopes and worker not in tallies[each].suspects:
+                        self._running_elsewhere.add(each)
+
+    def _scope_of(self, work: LiveAttempt | ReadyTask) -> Scope | None:
+        if (plan := self.plans.get(work.run)) is None:
+            return None
+        task = plan.tasks[task_index(work.index)]
+        return Scope(task.group, self._teams.owners.get(work.run, ""), plan.workflow, task.name)
+
+    # -- placement ------------------------------------------------------------------------------
+
+    def concerns(self, task: ReadyTask) -> bool:
+        """Returns False if the task has no preference, which is quick to find out."""
+        if task.run in self._failed_on and task.index in self._failed_on[task.run]:
+            return True
+        return bool(self.streaks.tallies and self._tallies_with_suspects(task))
+
+    def failed_on(self, task: ReadyTask) -> list[str]:
+        return self._failed_on.get(task.run, {}).get(task.index, [])
+
+    def preference(self, task: ReadyTask, able: Collection[WorkerCapacity]) -> Preference:
+        """`able` are the workers that could run the task if they were free. It never avoids all."""
+        failed = {self._workers[name] for name in self.failed_on(task) if name in self._workers}
+        failed = {worker for worker in failed if worker in able}
+        spare = len(able) - (task.needs.nodes if task.needs else 1)
+        found = self._suspects(task, able, max(min(len(able) // 2, spare), 0))
+        suspects = frozenset(worker for worker, _, _ in found)
+        if len(failed | suspects) > spare and not self._expects_another(task):
+            failed &= suspects
+        since = self._waits_since.get(task.run, {}).get(task.index, self._now)
+        barred = set(failed) if self._now - since < PATIENCE_MS else set()
+        probes: list[WorkerCapacity] = []
+        detour: dict[object, None] = {}
+        has_retries = self._has_retries(task)
+        blamed = {w for w, scope, _ in found if w in self.streaks.tallies[scope].blamed}
+        for worker, scope, streak in found:
+            is_blamed = worker in blamed
+            # Without retries, nothing would ever settle a mere suspicion.
+            is_new = not is_blamed and not self.failed_on(task)
+            may_probe = worker not in failed and (has_retries or is_new)
+            detour[scope, may_probe] = None
+            if may_probe and streak.is_probe_due(self._now, is_blamed):
+                probes.append(worker)
+            is_worth_waiting = (
+                is_blamed
+                or scope in self._running_elsewhere
+                or self._now - streak.suspected_at < PATIENCE_MS
+            )
+            if is_worth_waiting and not (may_probe and streak.is_pause_over(self._now)):
+                barred.add(worker)
+        name = tuple(detour or sorted(self.failed_on(task)))
+        return Preference(probes, suspects | failed, frozenset(barred), suspects, name)
+
+    def on_placed(self, task: ReadyTask, worker: WorkerCapacity) -> None:
+        if self.streaks.tallies:
+            for _, tally in self._tallies_with_suspects(task):
+                if worker in tally.suspects:
+                    tally.suspects[worker].on_probe(self._now)
+
+    def on_waiting(self, task: ReadyTask) -> None:
+        """Call it when a task would have started but for its preference."""
+        if self.failed_on(task):
+            self._waits_since.setdefault(task.run, {}).setdefault(task.index, self._now)
+        if self.next_due is None:
+            self.next_due = self._now + RECHECK_MS
+
+    def step_aside(self, queue: ReadyQueue, task: ReadyTask, preference: Preference) -> bool:
+        """As `on_waiting`, and moves the task to the line of its detour, so that the tasks behind
+        it can use the workers that it avoids. Returns False if it is there already."""
+        self.on_waiting(task)
+        if task.detour == preference.detour:
+            return False
+        queue.divert(task, preference.detour)
+        self.next_due = self._now
+        return True
+
+    def _tallies_with_suspects(self, task: ReadyTask) -> list[tuple[Scope, Tally]]:
+        scope, tallies = None if task.endpoint else self._scope_of(task), self.streaks.tallies
+        scopes = () if scope is None else (scope, scope.wider)
+        return [(s, tallies[s]) for s in scopes if s in tallies and tallies[s].suspects]
+
+    def _suspects(
+        self, task: ReadyTask, able: Collection[WorkerCapacity], most: int
+    ) -> list[tuple[WorkerCapacity, Scope, Streak]]:
+        """Returns the streaks of at most `most` workers. If there are more suspects, the task is
+        probably at fault, so only blamed workers count."""
+        tallies = self._tallies_with_suspects(task)
+        found = [
+            (w, s, streak) for s, t in tallies for w, streak in t.suspects.items() if w in able
+        ]
+        if len({worker for worker, _, _ in found}) <= most:
+            return found
+        blamed = dict.fromkeys(w for _, tally in tallies for w in tally.blamed if w in able)
+        chosen = set(list(blamed)[:most])
+        return [each for each in found if each[0] in chosen]
+
+    def _expects_another(self, task: ReadyTask) -> bool:
+        """Returns True if a worker is about to be available, as they all are after an election."""
+        return any(
+            worker.group == task.group and worker.counts and not worker.is_available
+            for name, worker in self._workers.items()
+            if name not in self.failed_on(task)
+        )
+
+    def _has_retries(self, task: ReadyTask) -> bool:
+        """Returns True if the task is certain to get another attempt, should this one fail."""
+        if (plan := self.plans.get(task.run)) is None:
+            return False
+        retry = plan.tasks[task_index(task.index)].retry
+        return task.attempt <= retry.max and retry.on_exit is None and retry.on_exception is None

@@ -1,0 +1,187 @@
+"""Finds the workers on which tasks fail that succeed elsewhere.
+
+A few failures in a row make a worker a *suspect*. That has to be quick, because a worker that fails
+in milliseconds could take every task before the first one succeeds elsewhere. It is *blamed* only
+when neither chance, bad input nor a passing outage explains its failures. One success ends both.
+
+Times are in ms since boot.
+"""
+
+from __future__ import annotations
+
+from math import prod
+from typing import NamedTuple
+
+from grampus.scheduler.core.placement.placement import WorkerCapacity
+
+#: So many different task runs have to fail in a row to make a suspect.
+SUSPECT_AFTER = 4
+#: Blame needs failures in this many rounds, each followed by a success on another worker.
+BLAME_AFTER_ROUNDS = 4
+#: It also needs them to be this unlikely on a healthy worker, and to be rare on the others.
+MAX_CHANCE, MAX_FAILED_ELSEWHERE = 1e-6, 1 / 3
+#: The pause between two probes doubles within these bounds.
+MIN_PROBE_PAUSE_MS, MAX_PROBE_PAUSE_MS = 5_000, 300_000
+#: The number of outcomes on other workers between two probes grows up to this.
+MAX_PROBE_DISTANCE = 20
+#: A streak is forgotten this long after its last failure. It outlasts the pause of a daily task.
+FORGET_AFTER_MS = 25 * 3_600_000
+#: How many scopes are watched, and how many failures of a streak are kept.
+MAX_SCOPES, MAX_FAILURES = 10_000, 64
+
+
+class Scope(NamedTuple):
+    """Attempts that are compared with each other. Failures affect only their own scopes."""
+
+    group: str
+    owner: str
+    #: Both are "" for all tasks of the owner.
+    workflow: str = ""
+    task: str = ""
+
+    @property
+    def wider(self) -> Scope:
+        return Scope(self.group, self.owner)
+
+
+class Tally:
+    """The outcomes in a scope. They are only counted while a worker has a streak there."""
+
+    def __init__(self) -> None:
+        self.successes = self.failures = 0
+        self.streaks: dict[WorkerCapacity, Streak] = {}
+        self.suspects: dict[WorkerCapacity, Streak] = {}
+        self.blamed: dict[WorkerCapacity, Streak] = {}
+
+
+class _Failure(NamedTuple):
+    #: The successes in the streak's scope before it. Failures with equal numbers are one round.
+    round: int
+    #: The tally of its task, and the successes there before it.
+    task: Tally
+    successes: int
+
+
+class Streak:
+    """The failures of one worker in one scope since its last success there."""
+
+    def __init__(self, tally: Tally, now: int) -> None:
+        self._tally = tally
+        #: By task run. Among all tasks of an owner, each task counts only once.
+        self.failures: dict[tuple[str, int] | Scope, _Failure] = {}
+        self.failed_at = self.suspected_at = self._probed_at = now
+        #: What the tally has counted before the streak, or on this worker.
+        self._own_successes, self._own_failures = tally.successes, tally.failures
+        self._failed_probes = self._outcomes_at_probe = 0
+        self._is_probing = False
+
+    def add(self, key: tuple[str, int] | Scope, task: Tally, now: int) -> None:
+        self._tally.failures += 1
+        self._own_failures += 1
+        self._failed_probes += self._is_probing
+        self.failed_at, self._is_probing = now, False
+        self.failures.setdefault(key, _Failure(self._tally.successes, task, task.successes))
+        if len(self.failures) > MAX_FAILURES:
+            del self.failures[next(iter(self.failures))]
+
+    def _elsewhere(self) -> tuple[int, int]:
+        """Returns how many attempts have failed and ended on other workers meanwhile."""
+        failed = self._tally.failures - self._own_failures
+        return failed, failed + self._tally.successes - self._own_successes
+
+    def deserves_blame(self) -> bool:
+        failed, ended = self._elsewhere()
+        if failed > ended * MAX_FAILED_ELSEWHERE:
+            return False
+        rounds = [f.round for f in self.failures.values() if f.task.successes > f.successes]
+        # Laplace's rule of succession, applied to one failure after another.
+        chance = prod((failed + 1 + n) / (ended + 2 + n) for n in range(len(rounds)))
+        return len(set(rounds)) >= BLAME_AFTER_ROUNDS and chance < MAX_CHANCE
+
+    def on_suspected(self, now: int) -> None:
+        self.suspected_at = self._probed_at = now
+        self._outcomes_at_probe = self._elsewhere()[1]
+
+    def on_probe(self, now: int) -> None:
+        self._probed_at, self._is_probing = now, True
+        self._outcomes_at_probe = self._elsewhere()[1]
+
+    def is_probe_due(self, now: int, is_blamed: bool) -> bool:
+        """Returns True if it is the worker's turn, even while others are free. The distance
+        varies, so that probes don't fall in step with a pattern of bad inputs."""
+        if is_blamed and now - self._probed_at < MIN_PROBE_PAUSE_MS:
+            return False
+        distance = min(2 + self._failed_probes, MAX_PROBE_DISTANCE)
+        return self._elsewhere()[1] - self._outcomes_at_probe >= distance
+
+    def is_pause_over(self, now: int) -> bool:
+        """Returns True if the worker may get a task that would otherwise wait."""
+        pause = MIN_PROBE_PAUSE_MS << min(self._failed_probes, 10)
+        return now - self._probed_at >= min(pause, MAX_PROBE_PAUSE_MS)
+
+
+class FailureStreaks:
+    def __init__(self) -> None:
+        #: The one with the newest failure is last.
+        self.tallies: dict[Scope, Tally] = {}
+
+    def on_failure(
+        self, worker: WorkerCapacity, scope: Scope, key: tuple[str, int], now: int
+    ) -> None:
+        """Counts the first failure of the task run `key`."""
+        for each, name in ((scope, key), (scope.wider, scope)):
+            tally = self.tallies[each] = self.tallies.pop(each, None) or Tally()
+            streak = tally.streaks.setdefault(worker, Streak(tally, now))
+            streak.add(name, self.tallies[scope], now)
+            if len(streak.failures) >= SUSPECT_AFTER and worker not in tally.suspects:
+                tally.suspects[worker] = streak
+                streak.on_suspected(now)
+        while len(self.tallies) > MAX_SCOPES:
+            del self.tallies[next(iter(self.tallies))]
+
+    def excuse(self, worker: WorkerCapacity, scope: Scope, key: tuple[str, int]) -> None:
+        """Takes back a failure, because that task run has failed on another worker too."""
+        for each, name in ((scope, key), (scope.wider, scope)):
+            tally = self.tallies.get(each)
+            if tally and worker in tally.streaks and worker not in tally.blamed:
+                failures = tally.streaks[worker].failures
+                failures.pop(name, None)
+                if not failures:
+                    self._end(worker, each)
+                elif len(failures) < SUSPECT_AFTER:
+                    tally.suspects.pop(worker, None)
+
+    def on_success(self, worker: WorkerCapacity, scope: Scope) -> None:
+        for each in (scope, scope.wider):
+            if (tally := self.tallies.get(each)) is None:
+                continue
+            tally.successes += 1
+            if each.task and worker in tally.blamed:
+                # It was repaired. Other tasks that failed there may never run again to prove it.
+                self.forget(worker, scope.owner)
+            elif worker in tally.streaks:
+                self._end(worker, each)
+
+    def review(self, now: int) -> list[Scope]:
+        """Blames workers, and forgets old streaks. Returns the scopes that have suspects."""
+        for scope, tally in list(self.tallies.items()):
+            for worker, streak in list(tally.streaks.items()):
+                if now - streak.failed_at >= FORGET_AFTER_MS:
+                    self._end(worker, scope)
+                elif worker in tally.suspects and streak.deserves_blame():
+                    tally.blamed[worker] = streak
+        return [scope for scope, tally in self.tallies.items() if tally.suspects]
+
+    def forget(self, worker: WorkerCapacity, owner: str | None = None) -> None:
+        """Ends all streaks of a worker, or those of one owner."""
+        for scope, tally in list(self.tallies.items()):
+            if worker in tally.streaks and owner in (None, scope.owner):
+                self._end(worker, scope)
+
+    def _end(self, worker: WorkerCapacity, scope: Scope) -> None:
+        tally = self.tallies[scope]
+        del tally.streaks[worker]
+        tally.suspects.pop(worker, None)
+        tally.blamed.pop(worker, None)
+        if not tally.streaks:
+            del self.tallies[scope]
