@@ -143,6 +143,8 @@ class Config(Struct, frozen=True, kw_only=True):
     experiment_retention: int
     #: Time after which the kernels and terminals of an unreachable worker are ended.
     lost_kernel_timeout: int
+    #: How long a health condition lasts before it raises an alert.
+    alert_delay: int
     #: Maximum size of all notes with their versions, in bytes.
     notes_limit: int
     #: File with the server's credentials for the bucket; None means one in the data folder.
@@ -407,6 +409,7 @@ _READ: dict[str, Callable[[object], Any]] = {
     "retention": read_duration,
     "experiment_retention": read_duration,
     "lost_kernel_timeout": read_duration,
+    "alert_delay": read_duration,
     "notes_limit": _size,
     "bucket_credentials": _path,
     "bucket_cache": _size,
@@ -494,7 +497,13 @@ def explain(config: Config) -> list[Row]:
     rows = []
     for name in _READ:
         value = getattr(config, name)
-        if name in ("retention", "experiment_retention", "kill_grace", "lost_kernel_timeout"):
+        if name in (
+            "retention",
+            "experiment_retention",
+            "kill_grace",
+            "lost_kernel_timeout",
+            "alert_delay",
+        ):
             value = _spell(value)
         elif name in ("notes_limit", "bucket_cache"):
             unit = next(unit for unit in reversed(_BYTES) if value % _BYTES[unit] == 0)
@@ -569,6 +578,7 @@ def _defaults(data: Path) -> dict[str, Any]:
         "retention": 30 * _UNITS["d"],
         "experiment_retention": 730 * _UNITS["d"],
         "lost_kernel_timeout": _UNITS["h"],
+        "alert_delay": 3 * _UNITS["m"],
         "notes_limit": DEFAULT_NOTES_LIMIT,
         "bucket_credentials": None,
         "bucket_cache": 10 << 30,

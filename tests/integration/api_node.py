@@ -113,9 +113,6 @@ class Standing:
     def not_ready_reason(self) -> str:
         return self.reason
 
-    def alarms(self):
-        return []
-
     def not_voting_reason(self):
         return "this server is catching up"
 

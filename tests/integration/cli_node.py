@@ -100,9 +100,6 @@ class NodeStatus:
     def not_ready_reason(self) -> str:
         return ""
 
-    def alarms(self):
-        return []
-
     def not_voting_reason(self):
         return "this server is catching up"
 

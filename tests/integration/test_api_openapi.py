@@ -64,6 +64,7 @@ EXPECTED = {
     "GET /api/v1/schedules/{name}/ticks", "POST /api/v1/schedules/{name}/pause",
     "POST /api/v1/schedules/{name}/resume", "POST /api/v1/schedules:trust-clock",
     "GET /api/v1/cluster",
+    "GET /api/v1/health",
     "POST /api/v1/cluster/tokens", "GET /api/v1/cluster/snapshot",
     "GET /api/v1/cluster/storage", "PUT /api/v1/cluster/storage", "DELETE /api/v1/cluster/storage",
     "POST /api/v1/cluster/storage/snapshots",

@@ -19,11 +19,10 @@ import pytest
 from grampus.errors import NoQuorum, OutcomeUnknown, Overloaded
 from grampus.ledger.alerts.queries import list_waiting, read_notification
 from grampus.ledger.alerts.views import AlertView, NotificationView
-from grampus.ledger.runs.commands import BeginLeadership, MarkWorkerSilent
+from grampus.ledger.runs.commands import BeginLeadership
 from grampus.scheduler.core import notifications
 from grampus.scheduler.core.notifications import TryResult
 from grampus.scheduler.notification_driver import NotificationDriver
-from grampus.scheduler.worker_alerts import WorkerAlertDriver
 from grampus.server.alerts.sender import NotificationSender
 from grampus.testing.world.world import ProcessLoop, World
 from tests.unit.alerts_book import Alerts
@@ -273,28 +272,3 @@ def test_a_bug_of_a_sender_ends_nothing_and_shows_no_address(
     assert "ValueError" in caplog.text
     assert "secret-part" not in caplog.text.replace('ValueError("secret-part")', "")
     assert len(caplog.text) < 10_000
-
-
-def test_a_worker_is_reported_after_five_minutes_also_by_a_new_leader() -> None:
-    cluster = Cluster(1)
-    book, world = cluster.book, cluster.world
-    book.rule("worker")
-    registered = book.ledger.database.value("SELECT registered FROM session")
-    book.do(MarkWorkerSilent(5, book.epoch, book.session, registered))
-
-    def lead() -> None:
-        server = cluster.leader
-        server.step_down()
-        book.epoch = book.do(BeginLeadership(0, "n", 1))
-        driver = WorkerAlertDriver(server, server, world)  # type: ignore[arg-type]
-        server.service = server.loop.start_task(driver.run(book.epoch))
-
-    lead()
-    world.call_after(200, lead)
-    world.run(490)
-    assert book.waiting() == []
-    world.run(520)
-    assert [alert[1] for alert in book.waiting()] == ["worker"]
-    world.run(900)
-    assert len(book.waiting()) == 1
-    world.close()

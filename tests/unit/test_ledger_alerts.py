@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from grampus.clock import SystemClock
 from grampus.domain.run import AttemptState
-from grampus.domain.training.booking import Gpu
 from grampus.domain.workflow import Notify, Retry, Shell, Task, Workflow
 from grampus.ledger.alerts import rules
 from grampus.ledger.alerts.commands import (
@@ -30,7 +27,6 @@ from grampus.ledger.alerts.queries import (
     list_waiting,
     read_notification,
 )
-from grampus.ledger.apply_versions import GPU_ALERT_VERSION
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.runs.commands import (
@@ -47,8 +43,6 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.protocol import Load
-from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
 from grampus.server.alerts.restoring import drop_old_alerts
 from tests.unit.alerts_book import HOUR, Alerts
 from tests.unit.runs_book import refused
@@ -225,31 +219,8 @@ def test_an_unreachable_worker_is_reported_once() -> None:
     assert book.waiting() == [("team", "worker", "", text)]
 
 
-def test_broken_gpus_are_reported_once_until_they_have_worked_for_an_hour() -> None:
-    book, now = Alerts(version=4), [0]
-    book.rule("worker")
-    gpus = [Gpu(f"GPU-{n}", n, "H100", 1, "broken", problem="GPU is lost") for n in range(3)]
-
-    async def propose(command):
-        return [book.do(command)]
-
-    async def query(ask):
-        return ask(book.queries)
-
-    def check(minute, *broken):
-        now[0], loads[book.session] = 60_000 * minute, Load(book.session, 0, 0, gpus=broken)
-        asyncio.run(driver.check(book.epoch))
-        return [alert[3] for alert in book.waiting()]
-
-    loads = {99: None}
-    server = SimpleNamespace(propose=propose, query_with_retries=query)
-    clock = SimpleNamespace(ticks=lambda: now[0], now=lambda: now[0])
-    driver = GpuAlertDriver(server, server, clock, lambda: loads)
-    assert check(0, *gpus[:2]) == []
-    book.do(RaiseVersion(0, GPU_ALERT_VERSION))
-    assert check(0, *gpus[:2]) == ["worker w1 (group default) cannot use GPU 0, 1: GPU is lost"]
-    assert len(check(1)) == len(check(50, gpus[0])) == 1
-    assert check(70, *gpus)[1].endswith("cannot use GPU 1, 2: GPU is lost")
+def test_a_report_of_gpus_needs_the_current_leader_and_a_live_worker() -> None:
+    book = Alerts()
     refused(book.do(ReportBrokenGpus(1, book.epoch - 1, book.session, ())), "stale-epoch")
     refused(book.do(ReportBrokenGpus(1, book.epoch, 99, ())), "conflict")
 

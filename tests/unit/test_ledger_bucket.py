@@ -82,7 +82,9 @@ def test_an_abandoned_bucket_is_left_alone(book):
     assert read_setting(book.queries) is None
 
 
-def test_each_outage_raises_one_alert(book):
+def test_each_outage_raises_one_alert_before_there_are_conditions():
+    book = Book(version=10)
+    book.do(SetBucket(0, "s3://one"))
     book.do(AddAlertRule(1, ("worker",), "*", "run:w", "ann"))
     book.do(ReportBucket(2, "a", "down", False))
     assert book.events == []

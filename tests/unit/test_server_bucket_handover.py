@@ -30,4 +30,3 @@ async def test_who_leads_next(problems, leads, successor):
     await handover.check()
     calls = [call.args for call in controller.transfer_leadership.await_args_list]
     assert calls == ([(7, successor)] if successor else [])
-    assert bool(handover.alarms()) == ("s1" in problems)

@@ -46,6 +46,7 @@ from grampus.api.routes import (
     cluster,
     diagnostics,
     expiry,
+    health,
     held,
     login,
     mlflow,
@@ -173,7 +174,7 @@ MODULES = (
     models, model_rollback, model_files, lineage, mlflow,
     secrets, passwords, variables, attempts, rest,
     alerts,
-    packages, pools, questions, quotas, reservations, storage, expiry, held,
+    packages, pools, questions, quotas, reservations, storage, expiry, held, health,
     topics, diagnostics,
     users, tokens, audit,
 )  # fmt: skip

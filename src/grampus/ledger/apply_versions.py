@@ -100,3 +100,4 @@ CATCH_UP_VERSION = 11  # `overlap` drops none of the ticks that `missed` asks fo
 INTERPRETER_VERSION = 11  # Interpreters go by load, and have no key while their worker is silent.
 HOLDER_VERSION = 11  # Changing a lock's key revokes its holder. Sessions record their user.
 DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell who is listening.
+HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts about the cluster.

@@ -23,6 +23,7 @@ from grampus.ledger.elastic.commands import ElasticCommand
 from grampus.ledger.experiments.commands import ExperimentCommand
 from grampus.ledger.expiry.commands import ExpiryCommand
 from grampus.ledger.following.commands import FireFollower
+from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.lineage.commands import LineageCommand
 from grampus.ledger.models.commands import ModelCommand
@@ -74,6 +75,7 @@ AnyCommand = (
     | QuotaCommand
     | PublishingCommand
     | ReportHeartbeat
+    | RecordConditions
     | ReservationCommand
     | RestoreCommand
     | ServiceCommand

@@ -38,6 +38,7 @@ from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.experiments import handlers as experiments
 from grampus.ledger.expiry.handlers import EXPIRIES
 from grampus.ledger.following import handlers as following
+from grampus.ledger.health.handlers import CONDITIONS
 from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.keyspace import Keyspace
@@ -104,7 +105,7 @@ SUBJECTS: tuple[Subject, ...] = (
     DAG_RULES,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
-    alerts.GPUS, alerts.TROUBLE,
+    alerts.GPUS, alerts.TROUBLE, CONDITIONS,
     bucket.BUCKET, bucket.DIRECT_ACCESS,
     quotas.QUOTAS,
     EXPIRIES,
@@ -192,7 +193,10 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.expiry", "schema_10.sql"),
         ("grampus.ledger.lineage", "schema_10.sql"),
     ),
-    11: (("grampus.ledger.keys", "schema_11.sql"),),
+    11: (
+        ("grampus.ledger.keys", "schema_11.sql"),
+        ("grampus.ledger.health", "schema_11.sql"),
+    ),
 }
 
 

@@ -44,6 +44,7 @@ from grampus.scheduler.core.traffic import TrafficCounts
 from grampus.scheduler.deadline_driver import DeadlineDriver
 from grampus.scheduler.driver import SchedulerDriver
 from grampus.scheduler.health.board import HealthBoard
+from grampus.scheduler.health.driver import HealthDriver
 from grampus.scheduler.leadership import LeaderService, Leadership
 from grampus.scheduler.notification_driver import NotificationDriver
 from grampus.scheduler.restarted_service import ENDS_LEADERSHIP, restarted
@@ -64,19 +65,16 @@ from grampus.scheduler.work.sub_run_driver import SubRunDriver
 from grampus.scheduler.work.wait_driver import WaitDriver
 from grampus.scheduler.work.wake_driver import WakeDriver
 from grampus.scheduler.work.work_driver import WorkDriver
-from grampus.scheduler.worker_alerts import WorkerAlertDriver
 from grampus.scheduler.workers.assignments import AssignmentBuilder
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.connections import WorkerConnections
 from grampus.scheduler.workers.departures import Departures
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
 from grampus.scheduler.workers.ephemeral_workers import EphemeralWorkerDriver
-from grampus.scheduler.workers.gpu_alerts import GpuAlertDriver
 from grampus.scheduler.workers.package_pins import PackagePins
 from grampus.scheduler.workers.power_cut_warnings import PowerCutWarnings
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.scheduler.workers.task_inputs import read_invocation
-from grampus.scheduler.workers.trouble_alerts import TroubleAlertDriver
 from grampus.server.alerts.delivery import Delivery
 from grampus.server.alerts.heartbeat_calls import HeartbeatDriver
 from grampus.server.alerts.sender import NotificationSender
@@ -170,7 +168,8 @@ class LeaderServices:
         self._work_delays: dict[WorkKey, str] = {}
         self.proposer = Proposer(replica)
         queries = RunQueries(connections.loop_reader, GraphCache())
-        self.health = HealthBoard()
+        self.health = HealthBoard(config.name, queries, self.clock)
+        replica.subscribe(_contained("following the conditions", self.health.on_commit))
         #: Secrets and connections; the owner runs `vault.keys.share`.
         self.vault = Vault(config.data, queries, self.proposer, self.clock)
         alert_runs = AlertRuns(self.proposer, connections.run_readers, self.clock)
@@ -293,12 +292,9 @@ class LeaderServices:
                     self.proposer, connections.run_readers, self.clock,
                     self._config.lost_kernel_timeout,
                 ),
-                WorkerAlertDriver(self.proposer, connections.run_readers, self.clock),
-                GpuAlertDriver(
-                    self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads
-                ),
-                TroubleAlertDriver(
-                    self.proposer, connections.run_readers, self.clock, lambda: self.workers.loads
+                HealthDriver(
+                    self.proposer, connections.run_readers, self.clock, self.workers, self.health,
+                    self._config.alert_delay,
                 ),
                 EphemeralWorkerDriver(
                     self.proposer, connections.run_readers, self.clock,

@@ -175,7 +175,6 @@ class ClusterNode:
             identity.me.name, replica, self._controller, partial(transfers.query, read_problems)
         )
         services.status.membership_problem = self._lifecycle.membership_problem
-        services.status.alarms = self._bucket_handover.alarms
         self._blobs.workers = WorkerSearch(services.workers)
         self._handover: Handover = Handover(
             replica, peers, self._controller, identity.me, services.workers.registered,

@@ -149,7 +149,7 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.ANY, "listLocks", "getLock", tasks=OPERATOR),
     **_rows(AUTHOR, On.ANY, "listSessions", "listRegistrations", tasks=OPERATOR),
     # Workers, pools and the cluster
-    **_rows(VIEWER, On.ANY, "listWorkers", "getCluster"),
+    **_rows(VIEWER, On.ANY, "listWorkers", "getCluster", "getHealth"),
     **_rows(VIEWER, On.LIST, "listLiveAttempts", "listPools", "getPool", "listReservations"),
     **_rows(ADMIN, On.ALL, "reserveGroups", "unreserveGroups"),
     **_rows(VIEWER, On.LIST, "listQuotas"),

@@ -6,7 +6,7 @@ from the ledger of the server that answers.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from enum import StrEnum
 from typing import Annotated, Literal
 
@@ -21,6 +21,7 @@ from grampus.api.problems import WRITES, responses
 from grampus.api.requests.recording import record
 from grampus.api.responses import respond
 from grampus.api.rights.rights import rights_of
+from grampus.api.routes.health import condition_answers
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.cluster import (
     CheckAnswer,
@@ -36,7 +37,6 @@ from grampus.cluster.join_token import LONGEST_LIFE, REUSABLE_LIFE
 from grampus.domain.cluster.expiry import find_notice
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.alerts.queries import list_troubled
-from grampus.ledger.bucket.queries import read_problems
 from grampus.ledger.elastic.queries import list_reusable_tokens
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
@@ -70,11 +70,17 @@ async def get_cluster(backend: TheBackend, request: Request) -> Response:
     advice = gateway_advice(backend.gateway())
     if rights_of(request).caller.is_admin:
         advice += await _advice_for_admins(backend)
-    if advice:
-        found = msgspec.json.decode(status)
-        found["advice"] += advice
-        status = msgspec.json.encode(found)
-    return _json(status)
+    return _status_response(backend, request, status, advice)
+
+
+def _status_response(
+    backend: TheBackend, request: Request, status: bytes, advice: Sequence[str] = ()
+) -> Response:
+    found = msgspec.json.decode(status)
+    found["advice"] += advice
+    conditions = condition_answers(backend, rights_of(request))
+    found["conditions"] = [each.model_dump() for each in conditions]
+    return Response(msgspec.json.encode(found), media_type="application/json")
 
 
 async def _advice_for_admins(backend: TheBackend) -> list[str]:
@@ -89,9 +95,6 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
         f" another URL: grampus connection put {name} heartbeat"
         for name, since, error in await backend.reads.query(list_failures)
     ]
-    if servers := await backend.reads.query(read_problems):
-        names = ", ".join(sorted(servers))
-        advice.append(f"the bucket has a problem on {names}: grampus cluster storage show")
     now = backend.clock.now()
     notices = (find_notice(item, now) for item in await backend.expiries.list())
     advice += [notice.text for notice in notices if notice is not None]
@@ -112,9 +115,11 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
     response_model=ClusterAnswer,
     responses=responses(*WRITES, "not-found", "conflict", "no-quorum", "not-leader"),
 )
-async def change_member(backend: TheBackend, name: Name, action: WhichAction) -> Response:
+async def change_member(
+    backend: TheBackend, request: Request, name: Name, action: WhichAction
+) -> Response:
     await record(backend, f"{name} {action.value}")
-    return _json(await backend.cluster.request(action.value, name))
+    return _status_response(backend, request, await backend.cluster.request(action.value, name))
 
 
 @router.post(
@@ -242,7 +247,3 @@ async def _report_end(
         if not size:
             on_end()
         yield piece
-
-
-def _json(body: bytes) -> Response:
-    return Response(body, media_type="application/json")

@@ -27,8 +27,8 @@ from grampus.api.schemas.workers import (
     WorkerAttemptsAnswer,
     WorkerList,
 )
-from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.definition.groups import GROUP_NAME
+from grampus.domain.health.audience import public_alarms
 from grampus.domain.resources.demand import Demand
 from grampus.domain.resources.room import Room
 from grampus.errors import NotFound
@@ -181,13 +181,7 @@ async def is_ready(
     ] = "work",
 ) -> Readiness:
     status = backend.status
-    alarms = [f"schedules are held back: {held}"] if (held := backend.clock.doubt) else []
-    loads = backend.status.connected().values()
-    troubles = [load.trouble for load in loads if load.trouble not in ("", STOPPING)]
-    alarms += [f"a worker cannot start tasks: {trouble}" for trouble in troubles]
-    if stuck := sum(load.stuck for load in loads):
-        alarms.append(f"{stuck} attempts cannot be killed, and keep their slots")
-    alarms += status.alarms()
+    alarms = public_alarms(backend.conditions())
     if purpose == "voting":
         not_ready_reason = status.not_voting_reason()
     elif purpose == "keys":

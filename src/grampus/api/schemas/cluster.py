@@ -7,6 +7,7 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from grampus.api.schemas.base import Answer, Time
+from grampus.api.schemas.health import ConditionAnswer
 from grampus.cluster.join_token import REUSABLE_LIFE
 from grampus.domain.definition.groups import GROUP_NAME
 
@@ -71,6 +72,7 @@ class ClusterAnswer(Answer):
     held_back: list[str] = Field(
         description="Servers that do not support a newer apply version, while others do."
     )
+    conditions: list[ConditionAnswer] = Field(description="As in `GET /api/v1/health`.")
 
 
 class LedgerLine(Answer):

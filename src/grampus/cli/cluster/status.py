@@ -5,15 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from grampus.cli.options import Connect, Format, Output
-from grampus.cli.output import print_json, print_table, short_duration
+from grampus.cli.output import ago, escape, print_json, print_table, short_duration
 from grampus.cli.service.summary import describe_endpoints
+from grampus.clock import SystemClock
 
 if TYPE_CHECKING:
     from grampus.sdk.answers import ClusterInfo
 
 
 def status(connect: Connect, output: Output = Format.text) -> None:
-    """Show the leader, the servers, and what to do next.
+    """Show the leader, the servers, and any problems.
 
     `can lose` is the number of voters that may still fail before writes are refused. BEHIND is the
     number of log entries that a server has yet to receive."""
@@ -41,6 +42,7 @@ def status(connect: Connect, output: Output = Format.text) -> None:
         print(f"services  {endpoints}")
     print()
     _print_members(found)
+    _print_conditions(found)
     for number, text in enumerate(found.advice):
         print(("\n" if not number else "") + f"→ {text}")
 
@@ -62,6 +64,14 @@ def _can_lose(found: ClusterInfo) -> str:
     if found.can_lose < 0:
         return f"the majority of {voters} voters is gone: writes are refused"
     return f"{found.can_lose} of {voters} voter{'' if voters == 1 else 's'}"
+
+
+def _print_conditions(found: ClusterInfo) -> None:
+    now = SystemClock().now()
+    for each in found.conditions:
+        print(f"\n{each.severity}: {each.kind}, began {ago(each.since, now)}")
+        print(f"  {escape(each.cause)}")
+        print(f"  → {escape(each.remedy)}")
 
 
 def _print_members(found: ClusterInfo) -> None:

@@ -25,7 +25,7 @@ from typing import NoReturn
 from grampus.cli.doctor.expiry_checks import check_expiry
 from grampus.cli.doctor.finding import Finding
 from grampus.cli.doctor.image_checks import check_images
-from grampus.cli.doctor.node_checks import check_node, check_ports, check_roles
+from grampus.cli.doctor.node_checks import check_health, check_node, check_ports, check_roles
 from grampus.cli.doctor.resource_checks import check_gpus, check_limits
 from grampus.config import Config
 from grampus.errors import GrampusError
@@ -52,7 +52,7 @@ def check_machine(config: Config) -> list[Finding]:
         *(check_limits, check_gpus, check_images, _cache, check_node, check_roles, check_ports),
         check_expiry,
     ]
-    return [_run_check(probe, config) for probe in probes]
+    return [_run_check(probe, config) for probe in probes] + check_health(config)
 
 
 def _run_check(probe: Callable[[Config], Finding], config: Config) -> Finding:

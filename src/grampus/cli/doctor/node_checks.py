@@ -47,12 +47,30 @@ def check_node(config: Config) -> Finding:
     has_workers = any(worker.connected for worker in workers)
     held += "" if has_workers else "; no worker is connected"
     if alarms:
-        advice = "see grampus worker list and grampus schedule list; the node retries by itself"
-        return Finding("node", "fail", f"runs at {url}{held}; {'; '.join(alarms)}", advice)
+        more = f", and {len(alarms) - 1} more" if len(alarms) > 1 else ""
+        found = f"runs at {url}{held}; {alarms[0]}{more}"
+        return Finding("node", "fail", found, "see grampus cluster status")
     if not has_workers:
         advice = "tasks wait until one is: see grampus worker start --help"
         return Finding("node", "warn", f"runs at {url}{held}", advice)
     return Finding("node", "ok", f"runs at {url}{held}")
+
+
+def check_health(config: Config) -> list[Finding]:
+    """Returns a finding for each health condition."""
+    from grampus.sdk.client import Client
+
+    try:
+        if (url := own_node(config)) is None:
+            return []
+        with Client(config=replace(config, server=(url,)), timeout=TIMEOUT_S) as client:
+            conditions = client.health()
+    except (OSError, ValueError, GrampusError):  # The check `node` covers silent and older nodes.
+        return []
+    return [
+        Finding("health", "fail" if each.severity == "error" else "warn", each.cause, each.remedy)
+        for each in conditions
+    ]
 
 
 def check_roles(config: Config) -> Finding:

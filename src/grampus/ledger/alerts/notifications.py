@@ -27,6 +27,7 @@ from grampus.ledger.alerts.events import AlertRulesChanged, NotificationChanged
 from grampus.ledger.alerts.raising import UNDELIVERABLE, join_lines, own_rules, write_alert
 from grampus.ledger.apply_versions import (
     CHAIN_VERSION,
+    HEALTH_VERSION,
     PARTS_VERSION,
     RETRY_NOW_VERSION,
     SUBJECT_VERSION,
@@ -258,6 +259,8 @@ def drop_alerts(tx: RunTransaction, command: DropAlerts) -> str:
     )
     tx.db.execute("DELETE FROM notification WHERE ended IS NULL")
     tx.db.execute("UPDATE alert_channel SET waiting = 0, omitted = 0")
+    if tx.version >= HEALTH_VERSION:
+        tx.db.execute("DELETE FROM health_condition")
     tx.emit(AlertRulesChanged, at=command.at, keep=False, by=command.by)
     return "dropped"
 

@@ -10,7 +10,7 @@ import msgspec
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.ledger.alerts.commands import RUN_CHANNEL, Part
 from grampus.ledger.alerts.rules import label_columns
-from grampus.ledger.alerts.subjects import RUN_SUBJECTS, SERVICE
+from grampus.ledger.alerts.subjects import INCIDENT, RUN_SUBJECTS, SERVICE
 from grampus.ledger.alerts.titles import (
     MAX_TITLE,
     AlertGroup,
@@ -215,10 +215,17 @@ def _read_alerts(
     )
     names = {row[2] for row in rows} if queries.has_version(LABEL_VERSION) else ()
     owners = {name: read_labels(queries.database, name).owners for name in names}
-    return [
-        AlertView(*(*row[:8], bool(row[8]), row[9], bool(row[10]), owners.get(row[2], ())))
-        for row in rows
-    ]
+    views = []
+    for row in rows:
+        is_over = bool(row[8]) or _is_resolved(queries, row[9])
+        views.append(AlertView(*(*row[:8], is_over, row[9], bool(row[10]), owners.get(row[2], ()))))
+    return views
+
+
+def _is_resolved(queries: RunQueries, subject: str) -> bool:
+    return subject.startswith(INCIDENT) and not queries.database.one(
+        "SELECT 1 FROM health_condition WHERE incident = ?", (subject.removeprefix(INCIDENT),)
+    )
 
 
 def count_waiting(queries: RunQueries, visible: Visible = ALL_NAMES) -> list[tuple[str, int]]:

@@ -18,6 +18,8 @@ RUN_SUBJECTS = ("", SUB_RUN)
 UPDATE = "update"
 #: Subject of a `worker` alert about a token, a certificate or an old snapshot.
 EXPIRY = "expiry"
+#: Prefixes of `worker` alerts about health conditions. The name of the incident follows.
+INCIDENT, RESOLVED = "incident ", "resolved "
 #: Prefix for a run that could not be created. The name of its schedule follows, such as `load/eu`.
 START = "start "
 #: Prefix for a backfill. Its id follows.

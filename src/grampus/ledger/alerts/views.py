@@ -36,7 +36,7 @@ class AlertView(Struct, frozen=True):
     text: str
     at: int
     duration: int | None
-    #: True if the workflow has succeeded since then, or if the service answers again.
+    #: True if the workflow has succeeded since, the service answers, or the incident is resolved.
     is_over: bool
     #: The subject of the alert, see `subjects`; "" for a run that counts for the state of its
     #: workflow.

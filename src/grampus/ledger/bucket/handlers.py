@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from grampus.ledger.alerts.raising import find_channels, write_alert
-from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION
+from grampus.ledger.apply_versions import BUCKET_VERSION, DIRECT_VERSION, HEALTH_VERSION
 from grampus.ledger.bucket.commands import (
     DETOUR_MS,
     UNUSED_MS,
@@ -117,8 +117,9 @@ def report_bucket(tx: RunTransaction, command: ReportBucket) -> None:
         # A server that has died can't withdraw its report. The others repeat theirs.
         db.execute("DELETE FROM bucket_problem")
         return
-    # An outage affects every server, and should raise one alert.
-    if command.alert and not db.one("SELECT 1 FROM bucket_problem WHERE alerted"):
+    # An outage affects every server, and should raise one alert. Later, its condition does that.
+    raises_alert = command.alert and tx.version < HEALTH_VERSION
+    if raises_alert and not db.one("SELECT 1 FROM bucket_problem WHERE alerted"):
         for channel in find_channels(tx, command.at, "worker", ""):
             text = f"server {command.server}: {command.problem}"
             write_alert(tx, command.at, channel, "worker", text=text)

@@ -127,6 +127,10 @@ class StandaloneDirectory:
         return ()
 
 
+def _has_problem(load: Load) -> bool:
+    return bool(load.trouble or load.stuck) or "broken" in [gpu.state for gpu in load.gpus]
+
+
 def _is_significant(known: Load, now: Load) -> bool:
     """Returns True if the difference can matter for the choice of a worker."""
     return (
@@ -193,6 +197,8 @@ class WorkerConnections:
         #: Worker names by session.
         self._names: dict[int, str] = {}
         self._loads: dict[int, Load] = {}
+        #: The sessions that have reported a problem. Some of them may have recovered or left.
+        self._with_problems: set[int] = set()
         #: The loads that were passed to the scheduler. It gets only significant changes, because
         #: each input wakes it.
         self._known_loads: dict[int, Load] = {}
@@ -288,6 +294,8 @@ class WorkerConnections:
     def _on_load(self, session: int, load: Load) -> None:
         before = self._loads.get(session)
         self._loads[session] = load
+        if _has_problem(load):
+            self._with_problems.add(session)
         if before is None or (before.trouble, before.stuck) != (load.trouble, load.stuck):
             held = self._slots_of_ended(session, load.stuck)
             self.leadership.add_inputs(
@@ -600,6 +608,13 @@ class WorkerConnections:
         """The last reported load by session; None for a connected worker that has not reported
         yet."""
         return {session: self._loads.get(session) for session in self._control}
+
+    def loads_with_problems(self) -> dict[int, Load]:
+        """Returns the loads that report trouble, stuck attempts or broken GPUs, by session."""
+        loads = {session: self._loads.get(session) for session in sorted(self._with_problems)}
+        found = {session: load for session, load in loads.items() if load and _has_problem(load)}
+        self._with_problems = set(found)
+        return found
 
     def last_heartbeat(self, session: int) -> int | None:
         """Returns when a connected worker was last heard, in wall ms."""

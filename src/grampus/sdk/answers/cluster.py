@@ -78,6 +78,24 @@ class ClusterMember(Struct, frozen=True, kw_only=True):
     disk: int = 0
 
 
+class HealthCondition(Struct, frozen=True, kw_only=True):
+    """Something that is wrong with the cluster.
+
+    `kind`: what kind of problem it is, such as `server_down`.
+    `subject`: the server, worker, group or schedule; empty for the whole cluster.
+    `severity`: `error` or `warning`.
+    `since`: when it began.
+    `cause`, `remedy`: what was observed, and what to do about it.
+    """
+
+    kind: str
+    subject: str
+    severity: str
+    since: datetime
+    cause: str
+    remedy: str
+
+
 class ClusterInfo(Struct, frozen=True, kw_only=True):
     """The cluster, as the server that answers sees it.
 
@@ -94,6 +112,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     `advice`: what to do, in sentences for people.
     `apply_version`: the apply version by which entries are applied at present.
     `held_back`: names of the servers that do not support the next apply version, while others do.
+    `conditions`: what is wrong with the cluster, as from `health()`.
     """
 
     cluster: str
@@ -109,6 +128,7 @@ class ClusterInfo(Struct, frozen=True, kw_only=True):
     advice: list[str]
     apply_version: int = 0
     held_back: list[str] = []
+    conditions: list[HealthCondition] = []
 
 
 class LedgerSum(Struct, frozen=True, kw_only=True):

@@ -19,6 +19,7 @@ from grampus.sdk.answers import (
     ClusterInfo,
     DiagnosedNode,
     ExpiryInfo,
+    HealthCondition,
     HeldWork,
     JoinToken,
     LedgerCheck,
@@ -66,6 +67,11 @@ class ClusterOperations(Operations):
         keeps running in a degraded state. This also works on a server without workers."""
         answer = self._transport.request("GET", "/readyz", query={"for": "keys"})
         return msgspec.json.decode(answer.content, type=_Readiness).alarms
+
+    def health(self) -> list[HealthCondition]:
+        """Returns what is wrong with the cluster and what to do, errors first. The list is empty
+        if all is well."""
+        return self._api.get("/health", _Health).conditions
 
     def cluster(self) -> ClusterInfo:
         """Returns the servers of the cluster, with leader, state and advice."""
@@ -261,6 +267,10 @@ class _BackupKey(msgspec.Struct):
 
     def __repr__(self) -> str:
         return "_BackupKey()"
+
+
+class _Health(msgspec.Struct):
+    conditions: list[HealthCondition]
 
 
 class _Readiness(msgspec.Struct):

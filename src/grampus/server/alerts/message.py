@@ -14,7 +14,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from grampus.api.schemas.base import time_text
-from grampus.ledger.alerts.subjects import BACKFILL, EXPIRY, SERVICE, START, UPDATE
+from grampus.ledger.alerts.subjects import (
+    BACKFILL,
+    EXPIRY,
+    INCIDENT,
+    RESOLVED,
+    SERVICE,
+    START,
+    UPDATE,
+)
 from grampus.ledger.alerts.titles import (
     APPROVAL,
     KIND_TEXTS,
@@ -107,10 +115,18 @@ def to_document(message: Message, limit: int = MAX_LISTED) -> dict[str, Any]:
                 "task": alert.task, "reason": alert.text,
                 "title": shorten(describe(alert), MAX_TITLE), "at": time_text(alert.at),
                 **({"owners": list(alert.owners)} if alert.owners else {}),
+                **_describe_incident(alert),
             }
             for alert in message.alerts[:limit]
         ],
     }  # fmt: skip
+
+
+def _describe_incident(alert: AlertView) -> dict[str, object]:
+    if not alert.subject.startswith((INCIDENT, RESOLVED)):
+        return {}
+    incident = alert.subject.partition(" ")[2]
+    return {"incident": incident, "resolved": alert.subject.startswith(RESOLVED)}
 
 
 def link_of(console: str, alert: AlertView) -> str:
@@ -182,6 +198,8 @@ def _find_commands(alert: AlertView) -> list[tuple[str, str]]:
                 return [logs]
     if alert.subject == EXPIRY:
         return [("Dates", "grampus cluster expiry")]
+    if alert.subject.startswith((INCIDENT, RESOLVED)):
+        return [("Status", "grampus cluster status")]
     if alert.event == "worker":
         return [("Workers", "grampus worker list")]
     if alert.event == "channel":
@@ -194,7 +212,11 @@ def _find_commands(alert: AlertView) -> list[tuple[str, str]]:
 def _describe_many(console: str, alerts: Sequence[AlertView], count: int) -> list[str]:
     """Returns the counts by workflow, and the first different alerts with reason and link."""
     counts = Counter((alert.workflow, alert.event) for alert in alerts if alert.workflow)
-    over = {alert.workflow: _describe_end(alert) for alert in alerts if alert.is_over}
+    over = {
+        alert.workflow: _describe_end(alert)
+        for alert in alerts
+        if alert.is_over and alert.event == "failed"
+    }
     owned = {alert.workflow: f" ({_name_owners(alert)})" for alert in alerts if alert.owners}
     lines = [
         f"{workflow}: {number} {KIND_TEXTS[event]}"
@@ -209,7 +231,9 @@ def _describe_many(console: str, alerts: Sequence[AlertView], count: int) -> lis
     # need no action by a user come last.
     same: dict[str, list[AlertView]] = {}
     for alert in sorted(alerts, key=lambda alert: alert.event in MINOR_KINDS):
-        text = shorten(describe(alert), MAX_REASON)
+        text = describe(alert)
+        if not alert.subject.startswith(INCIDENT):  # Its remedy comes last.
+            text = shorten(text, MAX_REASON)
         if alert.event == APPROVAL:  # Each question needs its own link.
             text += f" (run {alert.run}, {alert.task})"
         same.setdefault(text, []).append(alert)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from grampus.api.schemas.base import time_text
-from grampus.ledger.alerts.subjects import SERVICE
+from grampus.ledger.alerts.subjects import INCIDENT, RESOLVED, SERVICE
 from grampus.ledger.alerts.titles import APPROVAL, MINOR_KINDS, describe, plain, shorten
 from grampus.ledger.alerts.views import AlertView
 from grampus.server.alerts.message import Message, link_of
@@ -45,29 +45,36 @@ def make_events(message: Message, cluster: str, console: str) -> dict[str, Event
 def _name_incident(alert: AlertView) -> str:
     if alert.event in ("failed", *_RESOLVING):
         return "/".join(filter(None, ("failed", alert.workflow, alert.subject)))
+    if alert.subject.startswith((INCIDENT, RESOLVED)):
+        return alert.subject.partition(" ")[2]
     # No alert tells that the others are over. With a shared key, an incident that nobody has
     # resolved would swallow all later ones.
     return f"{alert.event}/{alert.revision}"
+
+
+def _resolves(alert: AlertView) -> bool:
+    return alert.event in _RESOLVING or alert.subject.startswith(RESOLVED)
 
 
 def _follow(
     key: str, alerts: list[AlertView], source: str, console: str
 ) -> Iterator[tuple[str, Event]]:
     """Yields the events for the alerts about one incident, at most three."""
-    problems = [alert for alert in alerts if alert.event not in _RESOLVING]
+    problems = [alert for alert in alerts if not _resolves(alert)]
     newest = alerts[-1]
     if problems:
         last = problems[-1]
-        if any(each.event in _RESOLVING and each.revision < last.revision for each in alerts):
+        if any(_resolves(each) and each.revision < last.revision for each in alerts):
             yield f"{last.revision} before", _resolve(key)
         yield str(last.revision), _report(key, last, len(problems), source, console)
     is_failing = newest.is_failing and newest.subject in ("", SERVICE)
-    if newest.is_over or (newest.event in _RESOLVING and not is_failing):
+    if newest.is_over or (_resolves(newest) and not is_failing):
         yield f"{newest.revision} over", _resolve(key)
 
 
 def _report(key: str, alert: AlertView, count: int, source: str, console: str) -> Event:
-    severity = "warning" if alert.event in (*MINOR_KINDS, APPROVAL) else "error"
+    skips_ticks = alert.subject.startswith(f"{INCIDENT}skipped_ticks/")
+    severity = "warning" if skips_ticks or alert.event in (*MINOR_KINDS, APPROVAL) else "error"
     event = _trigger(key, describe(alert), source, severity, link_of(console, alert))
     details = {"run": alert.run, "task": alert.task, "reason": plain(alert.text), "count": count}
     event["payload"] |= {

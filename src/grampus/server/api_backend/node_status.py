@@ -21,9 +21,8 @@ class NodeStatus:
         self._replica = replica
         self._leadership = leadership
         self._workers = workers
-        #: A server of a cluster replaces both.
+        #: A server of a cluster replaces this.
         self.membership_problem: Callable[[], str] = str
-        self.alarms: Callable[[], list[str]] = list
 
     def keys_not_ready_reason(self) -> str:
         if self._leadership.stopping:

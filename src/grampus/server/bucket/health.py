@@ -10,8 +10,9 @@ from grampus.ledger.bucket.commands import ReportBucket
 from grampus.ledger.bucket.queries import Setting, reported_problem
 from grampus.server.bucket.transfers import Transfers
 
-#: Time between checks of a healthy bucket, and how long a problem lasts before its alert, in ms.
-CHECK_MS = ALERT_MS = 60_000
+#: Time between checks of a healthy bucket, and how long a problem lasts before a leader hands
+#: over because of it, in ms.
+CHECK_MS, ALERT_MS = 15_000, 60_000
 
 
 class Health:

@@ -38,12 +38,6 @@ class BucketHandover:
     ) -> None:
         self._name, self._replica, self._controller = name, replica, controller
         self._read_problems = read_problems
-        self._has_problem = False
-
-    def alarms(self) -> list[str]:
-        if not self._has_problem:
-            return []
-        return ["this server can't use the bucket: see grampus cluster storage show"]
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
@@ -56,8 +50,7 @@ class BucketHandover:
 
     async def check(self) -> None:
         problems, replica = await self._read_problems(), self._replica
-        self._has_problem = self._name in problems
-        if not (self._has_problem and replica.is_leader):
+        if not (self._name in problems and replica.is_leader):
             return
         members = map(replica.members.find, self._controller.transfer_candidates())
         ids = {member.name: member.id for member in members if member is not None}

@@ -1,0 +1,28 @@
+"""Route for the health conditions."""
+
+from __future__ import annotations
+
+from grampus.api.backend import Backend
+from grampus.api.dependencies import TheBackend, new_router
+from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.schemas.base import time_text
+from grampus.api.schemas.health import ConditionAnswer, ConditionList
+from grampus.domain.health.audience import visible_conditions
+
+router = new_router("/api/v1", tags=["cluster"])
+
+
+@router.get(
+    "/health",
+    operation_id="getHealth",
+    summary="List what is wrong with the cluster, and what to do",
+    description="Without a leader, a server returns the last list that it received, and what it"
+    " can see by itself.",
+)
+async def get_health(backend: TheBackend, rights: TheRights) -> ConditionList:
+    return ConditionList(conditions=condition_answers(backend, rights))
+
+
+def condition_answers(backend: Backend, rights: Rights) -> list[ConditionAnswer]:
+    conditions = visible_conditions(backend.conditions(), rights.visible)
+    return [ConditionAnswer.of(each, since=time_text(each.since)) for each in conditions]

@@ -1,0 +1,44 @@
+"""Decides who sees which conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from grampus.domain.access.visible import Visible
+from grampus.domain.health.condition import Condition
+from grampus.domain.schedules.schedule_names import workflow_of
+
+
+def named_workflow(condition: Condition) -> str:
+    """Returns the workflow that a condition names, or ""."""
+    return workflow_of(condition.subject) if condition.kind == "skipped_ticks" else ""
+
+
+def visible_conditions(conditions: Iterable[Condition], visible: Visible) -> list[Condition]:
+    return [
+        each if visible.is_all else _without_bucket_address(each)
+        for each in conditions
+        if not named_workflow(each) or visible.has(named_workflow(each))
+    ]
+
+
+def public_alarms(conditions: Iterable[Condition]) -> list[str]:
+    """Returns the `alarms` of `/readyz`, which needs no token. Monitors treat each one as a
+    failure, so warnings are left out."""
+    public = visible_conditions(conditions, Visible(patterns=()))
+    return [_as_alarm(each) for each in public if each.severity == "error"]
+
+
+def _as_alarm(condition: Condition) -> str:
+    if condition.kind == "worker_troubled" and condition.subject:  # Monitors match these words.
+        trouble = condition.cause.partition(": ")[2]
+        return f"a worker cannot start tasks: {trouble} (on {condition.subject})"
+    return condition.cause
+
+
+def _without_bucket_address(condition: Condition) -> Condition:
+    if condition.kind != "bucket":
+        return condition
+    return replace(condition, cause=condition.cause.partition(": ")[0])

@@ -1,0 +1,142 @@
+"""Decides the conditions of workers, groups, schedules and the bucket."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from grampus.domain.cluster.worker_trouble import STOPPING
+from grampus.domain.health.condition import Condition
+
+#: The kinds that only a connected worker can confirm or end.
+REPORTED_KINDS = ("worker_troubled", "stuck_attempts", "broken_gpu")
+#: How long work may wait for a worker that restarts, and for an autoscaler, in ms.
+RESTART_MS, SCALING_MS = 10_000, 1_800_000
+#: How many skipped ticks in a row are a condition.
+MIN_SKIPPED = 3
+
+
+class SilentWorker(Struct, frozen=True):
+    name: str
+    group: str
+    session: int
+    #: The revision of its last registration.
+    registered: int
+    since: int
+    #: True if it is drained, removed or ephemeral.
+    may_leave: bool
+    has_attempts: bool
+
+
+class WorkerReport(Struct, frozen=True):
+    """What a connected worker says about itself."""
+
+    name: str
+    group: str
+    session: int
+    trouble: str = ""
+    stuck: int = 0
+    #: The number of each broken GPU, and what is wrong with it.
+    gpus: tuple[tuple[int, str], ...] = ()
+
+
+class UnservedGroup(Struct, frozen=True):
+    """A group with waiting work that none of its workers can take."""
+
+    name: str
+    #: The worker that became unavailable last, or "", and whether an admin drained it.
+    last_worker: str = ""
+    was_drained: bool = False
+    is_autoscaled: bool = False
+
+
+class SkippingSchedule(Struct, frozen=True):
+    name: str
+    #: How many of its newest ticks were skipped, and why the last one was.
+    skipped: int
+    reason: str
+    #: When the first of them was skipped, or 0 if they are too many to tell.
+    since: int
+
+
+def judge_silent(worker: SilentWorker) -> Iterator[Condition]:
+    if worker.may_leave and not worker.has_attempts:
+        return
+    cause = f"worker {worker.name} (group {worker.group}) is unreachable"
+    remedy = "check its machine and network, and start it again. "
+    if worker.may_leave:
+        remedy += "Otherwise its tasks wait until their leases end"
+    else:
+        remedy += f"If it is meant to stay off: grampus worker drain {worker.name}"
+    yield Condition("worker_unreachable", worker.name, cause, remedy, since=worker.since)
+
+
+def judge_report(report: WorkerReport) -> Iterator[Condition]:
+    name, who = report.name, f"worker {report.name} (group {report.group})"
+    if report.trouble not in ("", STOPPING):
+        remedy = f"fix that on {name}, and it takes tasks again by itself"
+        yield Condition("worker_troubled", name, f"{who} can't run tasks: {report.trouble}", remedy)
+    if report.stuck:
+        yield Condition(
+            "stuck_attempts",
+            name,
+            f"{report.stuck} attempts cannot be killed, and keep their slots on {who}",
+            f"look for a hanging disk or mount on {name}, or reboot it",
+        )
+    if report.gpus:
+        numbers: dict[str, list[str]] = {}
+        for number, problem in report.gpus:
+            numbers.setdefault(problem, []).append(str(number))
+        broken = "; ".join(f"GPU {', '.join(each)}: {why}" for why, each in numbers.items())
+        remedy = f"check nvidia-smi on {name}, then reset the GPU or reboot"
+        yield Condition("broken_gpu", name, f"{who} cannot use {broken}", remedy)
+
+
+def judge_group(group: UnservedGroup, waited: int, has_workers: bool) -> Iterator[Condition]:
+    """`waited` is in ms. `has_workers` is True if it has workers, which don't suit the work."""
+    if group.was_drained or waited < (SCALING_MS if group.is_autoscaled else RESTART_MS):
+        return
+    cause = f"work is waiting in group {group.name}, which has no worker"
+    remedy = f"start a worker with --group {group.name}, or correct the tasks' `group`"
+    if has_workers:
+        cause += " with the resources or labels that it needs"
+        remedy = "start such a worker, or cancel the work. To see its needs: grampus worker list"
+    elif group.is_autoscaled:
+        remedy = "check the group's autoscaler, and the logs of the workers that it starts"
+    elif group.last_worker:
+        remedy = f"start {group.last_worker} again, or another worker with --group {group.name}"
+    yield Condition("no_worker", group.name, cause, remedy)
+
+
+def judge_schedules(schedules: Sequence[SkippingSchedule]) -> Iterator[Condition]:
+    for each in schedules:
+        if each.skipped >= MIN_SKIPPED:
+            yield Condition(
+                "skipped_ticks",
+                each.name,
+                f"the schedule of {each.name} keeps skipping ticks ({each.reason})",
+                "cancel the run if it hangs, and give the workflow a `timeout`. To see what was"
+                f" skipped: grampus schedule ticks {each.name}",
+                "warning",
+                each.since,
+            )
+
+
+def judge_bucket(problems: Mapping[str, str]) -> Iterator[Condition]:
+    """`problems` is by server. An outage affects all of them, and is one condition."""
+    if problems:
+        servers = sorted(problems)
+        yield Condition(
+            "bucket",
+            "",
+            f"{', '.join(servers)} can't use the bucket: {problems[servers[0]]}",
+            "check the storage service, and bucket.toml on each server. For details: grampus"
+            " cluster storage show",
+        )
+
+
+def judge_clock(server: str, doubt: str) -> Iterator[Condition]:
+    if doubt:
+        remedy = f"set the clock of {server}. If it is right: grampus schedule trust-clock"
+        yield Condition("clock_held", server, f"schedules are held back: {doubt}", remedy)

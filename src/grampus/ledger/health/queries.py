@@ -1,0 +1,105 @@
+"""Reads the recorded conditions, and the facts that their rules need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import takewhile
+
+from grampus.domain.definition.workflow_pattern import matches_workflow
+from grampus.domain.health.condition import Condition
+from grampus.domain.health.tracker import Record
+from grampus.domain.health.work_rules import SilentWorker, SkippingSchedule, UnservedGroup
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.alerts.queries import list_mutes, list_rules
+from grampus.ledger.apply_versions import ELASTIC_VERSION, HEALTH_VERSION
+from grampus.ledger.bucket.queries import read_problems, reported_problem
+from grampus.ledger.reservations.queries import is_cluster
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: How many of a schedule's newest ticks are read.
+MAX_TICKS = 100
+
+_LAST_TO_GO = """
+SELECT name, draining AND NOT leaving AS drained FROM session
+WHERE id IN (SELECT max(id) FROM session WHERE forgotten = 0 GROUP BY name)
+AND grp = ? AND (draining OR ended IS NOT NULL OR silent IS NOT NULL)
+ORDER BY CASE WHEN drained THEN coalesce(draining_since, ended, opened)
+    ELSE coalesce(ended, silent, draining_since) END DESC LIMIT 1
+"""
+_REUSABLE_TOKEN = """
+SELECT 1 FROM join_token t LEFT JOIN join_group g ON g.token = t.id
+WHERE t.reusable AND t.expires > ?2 AND coalesce(g.grp, ?1) = ?1 LIMIT 1
+"""
+_IS_BLOCKED = """
+SELECT 1 FROM schedule s, workflow w
+WHERE s.workflow = ? AND w.name = ? AND NOT s.paused AND NOT w.paused AND EXISTS (
+    SELECT 1 FROM run WHERE workflow = w.name
+    AND state IN ('QUEUED', 'RUNNING', 'PAUSED', 'CANCELLING'))
+"""
+
+
+def read_records(queries: RunQueries) -> list[Record]:
+    if not queries.has_version(HEALTH_VERSION):
+        return []
+    rows = queries.database.query(
+        "SELECT present, incident, incidents, kind, subject, cause, remedy, severity, since"
+        " FROM health_condition ORDER BY since, kind, subject"
+    )
+    return [Record(Condition(*row[3:]), bool(row[0]), row[1], row[2]) for row in rows]
+
+
+def is_anyone_listening(queries: RunQueries, now: int) -> bool:
+    """Returns True if an alert about the cluster would reach a channel."""
+    has_rule = any("worker" in rule.events for rule in list_rules(queries))
+    mutes = list_mutes(queries, now)
+    return has_rule and not any(matches_workflow(mute.scope, "") for mute in mutes)
+
+
+def read_silent_workers(queries: RunQueries) -> list[SilentWorker]:
+    may_leave = "draining"
+    if queries.has_version(ELASTIC_VERSION):
+        may_leave += " OR name IN (SELECT name FROM ephemeral_worker)"
+    if is_cluster(queries):
+        may_leave += " OR name NOT IN (SELECT name FROM worker_key)"
+    rows = queries.database.query(
+        f"SELECT name, grp, id, registered, silent, {may_leave}, busy FROM session"
+        " INDEXED BY session_live WHERE ended IS NULL AND silent IS NOT NULL ORDER BY name"
+    )
+    return [
+        SilentWorker(name, group, session, registered, since, bool(leaves), busy > 0)
+        for name, group, session, registered, since, leaves, busy in rows
+    ]
+
+
+def read_groups(queries: RunQueries, names: Iterable[str], now: int) -> list[UnservedGroup]:
+    if not queries.has_version(ELASTIC_VERSION):
+        return []
+    db, groups = queries.database, []
+    for name in names:
+        worker, was_drained = db.one(_LAST_TO_GO, (name,)) or ("", False)
+        had_ephemeral = db.one("SELECT 1 FROM worker_size WHERE grp = ?", (name,))
+        awaits_first = not worker and db.one(_REUSABLE_TOKEN, (name, now))
+        is_autoscaled = bool(had_ephemeral or awaits_first)
+        groups.append(UnservedGroup(name, worker, bool(was_drained), is_autoscaled))
+    return groups
+
+
+def read_skipping(queries: RunQueries, names: Iterable[str] | None) -> list[SkippingSchedule]:
+    """Returns those of these schedules, or of all, that an unfinished run makes skip ticks."""
+    db, found = queries.database, []
+    if names is None:
+        names = [name for (name,) in db.query("SELECT workflow FROM schedule ORDER BY workflow")]
+    sql = "SELECT outcome, reason, at FROM tick WHERE workflow = ? ORDER BY tick DESC LIMIT ?"
+    for name in names:
+        if db.value(sql, (name, 1)) != "skipped":
+            continue
+        newest = list(db.query(sql, (name, MAX_TICKS)))
+        ticks = list(takewhile(lambda tick: tick[0] == "skipped", newest))
+        if ticks and db.one(_IS_BLOCKED, (name, workflow_of(name))):
+            since = ticks[-1][2] if len(ticks) < MAX_TICKS else 0
+            found.append(SkippingSchedule(name, len(ticks), ticks[0][1], since))
+    return found
+
+
+def read_bucket_problems(queries: RunQueries) -> dict[str, str]:
+    return {server: reported_problem(queries, server)[0] for server in read_problems(queries)}

@@ -1,0 +1,7 @@
+-- Health conditions, present and recent. See `Condition` and `Record` in domain/health/.
+CREATE TABLE health_condition (
+    kind TEXT NOT NULL, subject TEXT NOT NULL, cause TEXT NOT NULL, remedy TEXT NOT NULL,
+    severity TEXT NOT NULL, since INTEGER NOT NULL, present INTEGER NOT NULL,
+    incident TEXT NOT NULL, incidents INTEGER NOT NULL,
+    PRIMARY KEY (kind, subject)
+) WITHOUT ROWID;

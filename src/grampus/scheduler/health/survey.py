@@ -1,0 +1,116 @@
+"""Gathers the facts about workers, groups, schedules and the bucket, and passes them to the rules.
+
+Events say what to look at, so the cost on a healthy, idle cluster doesn't depend on its size.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from grampus.clock import Clock
+from grampus.domain.health import work_rules as rules
+from grampus.domain.health.condition import Condition, Unknown
+from grampus.ledger.health import queries
+from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
+from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.scheduler.core.scheduler import Scheduler
+from grampus.scheduler.core.unserved import find_unserved
+from grampus.scheduler.workers.connections import WorkerConnections
+
+
+class Survey:
+    """Belongs to one leadership."""
+
+    def __init__(self, reads: RunReaders, clock: Clock, workers: WorkerConnections) -> None:
+        self._query, self._clock, self._workers = reads.query_with_retries, clock, workers
+        self._may_have_silent = True
+        #: The schedules that may be skipping ticks. None stands for all.
+        self._schedules: set[str] | None = None
+        #: Since when each group has been without a worker for its work, in ms since boot.
+        self._unserved: dict[str, int] = {}
+        #: The workers that had a condition at the last call of `find`, by name.
+        self.silent: dict[str, rules.SilentWorker] = {}
+        self.reports: dict[str, rules.WorkerReport] = {}
+
+    def on_commit(self, events: Sequence[object]) -> None:
+        for event in events:
+            if isinstance(event, WorkerMarkedSilent | WorkerDraining):
+                self._may_have_silent = True
+            elif isinstance(event, TickDone) and event.outcome == "skipped":
+                if self._schedules is not None:
+                    self._schedules.add(event.workflow)
+
+    async def find(self, listed: Sequence[Condition]) -> list[Condition | Unknown]:
+        """`listed` is the list so far."""
+        scheduler = self._workers.leadership.scheduler
+        assert scheduler is not None
+        return [
+            *await self._find_silent(),
+            *self._find_reported(scheduler),
+            *self._find_unreported(scheduler, listed),
+            *await self._find_unserved(scheduler, listed),
+            *await self._find_skipping(),
+            *rules.judge_bucket(await self._query(queries.read_bucket_problems)),
+        ]
+
+    async def _find_silent(self) -> list[Condition]:
+        if not (self._may_have_silent or self.silent):
+            return []
+        self._may_have_silent = False
+        workers = {each.name: each for each in await self._query(queries.read_silent_workers)}
+        found = [each for worker in workers.values() for each in rules.judge_silent(worker)]
+        self.silent = {each.subject: workers[each.subject] for each in found}
+        return found
+
+    def _find_reported(self, scheduler: Scheduler) -> Iterator[Condition]:
+        self.reports = {}
+        for session, load in self._workers.loads_with_problems().items():
+            worker = scheduler.workers.get(session)
+            if worker is None or worker.draining:
+                continue
+            gpus = tuple((gpu.index, gpu.problem) for gpu in load.gpus if gpu.state == "broken")
+            report = self.reports[worker.name] = rules.WorkerReport(
+                worker.name, worker.group, session, load.trouble, len(load.stuck), gpus
+            )
+            yield from rules.judge_report(report)
+
+    def _find_unreported(self, scheduler: Scheduler, listed: Sequence[Condition]) -> list[Unknown]:
+        """A worker that this leader doesn't hear from may still have its problem."""
+        unconfirmed = [
+            each
+            for each in listed
+            if each.kind in rules.REPORTED_KINDS and each.subject not in self.reports
+        ]
+        if not unconfirmed:
+            return []
+        loads = self._workers.loads
+        unheard = set(self.silent) | {
+            worker.name
+            for session, worker in scheduler.workers.items()
+            if not worker.silent and loads.get(session) is None
+        }
+        return [Unknown(each.kind, each.subject) for each in unconfirmed if each.subject in unheard]
+
+    async def _find_unserved(
+        self, scheduler: Scheduler, listed: Sequence[Condition]
+    ) -> list[Condition]:
+        ticks, unserved = self._clock.ticks(), find_unserved(scheduler)
+        self._unserved = {name: self._unserved.get(name, ticks) for name in unserved}
+        if not unserved:
+            return []
+        # These have waited long enough, perhaps under an earlier leader.
+        known = {each.subject for each in listed if each.kind == "no_worker"}
+        found: list[Condition] = []
+        for group in await self._query(queries.read_groups, list(unserved), self._clock.now()):
+            waited = rules.SCALING_MS if group.name in known else ticks - self._unserved[group.name]
+            found += rules.judge_group(group, waited, unserved[group.name])
+        return found
+
+    async def _find_skipping(self) -> list[Condition]:
+        names = None if self._schedules is None else sorted(self._schedules)
+        if names == []:
+            return []
+        self._schedules = set()
+        found = list(rules.judge_schedules(await self._query(queries.read_skipping, names)))
+        self._schedules.update(each.subject for each in found)
+        return found
