@@ -23,7 +23,7 @@ class Condition(Struct, frozen=True):
 
 
 class Unknown(Struct, frozen=True):
-    """Says that a rule can't tell yet, so that a listed condition neither ends nor alerts."""
+    """Says that a rule can't tell yet, so that a listed condition doesn't end."""
 
     kind: str
     #: None stands for every subject.
