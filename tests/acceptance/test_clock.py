@@ -46,6 +46,9 @@ def test_schedules_are_held_back_until_somebody_says_that_the_clock_is_right(
         doctor = ground.cli("doctor", "--listen", listen)
         assert doctor.returncode == 1
         assert "held back: the clock is 31d ahead" in doctor.stdout
+        [condition] = client.health()
+        assert (condition.kind, condition.remedy in doctor.stdout) == ("clock_held", True)
+        assert f"  → {condition.remedy}" in ground.cli("cluster", "status").stdout
         assert len(list(client.ticks("beat"))) == before
         said = ground.cli("schedule", "trust-clock")
         assert (said.returncode, "schedules are active again" in said.stderr) == (0, True)

@@ -18,6 +18,7 @@ TESTS = Path(__file__).parents[1]
 #: Tests of what the ledger has learned since the last release. Their logs are replayed too.
 UNRELEASED = [
     "unit/test_ledger_catch_up.py",
+    "unit/test_ledger_conditions.py",
     "unit/test_ledger_lock_keys.py",
     "unit/test_ledger_run_warnings.py",
     "unit/test_ledger_service_addresses.py",

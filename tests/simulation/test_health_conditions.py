@@ -1,0 +1,229 @@
+"""Two servers and real workers in virtual time: each fault is listed, alerts once, and clears."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.cluster.worker_trouble import STOPPING
+from grampus.domain.health import work_rules
+from grampus.domain.training.booking import Gpu
+from grampus.domain.workflow import Resources, Schedule, Shell, Task, Workflow
+from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.runs.commands import (
+    ApplyWorkflow,
+    CancelRun,
+    DrainWorker,
+    SubmitRun,
+    pack_definition,
+)
+from grampus.ledger.runs.graph_cache import GraphCache
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.versions import newest
+from grampus.scheduler.health.board import HealthBoard
+from grampus.scheduler.health.driver import HealthDriver
+from grampus.scheduler.trusted_clock import TrustedClock
+from grampus.scheduler.workers.connections import WorkerConnections
+from grampus.testing.node.leadership import SimReads
+from grampus.testing.node.processes import NODE_PORT, simulated
+from grampus.testing.node.worker_fleet import SERVERS, WorkerFleet
+from grampus.testing.world.world import current
+
+DELAY_MS = 30_000
+
+
+class Fleet(WorkerFleet):
+    durations = ((0.1,),)
+
+    def start(self, version):
+        self.disk.program_version, self.boards = version, []
+        self.db = self.disk.ledger.database
+        for number, name in enumerate(SERVERS):
+            self._start_server(name, NODE_PORT + number)
+        for name, server in self.servers.items():
+            self._add_health(name, server)
+        self._start_worker("w1")
+        self.after(5)
+        self.do(AddAlertRule, ("worker",), "*", "team", "ann")
+
+    def _add_health(self, name, server):
+        queries = RunQueries(self.db, GraphCache())
+        board = HealthBoard(name, queries, TrustedClock(self.world))
+        for each in self.servers.values():  # They share a ledger, and only its writer gets events.
+            each._log.subscribe(board.on_commit)
+        self.boards.append(board)
+        parts = server.proposer, SimReads(queries), self.world, server._workers, board, DELAY_MS
+        usual = server._leadership._make_services
+        server._leadership._make_services = lambda: [*usual(), HealthDriver(*parts)]
+
+    def do(self, command, *fields):
+        self._send(lambda: command(self.world.now(), *fields), lambda: None)
+        self.world.run(self.world.time + 1)
+
+    def publish(self, task, **options):
+        self.do(ApplyWorkflow, "w", pack_definition(Workflow("w", (task,), **options).content()))
+
+    def submit(self, **options):
+        self.publish(Task("t", Shell("true"), **options))
+        self.do(SubmitRun, "r", "w", 1, b"{}", "r", 0, self.world.now())
+
+    def terminate_worker(self):
+        worker = self.workers["w1"]
+        worker.loop.start_task(worker.stop(1_000))
+        self.after(3)
+        self.kill_worker()
+
+    def kill_worker(self):
+        self.world.kill(self.workers.pop("w1").loop)
+
+    def after(self, seconds):
+        """Returns the kinds and subjects on the leader's list."""
+        self.world.run(self.world.time + seconds)
+        return [(c.kind, c.subject) for board in self.boards for c in board.decided or ()]
+
+    def survives_a_failover(self):
+        listed, alerts = self.boards[0].conditions(), self.alerts()
+        self.election.replace_leader()
+        for _ in range(12):
+            self.after(5)
+            assert [board.conditions() for board in self.boards] == [listed, listed]
+        return self.alerts() == alerts
+
+    def alerts(self):
+        return [text for (text,) in self.db.query("SELECT text FROM alert ORDER BY revision")]
+
+
+@pytest.fixture
+def fleet(tmp_path, request):
+    fleet = Fleet(1, tmp_path)
+    with simulated(fleet.world, lambda: fleet.machines[current().name], fleet.invariants):
+        try:
+            fleet.start(getattr(request, "param", newest()))
+            yield fleet
+        finally:
+            fleet.world.close()
+
+
+@pytest.fixture
+def reported(monkeypatch):
+    """Fields that replace those of the loads which workers send."""
+    fields, on_load = {}, WorkerConnections._on_load
+
+    def changed(self, session, load):
+        on_load(self, session, replace(load, **fields))
+
+    monkeypatch.setattr(WorkerConnections, "_on_load", changed)
+    return fields
+
+
+def test_a_stopped_worker_is_missed_once_work_waits(fleet):
+    fleet.terminate_worker()
+    assert fleet.after(40) == []
+    fleet.submit()
+    assert (fleet.after(20), fleet.alerts()) == ([("no_worker", "default")], [])
+    fleet.after(35)
+    [alert] = fleet.alerts()
+    assert "Start w1 again" in alert
+    assert fleet.survives_a_failover()
+    fleet._start_worker("w1")
+    assert fleet.after(15) == fleet.boards[0].conditions() == fleet.boards[1].conditions() == []
+    assert fleet.db.value("SELECT state FROM run") == "SUCCEEDED"
+    fleet.after(35)
+    assert fleet.alerts() == [alert, f"resolved: {alert.partition('. ')[0]}"]
+
+
+def test_a_drained_worker_raises_nothing(fleet, reported):
+    fleet.do(DrainWorker, "w1", True, "ann")
+    reported["trouble"] = "full"
+    fleet.submit()
+    assert fleet.after(30) == []
+    fleet.kill_worker()
+    assert fleet.after(30) == []
+    fleet.do(DrainWorker, "w1", False, "ann")
+    assert fleet.after(10) == [("worker_unreachable", "w1"), ("no_worker", "default")]
+
+
+@pytest.mark.parametrize(
+    "sign",
+    [
+        "worker_size VALUES ('spot', x'7b7d', 0)",
+        "join_token VALUES ('t', '', 'worker', '', 0, 1 << 60, NULL, '', '', 1)",
+    ],
+)
+def test_a_group_that_scales_from_zero_gets_time(fleet, sign, monkeypatch):
+    monkeypatch.setattr(work_rules, "SCALING_MS", 60_000)
+    fleet.db.execute(f"INSERT INTO {sign}")
+    fleet.submit(group="spot")
+    assert fleet.after(55) == []
+    assert fleet.after(15) == [("no_worker", "spot")]
+
+
+def test_work_that_suits_no_worker(fleet):
+    fleet.submit(resources=Resources(gpu=1_000))
+    assert fleet.after(25) == [("no_worker", "default")]
+    assert "resources or labels" in fleet.boards[0].conditions()[0].cause
+    fleet.do(CancelRun, "r", "ann")
+    assert fleet.after(6) == []
+
+
+def test_a_hung_run_makes_a_schedule_skip_ticks(fleet):
+    fleet.machines["w1"].durations = (1e9,)
+    fleet.publish(Task("t", Shell("true")), schedule=Schedule(every=4_000))
+    assert fleet.after(25) == [("skipped_ticks", "w")]
+    fleet.after(35)
+    run = fleet.db.value("SELECT id FROM run")
+    [alert] = fleet.alerts()
+    assert run in alert
+    assert fleet.survives_a_failover()
+    fleet.machines["w1"].durations = (0.1,)
+    fleet.do(CancelRun, run, "ann")
+    assert fleet.after(20) == fleet.after(35) == []
+    assert fleet.db.value("SELECT count(*) FROM run WHERE state = 'SUCCEEDED'")
+    assert [text[:8] for text in fleet.alerts()[1:]] == ["resolved"]
+
+
+def test_a_troubled_worker_has_not_recovered_by_vanishing(fleet, reported):
+    reported["trouble"] = STOPPING
+    assert fleet.after(20) == []
+    reported["trouble"] = "full"
+    assert fleet.after(25) == [("worker_troubled", "w1")]
+    assert len(fleet.alerts()) == 1
+    fleet.kill_worker()
+    assert fleet.after(55) == [("worker_troubled", "w1"), ("worker_unreachable", "w1")]
+    assert fleet.survives_a_failover()
+    reported.clear()
+    fleet._start_worker("w1")
+    assert fleet.after(55) == []
+    assert [text.startswith("resolved") for text in fleet.alerts()] == [False, False, True, True]
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [
+        "INSERT INTO ephemeral_worker VALUES ('w1')",
+        "INSERT OR REPLACE INTO meta VALUES ('members', 'a cluster that has no key for it')",
+    ],
+)
+def test_an_ephemeral_or_removed_worker_is_not_missed(fleet, reason):
+    fleet.kill_worker()
+    assert fleet.after(25) == [("worker_unreachable", "w1")]
+    fleet.db.execute(reason)
+    assert fleet.after(6) == []
+
+
+@pytest.mark.parametrize("fleet", [10], indirect=True)
+def test_a_cluster_with_older_servers_keeps_its_earlier_alerts(fleet, reported):
+    gpus = tuple(Gpu(f"GPU-{n}", n, "H100", 1, "broken", problem="lost") for n in range(2))
+    reported.update(gpus=gpus)
+    assert fleet.after(20) == [("broken_gpu", "w1")]
+    reported.update(trouble="full")
+    fleet.after(70)
+    fleet.kill_worker()
+    fleet.after(290)
+    assert len(fleet.alerts()) == 2
+    fleet.after(60)
+    assert [text.removeprefix("worker w1 (group default) ") for text in fleet.alerts()] == [
+        "cannot use GPU 0, 1: lost",
+        "can't run tasks: full",
+        "has been unreachable for 5 minutes",
+    ]

@@ -1,0 +1,83 @@
+"""Conditions in the ledger, their alerts, and the facts that the rules read."""
+
+from __future__ import annotations
+
+import pytest
+
+from grampus.domain.health.condition import Condition
+from grampus.domain.health.tracker import Notice, Record
+from grampus.ledger.alerts.commands import DropAlerts, MuteAlerts
+from grampus.ledger.alerts.queries import read_notification
+from grampus.ledger.bucket.commands import ReportBucket, SetBucket
+from grampus.ledger.health import queries
+from grampus.ledger.health.commands import RecordConditions
+from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, OpenWorkerSession
+from grampus.server.alerts.message import compose, to_document
+from grampus.server.alerts.pagerduty import make_events
+from tests.unit.alerts_book import Alerts
+from tests.unit.runs_book import refused
+
+DOWN = Record(Condition("server_down", "s3", "down", "start it", since=4), True, "down/s3", 1)
+
+
+@pytest.fixture
+def book():
+    book = Alerts()
+    book.rule("worker")
+    return book
+
+
+def test_an_incident_alerts_once_and_resolves_its_page(book):
+    def message(id):
+        return compose("c", "", *read_notification(book.queries, id, 10))
+
+    def pages(id):
+        events = make_events(message(id), "c", "").values()
+        assert {event["dedup_key"] for event in events} == {"grampus-c/down/s3"}
+        return [event["event_action"] for event in events]
+
+    begin = RecordConditions(5, book.epoch, (DOWN,), (), (Notice("down/s3", False, "down", ""),))
+    book.do(begin, begin)
+    assert queries.read_records(book.queries) == [DOWN]
+    assert book.waiting() == [("team", "worker", "", "down")]
+    first = book.open()
+    assert pages(first) == ["trigger"]
+    over = Notice("down/s3", True, "over", "")
+    end = RecordConditions(6, book.epoch, (), (("server_down", "s3"),), (over,))
+    book.do(end, end)
+    second = book.open()
+    assert pages(second) == ["resolve"]
+    [alert] = to_document(message(second))["alerts"]
+    assert (alert["incident"], alert["resolved"]) == ("down/s3", True)
+    assert pages(first) == ["trigger", "resolve"]  # It may be delivered after the second.
+
+
+def test_an_old_leader_and_a_restored_ledger_leave_no_conditions(book):
+    book.do(RecordConditions(5, book.epoch, (DOWN,), (), ()), DropAlerts(6, "ann"))
+    refused(book.do(RecordConditions(7, book.epoch - 1, (DOWN,), (), ())), "stale-epoch")
+    assert queries.read_records(book.queries) == []
+
+
+def test_alerts_wait_for_a_rule_and_for_the_end_of_a_mute(book):
+    assert not queries.is_anyone_listening(Alerts().queries, 1)
+    book.do(MuteAlerts(1, "*", 10, "ann"), MuteAlerts(1, "w", 99, "ann"))
+    assert [queries.is_anyone_listening(book.queries, now) for now in (9, 10)] == [False, True]
+
+
+def test_the_bucket_alerts_only_through_its_condition(book):
+    book.do(SetBucket(0, "s3://one"), ReportBucket(1, "s1", "down", True))
+    assert book.waiting() == []
+    assert queries.read_bucket_problems(book.queries) == {"s1": "down"}
+
+
+def test_the_last_worker_to_go_decides_whether_a_group_was_drained(book):
+    def last():
+        [group] = queries.read_groups(book.queries, ["default"], 99)
+        return group.last_worker, group.was_drained
+
+    second = book.do(OpenWorkerSession(0, "w2", "i2", "m", "b", True, "default", 4))
+    book.do(OpenWorkerSession(0, "w3", "i3", "m", "b", True, "default", 4))
+    book.do(DrainWorker(1, "w1", True, "ann"), EndWorkerSession(2, second, "stopped"))
+    assert last() == ("w2", False)
+    book.do(DrainWorker(3, "w3", True, "ann"))
+    assert last() == ("w3", True)
