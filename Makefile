@@ -180,6 +180,15 @@ $(VENV)/seaweed.stamp: | $(VENV)/dev.stamp
 	@touch $@
 export WEED ?= $(if $(SEAWEED),$(abspath $(VENV))/seaweed/bin/weed,weed)
 
+# Debian's Prometheus, because that of conda-forge lacks promtool. It is only unpacked, so that no
+# service starts. Newer releases of Debian have promtool in a package of its own.
+PROMETHEUS := $(if $(shell command -v apt-get),$(VENV)/prometheus.stamp)
+$(VENV)/prometheus.stamp: | $(VENV)/dev.stamp
+	@echo "Unpacking Prometheus, for the tests of deploy/monitoring ..."
+	@mkdir -p $(VENV)/prometheus && cd $(VENV)/prometheus && for name in prometheus promtool; do \
+		test -e usr/bin/$$name || { apt-get download -qq $$name && dpkg-deb -x $${name}_*.deb . && rm *.deb; } || exit; done
+	@touch $@
+
 # Helm and a real API server, for the tests of the chart.
 KUBERNETES := $(if $(shell command -v micromamba),$(VENV)/kubernetes.stamp)
 $(VENV)/kubernetes.stamp: | $(VENV)/dev.stamp
@@ -327,7 +336,7 @@ test-slow: $(VENV)/dev.stamp
 		wait $$checks; others=$$?; cat $(VENV)/checks.log; exit $$((tests || others))
 
 # One at a time, because these programs use all cores.
-test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(KUBERNETES)
+test-peers: $(NEEDS_OF_CI) $(SPARK) $(VENV)/libraries.stamp $(VENV)/dbt.stamp $(VENV)/huggingface.stamp $(WINDOWS) $(SEAWEED) $(PROMETHEUS) $(KUBERNETES)
 	@DBT=$(abspath $(VENV))/dbt/bin/dbt HF_PYTHON=$(abspath $(VENV))/huggingface/bin/python $(PYTEST) --tier peers --only "$(ONLY)"
 	@$(if $(filter-out airflow,$(ONLY)),:,$(SUBMAKE) test-older-airflows)
 

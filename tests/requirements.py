@@ -109,6 +109,11 @@ def _missing_programs(*names: str) -> str | None:
     return f"{' and '.join(missing)} not installed" if missing else None
 
 
+def find_prometheus(program: str) -> str:
+    """Returns the program that `make test-peers` has unpacked, or else its name."""
+    return shutil.which(f"{sys.prefix}/prometheus/usr/bin/{program}") or program
+
+
 def _missing_kubernetes() -> str | None:
     if os.geteuid():
         return "only root can create the namespaces of pods"
@@ -182,6 +187,11 @@ REQUIREMENTS = {
         partial(_missing_programs, "nginx", "openssl"),
         "the test behind a reverse proxy",
         "On Debian and Ubuntu: apt-get install nginx-light openssl",
+    ),
+    "prometheus": Requirement(
+        lambda: _missing_programs(*map(find_prometheus, ("prometheus", "promtool"))),
+        "tests of the alerting rules and the dashboard",
+        "On Debian and Ubuntu: make test-peers. Elsewhere, put both programs on PATH",
     ),
     "kubernetes": Requirement(
         _missing_kubernetes,

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import ssl
 import uuid
 from pathlib import Path
 
@@ -11,6 +12,7 @@ import pytest
 
 from tests.acceptance.node import Ground
 from tests.acceptance.test_cluster_from_secret import Peers
+from tests.monitoring import samples, unpack, used_metrics
 from tests.ports import free_port
 from tests.promises.analytics import fill_experiment, write_files
 from tests.promises.production import FILES
@@ -230,6 +232,7 @@ def test_a_kernel_is_explained_and_stopped(grampus, client):
 def cluster(tmp_path, grampus, monkeypatch):
     """Three servers with TLS and a worker, to which the commands go."""
     site = Peers(tmp_path / "cluster")
+    site.env |= {"GRAMPUS_LOG_FORMAT": "json", "GRAMPUS_LABELS": "stray=plankton-soup"}
     try:
         site.assemble()
         site.wait_for_version()
@@ -241,8 +244,63 @@ def cluster(tmp_path, grampus, monkeypatch):
         site.end()
 
 
+def scrape(cluster, name):
+    folder = cluster.folder_of(name)
+    return httpx.get(
+        f"https://{cluster.address(name)}/metrics",
+        headers={"Authorization": f"Bearer {(folder / 'token').read_text().strip()}"},
+        verify=ssl.create_default_context(cafile=folder / "tls/ca.pem"),
+        timeout=PATIENCE,
+        trust_env=False,
+    ).text
+
+
+def diagnose(grampus, file, options=""):
+    """Returns each node's problem, and the files of the archive."""
+    nodes = json.loads(grampus(f"cluster diagnostics {file} {options} -o json"))["nodes"]
+    return {node["name"]: node["problem"] for node in nodes}, unpack(Path(file).read_bytes())
+
+
+def test_a_single_node_gives_its_diagnostics(grampus, client):
+    file = Path(grampus("cluster diagnostics"))
+    assert file.stat().st_mode & 0o777 == 0o600
+    nodes = json.loads(unpack(file.read_bytes())["nodes.json"])
+    assert [(node["role"], node["problem"]) for node in nodes] == [("server", ""), ("worker", "")]
+    for arguments, error in ((file, "already exists"), ("new --node x", "no server or worker x")):
+        with pytest.raises(AssertionError, match=error):
+            grampus(f"cluster diagnostics {arguments}")
+
+
+def check_tools_with_a_leader(cluster, grampus):
+    with cluster.client() as client:
+        client.secrets.put("soup", "plankton-soup")
+    problems, files = diagnose(grampus, "all.tgz")
+    assert problems == dict.fromkeys("abcw", "")
+    for name, node in (cluster.servers | cluster.workers).items():
+        folder = "worker-w" if name == "w" else f"server-{name}"
+        assert json.loads(files[f"{folder}/status.json"])["pid"] == node.pid
+        assert "stray=***" in files[f"{folder}/settings.json"]
+    assert " INFO grampus" in files["server-a/node.log"]
+    assert diagnose(grampus, "one.tgz", "--node w")[0] == {"w": ""}
+    leader = cluster.settled(3).leader
+    assert used_metrics() <= set(re.findall(r"# TYPE (\w+)", scrape(cluster, leader)))
+
+
+def check_tools_without_a_leader(cluster, grampus):
+    for name in "ac":
+        cluster.kill(name)
+    until(lambda: samples(scrape(cluster, "b")).get("can_lose") == -1, every=0.2)
+    problems, files = diagnose(grampus, "outage.tgz")
+    assert [name for name, problem in problems.items() if not problem] == ["b"]
+    assert "not connected" in problems["a"]
+    assert json.loads(files["cluster.json"])["leader"] is None
+    for node in (cluster.servers["a"], cluster.workers["w"]):
+        assert [json.loads(line)["message"] for line in node.said().splitlines()]
+
+
 @pytest.mark.raft
 def test_a_cluster_is_maintained(cluster, grampus):
+    check_tools_with_a_leader(cluster, grampus)
     grampus("worker reserve gpu --for 'ml_*'")
     assert re.search(r"gpu +ml_\*", grampus("worker reservations"))
     grampus("worker unreserve gpu --yes")
@@ -258,3 +316,4 @@ def test_a_cluster_is_maintained(cluster, grampus):
     old, new = copy.read_text(), grampus("cluster renew-ca")
     assert new not in old
     until(lambda: new in copy.read_text())
+    check_tools_without_a_leader(cluster, grampus)

@@ -29,16 +29,20 @@ def worker(tmp_path):
 
 def test_variables_reach_tasks_as_they_were_written(worker):
     container = worker("""
+        log: {format: json}
         workerDefaults:
           env: {LIMIT: 10485760, DEBUG: true, GRAMPUS_PASS_ENV: "AWS_*"}
         workers:
           default:
             env:
               DEBUG: false
+              GRAMPUS_LOG_LEVEL: debug
               PASSWORD: {valueFrom: {secretKeyRef: {name: db, key: password}}}
     """)
     assert {each.pop("name"): each for each in container["env"]} == {
         "TMPDIR": {"value": "/data"},
+        "GRAMPUS_LOG_FORMAT": {"value": "json"},
+        "GRAMPUS_LOG_LEVEL": {"value": "debug"},
         "LIMIT": {"value": "10485760"},
         "DEBUG": {"value": "false"},
         "GRAMPUS_PASS_ENV": {"value": "AWS_*"},

@@ -176,6 +176,14 @@ def test_a_server_without_a_leader_accepts_users_for_ten_minutes(tmp_path):
         assert await status(610_000, anna) == 503
         assert await status(610_000, {}) == 200
 
+        metrics = (await node.client.get("/metrics", headers=anna)).text
+        assert "grampus_has_leader" in metrics
+        assert "grampus_runs" not in metrics
+        assert "grampus_condition" not in metrics
+        assert "grampus_runs" in (await node.client.get("/metrics")).text
+        await status(590_000, anna)
+        assert "grampus_runs" in (await node.client.get("/metrics", headers=anna)).text
+
     play(tmp_path, scenario)
 
 

@@ -23,7 +23,7 @@ from grampus.ledger.runs.commands import (
     SubmitRun,
     pack_definition,
 )
-from grampus.ledger.runs.events import AttemptFinished
+from grampus.ledger.runs.events import AttemptFinished, TickDone
 from grampus.ledger.runs.queries.measures import Measures, read_measures
 from grampus.ledger.versions import newest
 from tests.world import World
@@ -223,3 +223,15 @@ def test_messages_with_alerts_are_counted_by_channel() -> None:
     site.propose(SendTest(site.now, "team", "ann"), SendTest(site.now, "ops", "ann"))
     found = site.scrape()
     assert [key[1] for key in found if key[0] == "notifications"] == ["ops", "team"]
+
+
+def test_skipped_ticks_are_counted_for_all_schedules_of_a_workflow() -> None:
+    site = Site()
+    site.publish("etl")
+    assert site.scrape()["skipped_ticks_total", "etl", "skipped"] == 0
+    ticks = ("etl/day", "skipped"), ("etl/night", "skipped"), ("etl", "missed"), ("etl", "paused")
+    for name, outcome in ticks:
+        tick = TickDone(revision=1, at=1, workflow=name, first=1, last=3, count=3, outcome=outcome)
+        site.counts.on_commit(1, [tick])
+    counted = {key[1:]: n for key, n in site.scrape().items() if key[0] == "skipped_ticks_total"}
+    assert counted == {("etl", "skipped"): 6, ("etl", "missed"): 3}

@@ -22,6 +22,7 @@ from grampus.ledger.runs.flow_commands import (
     SetTask,
     SubmitPart,
 )
+from grampus.scheduler.core.inputs import EnvironmentsReported
 from grampus.scheduler.core.waiting_reasons.explain import explain
 from tests.family import Family, start, step
 from tests.flow_world import FlowWorld, task
@@ -309,6 +310,25 @@ def test_explanations_say_what_the_leader_decides() -> None:
     assert [task.rules for task in world.queries().tasks("r")] == [(), ("when",)]
     text = "deploy may go on: the leader evaluates its condition {{ 1 > 2 }}"
     assert told(world)["deploy"] == [("deciding", text)]
+
+
+def test_a_map_explains_what_holds_up_its_elements() -> None:
+    world = FlowWorld(task("load", map="{{ [1, 2] }}"), task("other"))
+    world.decide(total=2)
+    (worker,) = world.scheduler.workers.values()
+    waiting = {n: "the bucket is down" for _, n in world.attempts}
+    assert len(waiting) == 3
+    world.pending.append(EnvironmentsReported(worker.session, {}, waiting))
+    world.turn()
+
+    def reasons() -> list[str]:
+        return [text for _, text in told(world)["load"][1:]]
+
+    assert reasons() == ["load.0 and 1 more are held up on w1: the bucket is down"]
+    worker.stuck = frozenset({max(waiting)})
+    assert reasons()[1] == "load.1 is held up on w1: the processes cannot be killed"
+    worker.connected = False
+    assert reasons() == ["load.0 and 1 more are held up on w1: the worker does not respond"]
 
 
 def test_a_cancelled_task_with_a_list_opens_no_more_elements() -> None:

@@ -10,6 +10,7 @@ from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.member import Member
 from grampus.domain.workflow import Shell, Task, Workflow
 from grampus.ledger.apply_versions import ELASTIC_VERSION
+from grampus.ledger.bucket.commands import SetBucket
 from grampus.ledger.commands import RaiseVersion, encode_command
 from grampus.ledger.keys.join_token_commands import CreateReusableToken, CreateToken
 from grampus.ledger.keys.join_tokens import list_tokens
@@ -25,6 +26,7 @@ from grampus.ledger.runs.commands import (
 )
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.workers.kept_attempts import advice_on_kept
+from grampus.ledger.versions import newest
 from grampus.server.bootstrap.restore_steps import revoke_join_tokens, steps_after_restore
 
 LEASES = {"kept": KEEP, "long": 600_000, "short": None}
@@ -70,9 +72,21 @@ def test_join_tokens_for_the_old_authority_are_revoked(
     me = Member(1, "r", host, 80, 81)
 
     steps = steps_after_restore(tmp_path / "ledger.db", Path("/new"), me)
+    assert "bucket.toml" not in "".join(steps)
     assert "--reusable" in "".join(steps)
     revoke_join_tokens(tmp_path / "ledger.db", me, (), now=5)
 
     ledger = Ledger(tmp_path / "ledger.db")
     assert sorted(row.id for row in list_tokens(ledger.database)) == left
     ledger.close()
+
+
+def test_the_other_servers_need_the_credentials_of_the_bucket(tmp_path: Path) -> None:
+    ledger = Ledger(tmp_path / "ledger.db")
+    for command in (RaiseVersion(0, newest()), SetBucket(0, "s3://results")):
+        ledger.apply(ledger.applied_index + 1, 1, [encode_command(command)])
+    ledger.close()
+    me = Member(1, "r", "10.0.0.1", 80, 81)
+    for peers in ((), (me.address,)):
+        steps = steps_after_restore(tmp_path / "ledger.db", Path("/new"), me, peers)
+        assert "s3://results. Copy bucket.toml" in "".join(steps)

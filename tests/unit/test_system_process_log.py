@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+import json
 import logging
+import subprocess
+import sys
 
+import pytest
+
+from grampus.config import load_config
+from grampus.errors import InvalidInput
+from grampus.system import recent_log
 from grampus.system.process_log import MAX_LINES, SHOWN, WINDOW_S, RepeatFilter
 
 
@@ -45,3 +53,71 @@ def test_no_line_is_lost_beyond_the_limit_or_at_the_exit():
     log.repeats.flush(0)
     assert len(log.lines) == SHOWN + 2 * MAX_LINES + 1
     assert log.lines[-1] == "again (1 more time in 2 s)"
+
+
+NODE = """
+import logging, subprocess, sys, threading, warnings
+from grampus.system.process_log import *
+
+start_logging(*sys.argv[1:])
+log = logging.getLogger("grampus.node")
+log.debug("detail")
+log.info("news")
+log.warning("two\\nlines")
+logging.getLogger("library").info("a request with its token")
+print(RECENT_LOG.read(1000))
+"""
+OTHER_WRITERS = """
+print("error:", "no disk", file=sys.stderr)
+print("stopping", file=sys.stderr)
+warnings.warn("old")
+thread = threading.Thread(target=lambda: 1 / 0)
+thread.start(), thread.join()
+child = "from grampus.system.process_log import *; start_child_logging(); {}['key']"
+subprocess.run([sys.executable, "-c", child], env=os.environ | CHILD_VARIABLES)
+"""
+
+
+def run(code, *settings):
+    return subprocess.run(
+        [sys.executable, "-c", code, *settings], capture_output=True, text=True, check=True
+    )
+
+
+def test_everything_on_stderr_is_json():
+    done = run(NODE + OTHER_WRITERS, "debug", "json")
+    *plain, warning, thread, child = map(json.loads, done.stderr.splitlines())
+    assert [(line["level"], line["message"]) for line in plain] == [
+        ("debug", "detail"), ("info", "news"), ("warning", "two\nlines"),
+        ("error", "error: no disk"), ("info", "stopping"),
+    ]  # fmt: skip
+    assert (warning["level"], warning["time"][-1]) == ("warning", "Z")
+    assert "ZeroDivisionError" in thread["exception"]
+    assert "KeyError" in child["exception"]
+    assert child["pid"] != thread["pid"]
+
+
+def test_the_recent_log_has_info_at_a_higher_level_too():
+    done = run(NODE, "warning", "text")
+    assert done.stderr.split(" ", 2)[2] == "WARNING grampus.node: two\nlines\n"
+    assert done.stdout.splitlines()[0].endswith("Z INFO grampus.node: news")
+
+
+def test_the_recent_log_is_limited_and_keeps_the_newest_lines():
+    recent = recent_log.RecentLog()
+    for text in (*["é" * 50_000 + "end"] * 40, "last"):
+        recent.handle(logging.makeLogRecord({"msg": text}))
+    everything = recent.read(10**9)
+    assert recent_log.MAX_BYTES / 2 < len(everything.encode()) <= recent_log.MAX_BYTES
+    *_, long, last = everything.splitlines(keepends=True)
+    assert "…" in long
+    assert long.endswith("end\n")
+    assert recent.read(1000) == recent.read(len(last)) == last
+    assert recent.read(0) == ""
+
+
+def test_the_settings_are_checked(tmp_path):
+    environ = {"HOME": str(tmp_path), "GRAMPUS_LOG_LEVEL": "DEBUG"}
+    assert load_config({}, environ).log_level == "debug"
+    with pytest.raises(InvalidInput, match="text, json"):
+        load_config({"log_format": "xml"}, environ)

@@ -20,6 +20,7 @@ from grampus.api.topic_listeners import TopicListeners
 from grampus.clock import Clock
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import DEFAULT_NOTES_LIMIT
+from grampus.consensus.membership.status import ClusterStatus
 from grampus.domain.cluster.expiry import Expiring
 from grampus.domain.health.condition import Condition
 from grampus.domain.resources.room import Room, Wish
@@ -296,8 +297,18 @@ class LedgerCheck(Struct, frozen=True):
     servers: tuple[LedgerSum, ...]
 
 
+class ServerView(Struct, frozen=True):
+    """What this server knows about the cluster without asking another one."""
+
+    status: ClusterStatus
+    #: Number of new leaders that it has seen.
+    leader_changes: int = 0
+
+
 class Cluster(Protocol):
     """Operations on the cluster of this server."""
+
+    async def view(self) -> ServerView: ...
 
     async def request(self, action: str, name: str) -> bytes:
         """Carries out `status`, `remove`, `replace` or `transfer`, the last three for the server

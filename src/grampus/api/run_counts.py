@@ -12,7 +12,14 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from grampus.domain.run import RunState
-from grampus.ledger.runs.events import AttemptFinished, RunFinished, RunStarted, RunSubmitted
+from grampus.domain.schedules.schedule_names import workflow_of
+from grampus.ledger.runs.events import (
+    AttemptFinished,
+    RunFinished,
+    RunStarted,
+    RunSubmitted,
+    TickDone,
+)
 from grampus.ledger.runs.queries.measures import MAX_NAMED_WORKFLOWS, Measures
 
 #: Upper limits of the histogram buckets for durations of runs, in seconds: from 1 s to 12 hours.
@@ -29,6 +36,8 @@ MAX_STARTED, MAX_UNKNOWN = 100_000, 10_000
 #: Maximum numbers of groups of workers with metrics of their own, and of worker sessions whose
 #: group is not known yet. Attempts of further ones count as OTHER.
 MAX_GROUPS, MAX_SESSIONS = 500, 10_000
+#: The outcomes of ticks that are counted.
+SKIPPED_OUTCOMES = ("skipped", "missed")
 
 
 class Durations:
@@ -65,6 +74,8 @@ class RunCounts:
         self.finished: Counter[tuple[str, str]] = Counter()
         #: Durations of runs that succeeded, by workflow.
         self.durations: dict[str, Durations] = {}
+        #: Number of ticks without a run, by workflow and outcome.
+        self.skipped_ticks: Counter[tuple[str, str]] = Counter()
 
     def on_commit(self, index: int, events: Sequence[object]) -> None:
         """Counts the events of a log entry. It runs for each commit, and ignores most events."""
@@ -77,6 +88,13 @@ class RunCounts:
                 self._on_started(event)  # type: ignore[arg-type]
             elif kind is RunFinished:
                 self._on_finished(event)  # type: ignore[arg-type]
+            elif kind is TickDone:
+                self._on_tick(event)  # type: ignore[arg-type]
+
+    def _on_tick(self, event: TickDone) -> None:
+        workflow = workflow_of(event.workflow)
+        if event.outcome in SKIPPED_OUTCOMES and "." not in workflow:
+            self.skipped_ticks[self._name(workflow), event.outcome] += event.count
 
     def _on_attempt(self, event: AttemptFinished) -> None:
         if event.session in self._sessions or len(self._sessions) < MAX_SESSIONS:
@@ -151,6 +169,8 @@ class RunCounts:
         for workflow in workflows:
             del self._named[workflow]
             self.durations.pop(workflow, None)
+            for outcome in SKIPPED_OUTCOMES:
+                self.skipped_ticks.pop((workflow, outcome), None)
             for state in RunState:
                 if count := self.finished.pop((workflow, state), 0):
                     self.finished[OTHER, state] += count
@@ -163,5 +183,5 @@ class RunCounts:
     @property
     def named(self) -> tuple[str, ...]:
         """The workflows with metrics of their own, and OTHER if there are more."""
-        has_other = any(workflow == OTHER for workflow, _ in self.finished)
+        has_other = any(workflow == OTHER for workflow, _ in (*self.finished, *self.skipped_ticks))
         return tuple(self._named | ({OTHER: None} if has_other else {}))

@@ -76,6 +76,7 @@ from grampus.storage.data_folder import ENTROPY, DataFolder
 from grampus.storage.generation import Generation
 from grampus.storage.machine_id import machine_id
 from grampus.system import garbage_collector
+from grampus.system.disk_space import free_and_reserve
 from grampus.system.side_work import contained
 from grampus.system.user_folders import home_folder
 from grampus.system.worker_settings import NONE
@@ -179,6 +180,7 @@ class StandaloneNode:
             config.name, str(config.listen), folder.identity, replica, lambda: ledger.apply_version,
             self._bucket.snapshots,
             lambda: self._services.clock.doubt,
+            free_disk=lambda: free_and_reserve(config.data)[0],
         )  # fmt: skip
         replica.check_commands = ledger.check_apply_version
 

@@ -117,7 +117,8 @@ class Authenticator:
 
     async def _user(self, secret: Secret, cookies: list[str] | None, scope: Scope) -> Caller:
         """Returns the caller of a token or, with `cookies`, of a browser's login."""
-        if self.has_lost_leader():
+        # Monitoring has to see a long outage. That route then shows only the servers' own state.
+        if self.has_lost_leader() and scope.get("path") != "/metrics":
             raise NoQuorum(NO_LEADER)
         table = await self._directory.table()
         if secret.id not in table.tokens:

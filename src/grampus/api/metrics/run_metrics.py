@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from grampus.api.run_counts import LIMITS_S, Durations, RunCounts
+from grampus.api.run_counts import LIMITS_S, SKIPPED_OUTCOMES, Durations, RunCounts
 from grampus.domain.resources.demand import Demand
 from grampus.domain.run import FINAL_ATTEMPT, FINAL_RUN
 from grampus.ledger.runs.queries.measures import Measures
@@ -54,6 +54,12 @@ def _workflow_lines(counts: RunCounts, measures: Measures) -> Iterator[str]:
         for state in sorted(FINAL_RUN):
             count = counts.finished[workflow, state]
             yield f'{name}{{workflow="{workflow}",state="{state}"}} {count}'
+    name = "grampus_skipped_ticks_total"
+    yield from _head(name, "counter", "Ticks that started no run since this server started.")
+    for workflow in counts.named:
+        for outcome in SKIPPED_OUTCOMES:
+            count = counts.skipped_ticks[workflow, outcome]
+            yield f'{name}{{workflow="{workflow}",outcome="{outcome}"}} {count}'
     name = "grampus_run_seconds"
     yield from _head(name, "histogram", "Durations of runs that succeeded, from their start.")
     for workflow in counts.named:

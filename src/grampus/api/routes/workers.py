@@ -9,6 +9,8 @@ from fastapi import Depends, Path, Query, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, TheState, new_router, wait_until_current
+from grampus.api.identity.authentication import MAX_UNHEARD_MS
+from grampus.api.metrics.cluster_metrics import render_conditions, render_server
 from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
 from grampus.api.metrics.run_metrics import render_demand, render_runs
@@ -205,13 +207,18 @@ async def is_ready(
     },
     tags=["node"],
 )
-async def get_metrics(shared: TheState) -> Response:
+async def get_metrics(shared: TheState, rights: TheRights) -> Response:
     backend, run_counts = shared.backend, shared.backend.run_counts
+    text = render_server(await backend.cluster.view())
+    if rights.caller.token and backend.unheard() > MAX_UNHEARD_MS:
+        # The token may have been revoked meanwhile, so it gets nothing about anybody's work.
+        return Response(text, media_type=shared.metrics.media_type)
+    text += render_conditions(backend.conditions())
     now = backend.clock.now()
     counts = await backend.reads.query(RunQueries.counts)
     measures = await backend.reads.query(read_measures, now, *run_counts.questions())
     run_counts.answer(measures)
-    text = shared.metrics.render(
+    text += shared.metrics.render(
         counts,
         backend.status,
         shared.notifier.streams,

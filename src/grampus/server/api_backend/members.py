@@ -3,12 +3,13 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 import msgspec
 
-from grampus.api.backend import LedgerCheck
+from grampus.api.backend import LedgerCheck, ServerView
 from grampus.consensus.interfaces import Replica
 from grampus.consensus.membership.status import ClusterStatus, MemberStatus, advice_on_clock
 from grampus.errors import Refused
@@ -46,10 +47,12 @@ class StandaloneCluster:
         apply_version: Callable[[], int],
         snapshots: Snapshots,
         doubt: Callable[[], str],
+        free_disk: Callable[[], int | None] = lambda: None,
     ) -> None:
         """`address`: of the HTTP API, for status. `doubt` returns why the clock of this node holds
         schedules back, or ""."""
         self._name = name
+        self._free_disk = free_disk
         self._doubt = doubt
         self.address = address
         self._identity = identity
@@ -77,10 +80,18 @@ class StandaloneCluster:
     async def request(self, action: str, name: str) -> bytes:
         if action != "status":
             raise Refused(_ALONE)
+        return msgspec.json.encode(self._status())
+
+    async def view(self) -> ServerView:
+        return ServerView(self._status(await asyncio.to_thread(self._free_disk)))
+
+    def _status(self, free_disk: int | None = None) -> ClusterStatus:
         replica, me = self._replica, self._identity
         version = self._apply_version()
-        member = MemberStatus(self._name, me.node, self.address, "voter", "leads", 0, "", version)
-        status = ClusterStatus(
+        member = MemberStatus(
+            self._name, me.node, self.address, "voter", "leads", 0, "", version, free_disk=free_disk
+        )
+        return ClusterStatus(
             cluster=me.cluster,
             history=me.history,
             server=self._name,
@@ -98,7 +109,6 @@ class StandaloneCluster:
                 *advice_on_clock(self._doubt()),
             ),
         )
-        return msgspec.json.encode(status)
 
 
 class RaftCluster:
@@ -110,7 +120,10 @@ class RaftCluster:
         snapshots: Snapshots,
         tokens: JoinTokenAdmin,
         checks: LedgerChecks,
+        leader_changes: Callable[[], int],
     ) -> None:
+        self._controller = controller
+        self._leader_changes = leader_changes
         self.begin_check = checks.begin
         self.check = checks.outcome
         self.make_token = tokens.make
@@ -118,3 +131,6 @@ class RaftCluster:
         self.revoke = tokens.revoke
         self.request = controller.request_action
         self.snapshot = snapshots.snapshot
+
+    async def view(self) -> ServerView:
+        return ServerView(self._controller.status(), self._leader_changes())

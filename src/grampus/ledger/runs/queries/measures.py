@@ -15,7 +15,7 @@ from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.ledger.apply_versions import SERVICE_VERSION, TRIAL_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
-#: Maximum number of workflows with metrics of their own. Each has up to 16 lines in every answer.
+#: Maximum number of workflows with metrics of their own. Each has up to 18 lines in every answer.
 MAX_NAMED_WORKFLOWS = 500
 #: The apply versions that introduced the tables `last_success` and `notification`, and then `pool`
 #: and `element`.
