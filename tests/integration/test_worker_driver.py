@@ -23,7 +23,7 @@ from grampus.rpc.tls import NodeTls
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.storage.sqlite import StorageFailed
 from grampus.tasks.value import decode
-from grampus.worker import driver, warden_deaths, warden_supervisor
+from grampus.worker import shutdown, warden_deaths, warden_supervisor
 from grampus.worker.core.attempt import Stage
 from grampus.worker.process.process_tree import find_marked
 from grampus.worker.warden_client import WardenClient
@@ -431,7 +431,7 @@ def test_a_stop_ends_running_attempts_and_reports_them(tmp_path: Path) -> None:
 def test_a_stop_waits_until_a_large_result_is_uploaded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(driver, "LAST_REPORTS_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(shutdown, "LAST_REPORTS_TIMEOUT_S", 0.1)
 
     async def story(scene: Scene) -> None:
         server, answer = scene.server, scene.server.on_request
@@ -510,7 +510,7 @@ def has_exited(scene: Scene, n: int) -> bool:
 def test_a_stop_says_which_ends_no_server_has_confirmed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(driver, "LAST_REPORTS_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(shutdown, "LAST_REPORTS_TIMEOUT_S", 0.1)
 
     async def story(scene: Scene) -> None:
         server = scene.server

@@ -11,6 +11,7 @@ from grampus.errors import ServerUnreachable
 from grampus.worker.driver import Worker
 from grampus.worker.gpus import monitor
 from grampus.worker.gpus.devices import Cuda, Device, Reading
+from grampus.worker.shutdown import Shutdown
 from grampus.worker.staging.staged_attempt import StagedAttempt
 from grampus.worker.staging.staged_attempts import StagedAttempts
 
@@ -21,12 +22,20 @@ def worker_with(work="", answer=0, is_registered=True):
     worker = object.__new__(Worker)
     worker._core = Mock(idle=work != "attempt")
     worker._log_sender = Mock(unsent=lambda: int(work == "log"))
-    worker._shared = Mock(states=lambda: {"a": "ready", "b": "making" if work == "build" else ""})
+    worker._workspace = Mock()
+    worker._workspace.shared = Mock(
+        states=lambda: {"a": "ready", "b": "making" if work == "build" else ""}
+    )
     worker._had_attempts = work == "ended"
     worker._link = Mock(drain=AsyncMock(side_effect=[answer]))
-    worker.registered = Mock(is_set=lambda: is_registered)
     worker._registration, worker._health = Mock(is_draining=False), Mock()
     worker._send_health, worker._reregister = Mock(), Mock()
+    worker._registration.registered = Mock(is_set=lambda: is_registered)
+    worker._shutdown = Shutdown(
+        lambda: worker._core, lambda: worker._link, worker._registration, Mock(), worker._health,
+        worker._log_sender, send_health=worker._send_health, handle_inputs=Mock(), stopped=Mock(),
+        leased=True, ephemeral=False,
+    )  # fmt: skip
     return worker
 
 

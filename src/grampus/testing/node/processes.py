@@ -20,6 +20,7 @@ from grampus.rpc.server import Server
 from grampus.rpc.wire.codec import Codec
 from grampus.scheduler import driver as scheduler_driver
 from grampus.scheduler import retention as scheduler_retention
+from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.starts import schedules as triggers
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.reports import ReportWriter
@@ -39,7 +40,7 @@ from grampus.testing.world.network import Port
 from grampus.testing.world.world import ProcessLoop, World
 from grampus.worker import driver as worker_driver
 from grampus.worker import health as worker_health
-from grampus.worker import registration, warden_supervisor
+from grampus.worker import registration, warden_supervisor, workspace
 from grampus.worker import server_link as worker_server_link
 from grampus.worker.core.journal_state import EndpointRecord
 from grampus.worker.driver import Worker
@@ -116,7 +117,7 @@ def simulated(world: World, machine: FindMachine, invariants: NodeInvariants) ->
         (worker_health, "LoadAverage", _NoLoad),
         (support, "has_programs", lambda path: False),
         (health_checks, "probe", probe),
-        (worker_driver, "Ports", lambda: Ports(world.rng.randrange)),
+        (workspace, "Ports", lambda: Ports(world.rng.randrange)),
         (ports, "_is_free", lambda port: True),
         (booked_process, "refuse_port", lambda invocation: ""),
         (booked_process, "interface_variables", lambda invocation: {}),
@@ -191,6 +192,10 @@ class SimServer:
             for task in tasks:
                 task.cancel()
         await self._log.close()
+
+    @property
+    def scheduler(self) -> Scheduler | None:
+        return self._leadership.scheduler
 
     def overload(self, seconds: float) -> None:
         """Makes the log refuse half of the proposals for some seconds."""
