@@ -113,6 +113,7 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another(ward: Ward) -> None:
         until(lambda: ward.line(old, others).state == "silent")
         said = ward.servers[old].said
         until(lambda: "the disk of the log has not responded for" in said())
+        until(lambda: ward.line(old, others).complaint.startswith(HANGS))
         if ward._first != "quick":
             _says_itself(ward, old, others)
         time.sleep(max(0.0, begun + HANG - time.monotonic()))
@@ -129,12 +130,11 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another(ward: Ward) -> None:
 
 
 def _says_itself(ward: Ward, old: str, others: str) -> None:
-    """Its loop goes on: it tells its peers, and whoever asks, and it takes nothing."""
-    until(lambda: ward.line(old, others).complaint.startswith(HANGS))
+    """Its loop goes on: it tells whoever asks, and it takes nothing."""
     with ward.client(servers=old, timeout=3.0) as client:
         found = client.cluster()
         assert found.leader is None
-        assert found.advice[0].startswith(f"{old}: {HANGS}")
+        assert found.advice[0].startswith(f"The disk of server {old} does not respond")
 
         def put():
             with pytest.raises(NoQuorum, match="disk of this server does not respond"):
@@ -145,7 +145,7 @@ def _says_itself(ward: Ward, old: str, others: str) -> None:
         "cluster", "status", "--server", f"http://{ward.address(others[0])}",
         "--token-file", str(ward.folder_of(old) / "token"),
     )  # fmt: skip
-    assert f"→ {old}: {HANGS}" in table.stdout
+    assert f"disk of server {old} does not respond" in table.stdout
     assert "Start it again" not in table.stdout
 
 

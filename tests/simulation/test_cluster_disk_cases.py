@@ -87,7 +87,7 @@ def test_a_leader_whose_disk_hangs_is_followed_by_another_and_comes_back(tmp_pat
             roll = roll_of(cluster, server)
             line = line_of(roll, old)
             assert line.complaint.startswith("its disk has not responded for "), line
-            assert roll.advice[0].startswith(f"{old.name}: its disk has not responded for ")
+            assert roll.advice[0].startswith(f"The disk of server {old.name} does not respond")
         assert line_of(roll_of(cluster, new), old).state == "silent"
         assert line_of(roll_of(cluster, old), old).state == "waits"
         # Requests from before the fault are answered, too.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.members import REPLACED, Conf, MemberChange, Members
 from grampus.consensus.membership.policy import (
     LEARNER,
@@ -17,7 +18,6 @@ from grampus.consensus.membership.policy import (
 )
 from grampus.consensus.membership.status import (
     MemberLoad,
-    advice,
     advice_on_clock,
     advice_on_logs,
     member_statuses,
@@ -159,7 +159,7 @@ def test_while_the_members_change_the_weaker_side_counts() -> None:
     assert spare_voters(growing, {3, 4, 5}) == -1, "three of five, and one of three"
     rows = member_statuses(growing, 0, {}, 1000, {}, 3)
     assert [row.role for row in rows] == ["voter", "voter", "voter", "learner", "learner"]
-    told = advice(rows, 5, None, -1, ["a", "b", "c"])[0]
+    told = advice(ClusterView(rows, 5, None, -1, ["a", "b", "c"]))[0]
     assert "until 3 of 5 voters, and 2 of a, b, c can reach each other" in told
 
 
@@ -172,17 +172,22 @@ def test_a_silent_server_is_named_with_what_to_type() -> None:
     ]  # fmt: skip
     left = spare_voters_of_leader(three, 1, progress)
     assert left == 0
-    assert advice(rows, 3, "a", left) == [
-        "c does not respond at 127.0.0.1:8003: connection refused. Start it again; if its folder is"
-        " lost: grampus cluster replace c",
+    assert advice(ClusterView(rows, 3, "a", left)) == [
+        "Server c does not respond at 127.0.0.1:8003: connection refused. Start it again; if its"
+        " folder is lost: grampus cluster replace c",
         "If one more voter fails, no writes are possible.",
     ]
+
+
+def test_a_silent_server_that_may_still_run_is_not_simply_started_again() -> None:
+    rows = member_statuses(members([1, 2, 3]), 1, close(1, 2, silent=(3,)), 1000, {})
+    assert "8003. Check its machine, its network" in advice(ClusterView(rows, 3, "a", 0))[0]
 
 
 def test_a_server_that_answers_and_has_a_problem_is_named() -> None:
     why = "its disk has no room for the ledger"
     rows = member_statuses(members([1, 2, 3]), 1, close(1, 2, 3), 1000, {3: why})
-    assert advice(rows, 3, "a", 1) == [f"c: {why}."]
+    assert advice(ClusterView(rows, 3, "a", 1)) == [f"c: {why}."]
 
 
 def test_servers_with_problems_with_logs_are_named() -> None:
@@ -205,11 +210,11 @@ def test_a_doubted_clock_is_named_with_what_to_type() -> None:
 
 def test_two_voters_and_one_who_waits_are_told_to_become_three() -> None:
     rows = member_statuses(members([1], [2]), 1, close(1, 2), 1000, {})
-    assert advice(rows, 1, "a", 0)[-1].startswith(
+    assert advice(ClusterView(rows, 1, "a", 0))[-1].startswith(
         "b has all entries, and becomes a voter when a third"
     )
     rows = member_statuses(members([1, 2]), 1, close(1, 2), 1000, {})
-    assert "Let a third server join" in advice(rows, 2, "a", 0)[-1]
+    assert "Let a third server join" in advice(ClusterView(rows, 2, "a", 0))[-1]
 
 
 def test_a_lost_server_is_replaced_not_started_again() -> None:
@@ -217,7 +222,9 @@ def test_a_lost_server_is_replaced_not_started_again() -> None:
         ([1, 2, 3], [], [], [], False), MemberChange(lost=(3,))
     )
     rows = member_statuses(marked, 1, close(1, 2, silent=(3,)), 1000, {})
-    assert advice(rows, 3, "a", 0)[0].startswith("c is being replaced: start the new server")
+    assert advice(ClusterView(rows, 3, "a", 0))[0].startswith(
+        "Server c is being replaced. Start the new server"
+    )
     assert (marked.removal_reason(3), marked.removal_reason(1)) == (REPLACED, "")
 
 
@@ -234,11 +241,11 @@ def test_a_peer_is_silent_only_when_it_was_not_active_for_a_while() -> None:
 def test_without_a_leader_the_way_out_comes_first() -> None:
     rows = member_statuses(members([1, 2, 3]), 0, {}, 1000, {3: "connection refused"}, 1)
     assert [row.state for row in rows] == ["waits", "unknown", "silent"]
-    first, second = advice(rows, 3, None, -1)
+    first, second = advice(ClusterView(rows, 3, None, -1))
     assert first.startswith("There is no leader: writes are refused until 2 of 3 voters")
     assert "grampus cluster recover" in first
     assert second.endswith(
-        "c does not respond at 127.0.0.1:8003: connection refused. Start it again."
+        "c does not respond at 127.0.0.1:8003: connection refused. Start it again"
     )
 
 

@@ -7,8 +7,9 @@ import logging
 import pytest
 
 from grampus.consensus.disk_hang_logger import LOG_INTERVAL_S, DiskHangLogger
+from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.members import Members
-from grampus.consensus.membership.status import advice, disk_problem, member_statuses
+from grampus.consensus.membership.status import disk_problem, member_statuses
 from grampus.consensus.slow_disk import (
     HANGING_S,
     REPORT_VALID_S,
@@ -96,6 +97,21 @@ def test_a_slow_disk_is_never_told_as_one_that_hangs() -> None:
     assert 0 < strain.report_ms(now) < 1000 * HANGING_S
 
 
+@pytest.mark.parametrize(
+    ("syncs", "slow"),
+    [("S" * 7, False), ("SSS.SS.SSS", True), ("S." * 20, False), ("S" * 10 + "....", True),
+     ("S" * 10 + ".....", False)],
+)  # fmt: skip
+def test_a_disk_is_slow_if_nearly_every_sync_is(syncs: str, slow: bool) -> None:
+    disk = SlowDiskDetector()
+    for second, kind in enumerate(syncs):
+        disk.samples.add(second, 0.3 if kind == "S" else 0.001)
+        disk.samples.add(second + 0.3, 0.3)  # too early for another sample
+    assert disk.report_ms(len(syncs)) == (300 if slow else 0)
+    assert disk.samples.wants_probe(len(syncs)) == (slow or syncs.endswith("S"))
+    assert disk.report_ms(len(syncs) + 61) == 0
+
+
 def test_the_word_of_a_peer_counts_for_a_while() -> None:
     disks = PeerDisks()
     disks.on_report(2, 10.0, 5000)
@@ -117,9 +133,9 @@ def test_a_person_is_told_of_the_disk_and_not_to_start_the_server_again() -> Non
         "its disk has not responded for 12 s",
         "its disk is slow: a write takes 0.6 s",
     ]
-    told = advice(rows, 3, "a", 0)
-    assert told[0].startswith("b: its disk has not responded for 12 s. Check that disk")
-    assert told[1].startswith("c: its disk is slow")
+    told = advice(ClusterView(rows, 3, "a", 0))
+    assert told[0].startswith("The disk of server b does not respond. Check that disk")
+    assert told[1].startswith("The disk of server c is slow")
     assert told[2:] == ["If one more voter fails, no writes are possible."]
     assert disk_problem(0) == ""
 
@@ -140,7 +156,7 @@ def test_the_log_says_once_that_the_disk_hangs_again_each_minute_and_that_it_is_
     assert [text.partition(":")[0] for text in said] == [
         "the disk of the log has not responded for 2 s",
         "the disk of the log has not responded for 62 s",
-        "the disk of the log responds again, after more than 62 s",
+        "the disk of the log responds again, after 65 s",
     ]
 
 

@@ -6,7 +6,14 @@ from unittest.mock import AsyncMock
 import pytest
 
 from grampus.clock import SystemClock
-from grampus.server.maintenance.disk_alert import FREE_CHECKS, FULL_CHECKS, DiskAlert
+from grampus.domain.health.disks import low_disk
+from grampus.ledger.apply_versions import HEALTH_VERSION
+from grampus.server.maintenance.disk_alert import (
+    FREE_CHECKS,
+    FULL_CHECKS,
+    REFUSED_CHECKS,
+    DiskAlert,
+)
 from grampus.storage.blob_store import DiskFull, LocalBlobStore
 from grampus.system import disk_space
 from tests.looped import looped
@@ -17,7 +24,9 @@ from tests.looped import looped
 async def test_each_shortage_is_reported_once(tmp_path, monkeypatch, full):
     blobs, proposer = LocalBlobStore(tmp_path), AsyncMock()
     proposer.propose.return_value = [None]
-    alert = DiskAlert(blobs, AsyncMock(), proposer, SystemClock(), "a")
+    reads, version = AsyncMock(), HEALTH_VERSION - 1
+    reads.query_with_retries.side_effect = lambda query, needed: needed <= version
+    alert = DiskAlert(blobs, reads, proposer, SystemClock(), "a")
 
     async def reports_after(checks, free=900, upload=10):
         monkeypatch.setattr(disk_space, "disk_bytes", lambda path: (1000, free))
@@ -27,7 +36,14 @@ async def test_each_shortage_is_reported_once(tmp_path, monkeypatch, full):
             await alert.check()
         return proposer.propose.await_count
 
-    assert await reports_after(FULL_CHECKS - 1, *full) == await reports_after(1) == 0
+    assert await reports_after(FULL_CHECKS - REFUSED_CHECKS, *full) == 0
+    assert await reports_after(REFUSED_CHECKS) == 0
+    assert low_disk("a", alert.space) == []
     assert await reports_after(FULL_CHECKS, *full) == await reports_after(1) == 1
-    assert await reports_after(9, *full) == await reports_after(FREE_CHECKS) == 1
+    assert await reports_after(9, *full) == await reports_after(FREE_CHECKS + REFUSED_CHECKS) == 1
     assert await reports_after(FULL_CHECKS, *full) == 2
+
+    version = HEALTH_VERSION  # From here on, the condition raises the alert.
+    await reports_after(FREE_CHECKS + REFUSED_CHECKS)
+    assert await reports_after(FULL_CHECKS, *full) == 2
+    assert "has no room for results" in low_disk("a", alert.space)[0].cause

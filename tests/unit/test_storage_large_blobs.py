@@ -61,7 +61,7 @@ def test_a_repeated_piece_does_no_harm_and_a_gap_is_refused(tmp_path):
 @looped
 async def test_an_upload_books_its_whole_size(tmp_path):
     blobs = LocalBlobStore(tmp_path)
-    blobs._space = lambda: (1150, 1000)
+    blobs.space = lambda: (1150, 1000)
     handler = BlobHandler(blobs)
     await handler.answer(PutBlob(HASH, 0, DATA[:1], False, 100), "w1")
     for number in range(20):
@@ -108,7 +108,7 @@ def test_the_least_recently_used_blobs_make_room_unless_they_are_in_use(tmp_path
     hashes = [blobs.put(bytes([number]) * 100) for number in range(5)]
     for number, hash in enumerate(hashes[:4]):
         os.utime(blobs.path(hash), (0, clock.now() / 1000 - 1000 + number))
-    blobs._space = lambda: (800 - 100 * len(list(blobs.hashes())), 0)
+    blobs.space = lambda: (800 - 100 * len(list(blobs.hashes())), 0)
     for wanted, left in [(0, [0, 2, 3, 4]), (500, [0, 3, 4]), (9000, [0, 4])]:
         BlobCleanup(blobs, clock).remove_unused({hashes[0]}, wanted)
         assert [n for n, hash in enumerate(hashes) if blobs.size(hash) > 0] == left

@@ -1,6 +1,6 @@
 """Logs when the disk of the log hangs, and when it answers again.
 
-It only logs. It runs on a thread of its own, because the event loop itself waits for a fast disk
+It runs on a thread of its own, because the event loop itself waits for a fast disk
 (see `inline_sync`), and can log nothing while such a sync hangs.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import threading
+from collections.abc import Callable
 from time import monotonic
 
 from grampus.consensus.slow_disk import SlowDiskDetector
@@ -23,7 +24,11 @@ class DiskHangLogger:
     """A thread that calls `check` every `CHECK_INTERVAL_S`, from `start` to `stop`. Each of these
     may be called once."""
 
-    def __init__(self, detector: SlowDiskDetector) -> None:
+    def __init__(
+        self, detector: SlowDiskDetector, on_hanging: Callable[[float], None] = lambda seconds: None
+    ) -> None:
+        """`on_hanging` is called on the thread at each check while a sync hangs."""
+        self._on_hanging = on_hanging
         self._detector = detector
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="grampus-logger", daemon=True)
@@ -60,7 +65,8 @@ class DiskHangLogger:
                 hanging_s,
             )
         elif self._logged_s and not hanging_s:
-            log.warning(
-                "the disk of the log responds again, after more than %.0f s", self._logged_s
-            )
+            took = max(self._detector.last_hang_s, self._logged_s)
+            log.warning("the disk of the log responds again, after %.0f s", took)
             self._logged_s = 0.0
+        if hanging_s and hung:
+            self._on_hanging(hanging_s)

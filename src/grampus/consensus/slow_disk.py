@@ -17,6 +17,44 @@ SLOW_SYNC_S = 0.5
 MIN_SLOW_SYNCS, SLOW_WINDOW_S = 4, 10.0
 #: Seconds for which the report of a peer is valid, and after which it is repeated.
 REPORT_VALID_S, REPORT_INTERVAL_S = 3.0, 1.0
+#: A disk is also slow if nearly all of its syncs take this many seconds.
+STEADY_SLOW_S = 0.2
+#: Of the last `SAMPLES` samples, so many have to be slow for that, and so many for it to continue.
+SAMPLES, SLOW_SAMPLES, STILL_SLOW_SAMPLES = 10, 8, 6
+#: Minimum seconds between two samples, and for how long they count after the last one.
+SAMPLE_INTERVAL_S, SAMPLES_VALID_S = 0.7, 60.0
+
+
+class SyncSamples:
+    """The durations of recent syncs. They are spread over several seconds, so that a burst of load
+    makes no disk slow."""
+
+    def __init__(self) -> None:
+        self._samples: deque[float] = deque(maxlen=SAMPLES)
+        self._next_at = 0.0
+        self.is_slow = False
+
+    def add(self, now: float, seconds: float) -> None:
+        if now >= self._next_at:
+            self._next_at = now + SAMPLE_INTERVAL_S
+            self._samples.append(seconds)
+            slow = sum(each >= STEADY_SLOW_S for each in self._samples)
+            self.is_slow = slow >= (STILL_SLOW_SAMPLES if self.is_slow else SLOW_SAMPLES)
+
+    @property
+    def median_s(self) -> float | None:
+        return sorted(self._samples)[len(self._samples) // 2] if self._samples else None
+
+    def slow_s(self, now: float) -> float:
+        """Returns the median if the disk is slow and was measured lately, otherwise 0."""
+        is_current = self.is_slow and now - self._next_at < SAMPLES_VALID_S
+        return (self.median_s or 0.0) if is_current else 0.0
+
+    def wants_probe(self, now: float) -> bool:
+        """Returns True if an idle log should sync, to confirm or end a suspicion."""
+        if now < self._next_at or not self._samples:
+            return False
+        return self.is_slow or self._samples[-1] >= STEADY_SLOW_S
 
 
 class SlowDiskDetector:
@@ -28,14 +66,23 @@ class SlowDiskDetector:
         self._begun: float | None = None
         #: (end, duration) of the newest slow syncs; there is room for more than a window can hold.
         self._slow: deque[tuple[float, float]] = deque(maxlen=int(SLOW_WINDOW_S / SLOW_SYNC_S) + 1)
+        #: Filled by the owner, which knows which calls are ordinary syncs.
+        self.samples = SyncSamples()
+        #: Duration of the last sync that hung.
+        self.last_hang_s = 0.0
 
     def on_start(self, now: float) -> None:
         self._begun = now
 
-    def on_end(self, now: float) -> None:
-        begun, self._begun = self._begun, None
-        if begun is not None and now - begun >= SLOW_SYNC_S:
-            self._slow.append((now, now - begun))
+    def on_end(self, now: float) -> float:
+        """Returns the duration of the sync."""
+        took = 0.0 if self._begun is None else max(now - self._begun, 0.0)
+        if took >= HANGING_S:
+            self.last_hang_s = took
+        if took >= SLOW_SYNC_S:
+            self._slow.append((now, took))
+        self._begun = None
+        return took
 
     def on_delay(self, since: float, now: float) -> None:
         """Does not count the time from `since` to `now` for the present sync: the event loop was
@@ -51,9 +98,9 @@ class SlowDiskDetector:
 
     def slow_sync_s(self, now: float) -> float:
         """Returns the average seconds of a slow sync if the disk is slow, otherwise 0."""
-        recent = [(at, took) for at, took in self._slow if now - at <= SLOW_WINDOW_S]
+        recent = [(at, took) for at, took in tuple(self._slow) if now - at <= SLOW_WINDOW_S]
         if len(recent) < MIN_SLOW_SYNCS or recent[-1][0] - recent[0][0] < SLOW_WINDOW_S / 2:
-            return 0.0
+            return self.samples.slow_s(now)
         return sum(took for _, took in recent) / len(recent)
 
     def report_ms(self, now: float) -> int:

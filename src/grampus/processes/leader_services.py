@@ -19,7 +19,7 @@ from grampus.api.run_counts import RunCounts
 from grampus.api.run_notifier import RunNotifier
 from grampus.api.topic_listeners import TopicListeners
 from grampus.auth.node_token import NodeToken
-from grampus.clock import SystemClock
+from grampus.clock import Clock, SystemClock
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
@@ -134,6 +134,7 @@ class LeaderServices:
         background_tasks: Sequence[Callable[[], Coroutine[Any, Any, None]]] = (),
         directory: Directory | None = None,
         log_peers: Membership | None = None,
+        clock: Clock | None = None,
     ) -> None:
         """`token` is the API token. `accepts_worker` checks the credential in the Hello of a
         worker. `logs_of` is the id of the data folder, and the name of the worker that runs in it
@@ -160,7 +161,7 @@ class LeaderServices:
         self._all_blobs: BlobStore = BlobFiles(blobs)
         self._leader = leader
         self._peers = log_peers
-        self.clock = TrustedClock(SystemClock(), config.data / "clock.json", boot_id())
+        self.clock = TrustedClock(clock or SystemClock(), config.data / "clock.json", boot_id())
         self.run_notifier = RunNotifier()
         self.listeners = TopicListeners(config.name)
         self._run_counts = RunCounts()

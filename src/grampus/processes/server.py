@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from grampus.clock import SystemClock
 from grampus.cluster.monitor import About, server_key
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config
+from grampus.consensus.health.source import ServerConditions
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
 from grampus.consensus.membership.controller import MembershipController
@@ -112,6 +112,7 @@ class ClusterNode:
         peers: Peers,
         peer_options: PeerOptions | None,
     ) -> None:
+        clock = peers.vitals.clock
         self._peer_options = peer_options
         self._config = config
         self._encryption = encryption
@@ -129,15 +130,14 @@ class ClusterNode:
         self._local_blobs = blobs = LocalBlobStore(config.data / "blobs")
         self._blobs = BlobReplicator(blobs, replica, peers, connections.run_readers)
         reads = connections.run_readers
-        self._disk_alert = DiskAlert(
-            blobs, reads, Proposer(replica), SystemClock(), identity.me.name
-        )
-        self._expiries = ExpiryWatch(reads, Proposer(replica), SystemClock())
+        self._disk_alert = DiskAlert(blobs, reads, Proposer(replica), clock, identity.me.name)
+        peers.vitals.replica, peers.vitals.space = replica, lambda: self._disk_alert.space
+        self._expiries = ExpiryWatch(reads, Proposer(replica), clock)
         self._expiries.tls = encryption
         peer_list = () if peer_options is None else peer_options.addresses
-        noting = partial(note_peers, reads, Proposer(replica), SystemClock(), peer_list)
+        noting = partial(note_peers, reads, Proposer(replica), clock, peer_list)
         transfers = Transfers(
-            blobs, reads, Proposer(replica), SystemClock(), identity.history, config.bucket_file
+            blobs, reads, Proposer(replica), clock, identity.history, config.bucket_file
         )
         self._bucket: BucketService = BucketService(
             transfers, self._blobs, config.data / "snapshots" / "api", ledger.snapshot,
@@ -147,7 +147,7 @@ class ClusterNode:
         tiered = self._bucket.blobs
         self._blob_repair = BlobRepair(blobs, reads, self._blobs, tiered.outside_bucket)
         self._keys = keys = ClusterServer(
-            replica, connections.key_readers, SystemClock(), identity.history, os.urandom
+            replica, connections.key_readers, clock, identity.history, os.urandom
         )
         replica.check_commands = ledger.check_apply_version
         self._controller = MembershipController(
@@ -168,7 +168,12 @@ class ClusterNode:
             background_tasks=[partial(keep_running, "recording the peers", noting)],
             directory=MemberDirectory(replica),
             log_peers=ServerLogPeers(replica, peers),
+            clock=clock,
         )  # fmt: skip
+        conditions = ServerConditions(replica, self._controller.view, clock.ticks)
+        # If a worker and a server share a machine and its name, the later condition is listed.
+        services.health.sources += [services.workers.clock_conditions, conditions.as_leader]
+        services.health.local_sources.append(conditions.without_leader)
         self._services.listeners.ask_others = partial(ask_peers, replica, peers)
         services.diagnostics.others = OtherServers(replica, peers)
         self._bucket_handover = BucketHandover(
@@ -178,7 +183,7 @@ class ClusterNode:
         self._blobs.workers = WorkerSearch(services.workers)
         self._handover: Handover = Handover(
             replica, peers, self._controller, identity.me, services.workers.registered,
-            SystemClock(),
+            clock,
         )  # fmt: skip
         services.workers.on_registered = self._handover.on_registered
         services.workers.on_redirected = self._handover.on_redirected
@@ -259,6 +264,7 @@ class ClusterNode:
                 rollback_detector=self._rollback_detector,
                 on_left_behind=peers.on_refused,
                 duplicate_detector=DuplicateDetector(self._group),
+                vitals=peers.vitals,
             ),
             BlobHandler(self._local_blobs),
             LeaderHandler(
@@ -305,6 +311,7 @@ class ClusterNode:
             api = await self._open_api()
         except BaseException as error:
             on_stop(str(error))
+            self._peers.send_stopping(error if isinstance(error, Exception) else None)
             for task in early:
                 task.cancel()
             # The replica has to end before the ledger and the log are closed.
@@ -342,6 +349,7 @@ class ClusterNode:
         finally:
             clear_cancellation()
             on_stop(str(self._tasks.failure or ""))
+            self._peers.send_stopping(self._tasks.failure)
             registration.cancel()
             await asyncio.wait([registration])
             discovery.withdraw(config.state, api.url, os.getpid())

@@ -29,9 +29,11 @@ from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.lane_router import LaneRouter
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
+from grampus.consensus.health.rules import disk_conditions
 from grampus.consensus.initial_members import read_initial_members
 from grampus.consensus.single_node.log_writer import SWITCH_INTERVAL_S
 from grampus.consensus.single_node.replica import SingleNodeReplica
+from grampus.domain.health.disks import low_disk
 from grampus.domain.scalars.loopback import is_local_host
 from grampus.domain.workbench import WorkerKernels, kernels_key
 from grampus.errors import FolderError, GrampusError
@@ -176,6 +178,10 @@ class StandaloneNode:
                 lambda: in_background("deleting old runs", self._services.retention.run)
             ],
         )  # fmt: skip
+        health = self._services.health
+        health.sources.append(lambda: low_disk(config.name, self._disk_alert.space))
+        health.sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
+        health.local_sources.append(lambda: disk_conditions({config.name: replica.disk_report_ms}))
         self._cluster = StandaloneCluster(
             config.name, str(config.listen), folder.identity, replica, lambda: ledger.apply_version,
             self._bucket.snapshots,

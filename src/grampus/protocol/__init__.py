@@ -117,6 +117,7 @@ from grampus.protocol.version import (
     version_mismatch_reason,
 )
 from grampus.protocol.visits import CommandState, OpenPort, PortOpened, StartCommand, UseCommand
+from grampus.protocol.vitals import GetVitals, Stopping, Vitals
 
 __all__ = [
     "BULK_FRAME",
@@ -160,6 +161,7 @@ __all__ = [
     "GetStanding",
     "GetToken",
     "GetTraffic",
+    "GetVitals",
     "Goodbye",
     "HasBlob",
     "HasBlobs",
@@ -216,6 +218,7 @@ __all__ = [
     "StampUpdate",
     "Standing",
     "StartCommand",
+    "Stopping",
     "Sync",
     "Synced",
     "TakeOver",
@@ -224,6 +227,7 @@ __all__ = [
     "TrafficCounted",
     "UseCommand",
     "VersionTraffic",
+    "Vitals",
     "Welcome",
     "WorkersCutOff",
     "accept_welcome",
@@ -270,6 +274,9 @@ Message = (
     | BlobSizes
     | RaftMessages
     | StampUpdate
+    | GetVitals
+    | Vitals
+    | Stopping
     | Propose
     | Proposed
     | ReadIndex

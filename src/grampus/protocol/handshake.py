@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from grampus.domain.cluster.member import Member
 from grampus.errors import NOT_ADMITTED, GrampusError, ProtocolError, Refused
+from grampus.protocol.vitals import Vitals
 
 #: `Goodbye.kind` by which a former leader ends a registration, but leaves the connection open.
 DEPOSED = "deposed"
@@ -83,6 +84,9 @@ class Welcome(Struct, frozen=True, array_like=True, tag="welcome"):
     #: server acknowledged to it in this term.
     term: int = 0
     acknowledged: int = 0
+    #: To a server, so that it has compared clocks before it can win a vote. None from earlier
+    #: releases, which don't understand the messages in `vitals`.
+    vitals: Vitals | None = None
 
 
 class Goodbye(Struct, frozen=True, array_like=True, tag="goodbye"):

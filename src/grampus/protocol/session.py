@@ -128,6 +128,8 @@ class Ping(Struct, frozen=True, array_like=True, tag="ping"):
     """A heartbeat. A worker whose attempts have leases sends one every one to three seconds."""
 
     session: int
+    #: How many ms its clock was ahead of the last `Pong.now`; 0 if they agree.
+    skew: Annotated[int, Meta(ge=-(2**53), le=2**53)] = 0
 
 
 class Pong(Struct, frozen=True, array_like=True, tag="pong"):
@@ -139,6 +141,8 @@ class Pong(Struct, frozen=True, array_like=True, tag="pong"):
     #: their pace by it (`domain.cluster.pace`). If it is not 0, the server also answers KeysRequest
     #: on the control connection, and sends `OpenBulk` when it needs a bulk connection.
     workers: Count = 0
+    #: The leader's wall time in ms; 0 from earlier releases.
+    now: int = 0
 
 
 class OpenBulk(Struct, frozen=True, array_like=True, tag="open-bulk"):

@@ -20,8 +20,9 @@ import msgspec
 from msgspec import Struct
 
 from grampus.clock import Clock
+from grampus.consensus.health.cluster_clock import ClusterClock
 from grampus.ledger.runs.story import span
-from grampus.scheduler.core.clock_check import FIRING_DOUBT_MS, ClockCheck
+from grampus.scheduler.core.clock_check import FIRING_DOUBT_MS, ClockCheck, PeerCheck
 
 log = logging.getLogger("grampus.master")
 
@@ -41,10 +42,13 @@ class TrustedTime(Struct, frozen=True):
 
 class TrustedClock:
     """Implements `Clock`. `file` stores the last trusted time, and `boot` is the id of this
-    boot."""
+    boot. A `ClusterClock` is also doubted while the other servers object to it."""
 
     def __init__(self, clock: Clock, file: Path | None = None, boot: str = "") -> None:
         self._clock = clock
+        self._peer_check = PeerCheck()
+        self._objection = ""
+        self._is_outvoted = False
         self._file = file
         self._boot = boot
         self._reported_doubt = ""
@@ -74,6 +78,7 @@ class TrustedClock:
     def on_leadership_begin(self, newest_entry: int | None) -> None:
         """Checks the clock when leadership begins. `newest_entry` is the time of the newest ledger
         entry in ms, or None."""
+        self._peer_check.on_leadership_begin()
         self._update()
         if not self._has_reference:
             self._check.compare_with_ledger(
@@ -85,17 +90,22 @@ class TrustedClock:
     def is_trusted(self, max_doubt: int = FIRING_DOUBT_MS) -> bool:
         """Returns True if the clock is trusted by a caller that waits `max_doubt` ms at most."""
         self._update()
-        return self._check.is_trusted(max_doubt)
+        return self._check.is_trusted(max_doubt) and not self._peer_check.doubt_left(max_doubt)
 
     def trust(self) -> None:
         """Ends a doubt because a user says that the clock is right."""
         self._check.trust()
+        if not self._is_outvoted:
+            self._peer_check.trust()
         self._update()
 
     @property
     def doubt(self) -> str:
         """The reason why schedules are held back, for users, or "" if they fire."""
         self._update()
+        left = self._peer_check.doubt_left(FIRING_DOUBT_MS)
+        if left and not self._is_outvoted:  # Otherwise another server leads, and they fire there.
+            return f"{self._objection}; they wait for {span(left)} more"
         left = self._check.doubt_left(FIRING_DOUBT_MS)
         return f"{self._describe_doubt()}; they wait for {span(left)} more" if left else ""
 
@@ -114,6 +124,8 @@ class TrustedClock:
         # This system call is made only while the clock is doubted.
         synchronised = steady.is_doubted and self._clock.synchronised()
         steady.update(self._clock.now(), self._clock.ticks(), synchronised)
+        if isinstance(self._clock, ClusterClock):
+            self._check_peers(self._clock)
         if steady.jump < 0:
             back = span(-steady.jump)
             log.warning(
@@ -133,6 +145,18 @@ class TrustedClock:
             self._reported_doubt = ""
         if self._has_reference and not steady.is_doubted:
             self._save()
+
+    def _check_peers(self, clock: ClusterClock) -> None:
+        before, self._objection = self._objection, clock.objection
+        self._is_outvoted = clock.is_outvoted
+        self._peer_check.update(clock.ticks(), bool(self._objection), self._is_outvoted)
+        if self._is_outvoted:
+            self._check.trust()  # The jump to the majority's time is no reason for doubt.
+        elif self._objection and not before:
+            log.error(
+                "ALARM: %s: the leader holds schedules and timeouts back for %s. Correct the wrong"
+                " clock", self._objection, span(FIRING_DOUBT_MS),
+            )  # fmt: skip
 
     def _read(self) -> TrustedTime | None:
         """Returns None if the file is missing or damaged. It is written without fsync, so a power

@@ -173,7 +173,7 @@ class LocalBlobStore:
     def spare_bytes(self) -> int:
         """Returns how many bytes can be stored before the disk is short of space for the log, the
         ledger and what people save."""
-        free, reserve = self._space()
+        free, reserve = self.space()
         return max(free - reserve - self._partial.booked_bytes(), 0)
 
     def require_spare(self, size: int) -> None:
@@ -186,13 +186,13 @@ class LocalBlobStore:
     def require_room(self, size: int) -> None:
         """Raises DiskFull if `size` bytes would take more than half of the reserve. What people
         save may use that half, and so may copies between nodes, which don't say who made them."""
-        free, reserve = self._space()
+        free, reserve = self.space()
         if size and size > free - reserve // 2:
             self.lacked_room = True
             self.refusals += 1
             raise DiskFull
 
-    def _space(self) -> tuple[int, int]:
+    def space(self) -> tuple[int, int]:
         """Returns the free bytes of the disk, and its reserve."""
         return free_and_reserve(self._folder)
 

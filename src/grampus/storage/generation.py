@@ -15,7 +15,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from grampus.errors import FolderError
-from grampus.storage.sqlite.errors import storage_failed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
 from grampus.storage.wal.disk import Disk
 
 _POINTER = "generation"
@@ -61,7 +61,7 @@ class Generation(Struct, frozen=True):
         if found is None or not (found.has_log or found._is_first):
             raise FolderError(
                 f"{file} is damaged or lost, or the log that it names is: nothing was changed;"
-                " restore this node's folder as a whole from a backup, or replace the node"
+                f" {AFTER_DAMAGE}"
             )
         return found
 

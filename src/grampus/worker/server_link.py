@@ -26,6 +26,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cluster.history import ABANDONED_HISTORY, Histories
 from grampus.domain.cluster.pace import WorkerPace, slowdown
+from grampus.domain.health.clocks import worker_skew
 from grampus.errors import (
     GrampusError,
     NotLeader,
@@ -117,6 +118,7 @@ class ServerLink:
         tls: Tls | None = None,
         *,
         ticks: Callable[[], int],
+        now: Callable[[], int] | None = None,
         leased: bool = False,
         histories: Histories | None = None,
         on_servers: Callable[[Sequence[str]], None] = lambda servers: None,
@@ -140,6 +142,9 @@ class ServerLink:
         self._early: dict[Peer, list[Message]] = {}
         #: The last load that was sent on this connection, and when, in ms since boot.
         self._sent_load: tuple[Load, int] | None = None
+        self._now = now
+        #: See `Ping.skew`.
+        self._skew = 0
         self._ticks, self._leased = ticks, leased
         self._tls = tls
         self._servers = ServerSelection(addresses)
@@ -287,7 +292,9 @@ class ServerLink:
         """Sends a keep-alive and waits for its confirmation. Raises GrampusError."""
         sent = self._ticks()
         try:
-            pong = await connection.request(Ping(self._session), self._response_timeout())
+            pong = await connection.request(
+                Ping(self._session, self._skew), self._response_timeout()
+            )
         except (RequestTimedOut, ConnectionLost):
             raise
         except GrampusError:
@@ -296,6 +303,9 @@ class ServerLink:
             # One slow read barrier must not make hundreds of workers connect again.
             return await self._ping(connection, may_repeat=False)
         if connection is self._control:
+            self._skew = 0
+            if isinstance(pong, Pong) and pong.now and self._now is not None:
+                self._skew = worker_skew(pong.now, self._now(), self._ticks() - sent)
             self._set_workers(pong.workers if isinstance(pong, Pong) else 0)
             self._listener.on_confirmed(sent)
 

@@ -43,6 +43,13 @@ class MemberAnswer(Answer):
         description="Time in ms. 0: the disk works well. From 2000 on: a write has not returned for"
         " this time. Otherwise: writes repeatedly take this time."
     )
+    free_disk: int | None = Field(None, description="Free disk space in bytes; null if unknown.")
+    sync_ms: float | None = Field(
+        None, description="Median duration of recent syncs of its log; null if unknown."
+    )
+    clock_offset: int | None = Field(
+        None, description="How many ms its clock is ahead of the majority's; null if unknown."
+    )
 
 
 class ClusterAnswer(Answer):

@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import MemberChange
 from grampus.consensus.membership.apply_version import KnownVersions, common_version, held_back
@@ -27,7 +28,6 @@ from grampus.consensus.membership.policy import (
 from grampus.consensus.membership.status import (
     ClusterStatus,
     MemberLoad,
-    advice,
     advice_on_clock,
     advice_on_logs,
     advice_on_version,
@@ -124,6 +124,7 @@ class MembershipController:
         while not self._stopping:
             await asyncio.sleep(CHECK_INTERVAL_S)
             replica = self._replica
+            await self._check_clock()
             await self._check_disk()
             step = next_step(replica.members, replica.peer_progress, replica.commit_index)
             if step is None or not replica.is_leader:
@@ -231,7 +232,7 @@ class MembershipController:
 
     def _make_answer(self, admitted: bool = False) -> ClusterResponse:
         members = self._replica.members.encode() if admitted else b""
-        return ClusterResponse(_JSON.encode(self._status()), members)
+        return ClusterResponse(_JSON.encode(self.status()), members)
 
     def _find_member(self, name: str) -> Member:
         found = self._replica.members.named(name)
@@ -255,6 +256,13 @@ class MembershipController:
         await self._replica.change_members([(REMOVE, member.id)], MemberChange())
         log.info("server %s is removed", member.name)
 
+    async def _check_clock(self) -> None:
+        """Transfers leadership if the other servers outvote this leader's clock. Until then,
+        `TrustedClock` holds whatever depends on the time."""
+        clock = self._peers.vitals.clock
+        if clock.is_outvoted and self.transfer_candidates():
+            await self._hand_over(clock.objection)
+
     async def _check_disk(self) -> None:
         """Transfers leadership if the disk of this leader is slow and that of another server is
         not.
@@ -273,9 +281,12 @@ class MembershipController:
                     disk_problem(report_ms),
                 )
             return
-        log.warning("leadership is transferred to another server: %s", disk_problem(report_ms))
+        await self._hand_over(disk_problem(report_ms), candidates[0])
+
+    async def _hand_over(self, reason: str, to: int = 0) -> None:
+        log.warning("leadership is transferred to another server: %s", reason)
         try:
-            await self.transfer_leadership(replica.term, candidates[0])
+            await self.transfer_leadership(self._replica.term, to)
         except GrampusError as error:
             log.warning("leadership was not transferred: %s", error)
 
@@ -330,6 +341,11 @@ class MembershipController:
         peer = self._replica.peer_progress.get(member.id)
         if member.id != self._replica.id and (peer is None or not peer[4]):
             raise Refused(f"{member.name} does not respond, and cannot lead")
+        if self._peers.vitals.has_wrong_clock(member.id):
+            raise Refused(
+                f"{member.name} cannot lead, because its clock disagrees with those of the other"
+                " servers: correct it first"
+            )
         if member.id != self._replica.id:
             await self.transfer_leadership(self._replica.term, member.id)
             await self._replica.wait_for_leader()
@@ -359,12 +375,13 @@ class MembershipController:
         return candidates[0]
 
     def transfer_candidates(self) -> list[int]:
-        """Returns the other voters that are active: those with a good disk first, then by the
-        length of their log."""
+        """Returns the other voters that are active and have the right time: those with a good
+        disk first, then by the length of their log."""
         peers, disks = self._replica.peer_progress, self._replica.slow_disks
         others = [id for id in self._replica.members.conf[0] if id != self._replica.id]
         heard = [id for id in others if id in peers and peers[id][4]]
-        return sorted(heard, key=lambda id: (disks.get(id, 0), -peers[id][0]))
+        fit = [id for id in heard if not self._peers.vitals.has_wrong_clock(id)]
+        return sorted(fit, key=lambda id: (disks.get(id, 0), -peers[id][0]))
 
     @property
     def apply_versions(self) -> KnownVersions:
@@ -380,7 +397,7 @@ class MembershipController:
         """Returns the newest apply version that every member supports; 0 if one does not answer."""
         return common_version(self._replica.members, self.apply_versions)
 
-    def _status(self) -> ClusterStatus:
+    def view(self) -> ClusterView:
         replica, peers = self._replica, self._peers
         members = replica.members
         leader = members.find(replica.leader_id)
@@ -396,28 +413,41 @@ class MembershipController:
             self.apply_versions,
             self._load,
             replica.slow_disks,
+            peers.vitals.health_of,
         )
         left = None if replica.leader_id else -1
         if replica.is_leader:
             left = spare_voters_of_leader(members, replica.id, progress)
-        name = None if leader is None else leader.name
-        version = self._apply_version()
-        held = held_back(members, self.apply_versions, version)
-        before = [m.name for m in members.servers if m.id in members.conf[2]]
-        todo = self._more_advice() + advice(rows, len(members.conf[0]), name, left, before)
+        present = [m for m in members.servers if m.id not in members.lost]
+        return ClusterView(
+            rows=rows,
+            voters=len(members.conf[0]),
+            leader=None if leader is None else leader.name,
+            can_lose=left,
+            outgoing=tuple(m.name for m in members.servers if m.id in members.conf[2]),
+            health={m.name: peers.vitals.health_of(m.id) for m in present},
+            clock_dispute=peers.vitals.clock.verdict.dispute,
+        )
+
+    def status(self) -> ClusterStatus:
+        """Returns the status as this server sees it, without asking the leader."""
+        replica, view = self._replica, self.view()
+        rows, version = view.rows, self._apply_version()
+        held = held_back(replica.members, self.apply_versions, version)
+        todo = self._more_advice() + advice(view)
         todo += advice_on_logs(rows, self._load)
         todo += advice_on_clock(self._doubt() if replica.is_leader else "")
         return ClusterStatus(
             cluster=self._cluster,
             history=self._history,
             server=self._server.name,
-            leader=name,
+            leader=view.leader,
             led=replica.leader_age_ms,
             term=replica.term,
             commit=replica.commit_index,
             applied=replica.applied_index,
             members=rows,
-            can_lose=left,
+            can_lose=view.can_lose,
             advice=(*todo, *advice_on_version(rows, version, held)),
             apply_version=version,
             held_back=held,

@@ -1,6 +1,6 @@
 """Describes the status of a cluster for users: members, leader, missing entries, and advice.
 
-The most urgent advice comes first, and contains the command to run. All functions are pure.
+Advice on what is wrong with a server comes from `health.rules`. All functions are pure.
 """
 
 from __future__ import annotations
@@ -13,6 +13,8 @@ from grampus.consensus.members import Members
 from grampus.consensus.membership.apply_version import KnownVersions
 from grampus.consensus.membership.policy import Progress, spare_voters
 from grampus.consensus.slow_disk import HANGING_S
+from grampus.domain.health.disks import DiskSpace
+from grampus.protocol.vitals import Stopping
 
 
 class MemberLoad(Struct, frozen=True):
@@ -27,6 +29,21 @@ class MemberLoad(Struct, frozen=True):
     refuses_logs: bool = False
     #: True if it may have the only copy of some logs, because a server was removed.
     copies_logs: bool = False
+
+
+class MemberHealth(Struct, frozen=True):
+    """What a member has recently said about itself. An earlier release says nothing."""
+
+    #: As in `Vitals`.
+    space: DiskSpace | None = None
+    sync_ms: float | None = None
+    #: See `ClusterClock.offsets`.
+    clock_offset: int | None = None
+    is_outvoted: bool = False
+    lags: bool = False
+    #: Why it has stopped, and how long ago.
+    stop: Stopping | None = None
+    stopped_ms: int = 0
 
 
 class MemberStatus(Struct, frozen=True):
@@ -52,6 +69,11 @@ class MemberStatus(Struct, frozen=True):
     lacks: int = 0
     #: State of its disk: see `SlowDiskDetector.report_ms`.
     disk: int = 0
+    #: Free bytes of its disk, the median duration of its syncs, and how many ms its clock is ahead
+    #: of the majority's. None if it has not reported them.
+    free_disk: int | None = None
+    sync_ms: float | None = None
+    clock_offset: int | None = None
 
 
 class ClusterStatus(Struct, frozen=True):
@@ -94,6 +116,7 @@ def member_statuses(
     versions: KnownVersions | None = None,
     load: Callable[[str], MemberLoad | None] = lambda name: None,
     disks: Mapping[int, int] | None = None,
+    health_of: Callable[[int], MemberHealth] = lambda id: MemberHealth(),
 ) -> tuple[MemberStatus, ...]:
     """Returns the members in the order of their names, as server `me` sees them.
 
@@ -121,7 +144,10 @@ def member_statuses(
         else:
             state = "behind" if (behind or 0) > BEHIND_ENTRIES else "follows"
         disk, apply_version = disks.get(member.id, 0), (versions or {}).get(member.id, 0)
+        health = health_of(member.id)
         complaint = disk_problem(disk) or last_errors.get(member.id, "")
+        if health.stop is not None and state == "silent":
+            complaint = health.stop.reason or "it was shut down"
         # A lost member and its replacement have one name; the report comes from the replacement.
         report = None if role == "lost" else load(member.name)
         cpu, memory, lacks = (
@@ -131,6 +157,7 @@ def member_statuses(
             MemberStatus(
                 member.name, f"{member.id:x}", member.address, role, state, behind, complaint,
                 apply_version, cpu, memory, lacks, disk,
+                health.space.free if health.space else None, health.sync_ms, health.clock_offset,
             )
         )  # fmt: skip
     return tuple(rows)
@@ -150,42 +177,12 @@ def spare_voters_of_leader(members: Members, leader: int, progress: Progress) ->
     return spare_voters(members, {leader, *(id for id, peer in progress.items() if peer[4])})
 
 
-def advice(
-    rows: tuple[MemberStatus, ...],
-    voters: int,
-    leader: str | None,
-    left: int | None,
-    before: Sequence[str] = (),
-) -> list[str]:
-    """Returns sentences for users. `left` is `ClusterStatus.can_lose`. `before` are the names of
-    the outgoing voters while a joint change of members is under way."""
-    sentences = [
-        f"{row.name}: {row.complaint}. Check that disk and the messages of the kernel (dmesg). The"
-        " server continues by itself when its disk responds."
-        for row in rows
-        if row.disk
-    ]
-    if leader is None:
-        also = f", and {len(before) // 2 + 1} of {', '.join(before)}" if before else ""
-        sentences.append(
-            f"There is no leader: writes are refused until {voters // 2 + 1} of {voters} voters"
-            f"{also} can reach each other. Start the others; if most of them are lost for good,"
-            " stop this server and run: grampus cluster recover --data DIR"
-        )
+def advice_on_members(rows: Sequence[MemberStatus], voters: int, can_lose: int | None) -> list[str]:
+    """Returns remarks on members that have no condition, and on the number of voters."""
+    sentences = []
     for row in rows:
         if row.role == "lost":
-            sentences.append(
-                f"{row.name} is being replaced: start the new server in an empty folder with"
-                f" --name {row.name} --join HOST:PORT --token-file FILE"
-            )
-        elif row.disk:
-            continue
-        elif row.state == "silent":
-            why = f": {row.complaint}" if row.complaint else ""
-            lost = f"; if its folder is lost: grampus cluster replace {row.name}" if leader else "."
-            sentences.append(
-                f"{row.name} does not respond at {row.address}{why}. Start it again{lost}"
-            )
+            sentences.append(f"{row.name} is being replaced, and the new server is catching up.")
         elif row.complaint:
             sentences.append(f"{row.name}: {row.complaint}.")
         elif row.state == "behind":
@@ -210,7 +207,7 @@ def advice(
             "One voter tolerates no failure. Let two more servers join: grampus cluster token, then"
             " grampus server start --join HOST:PORT --token-file FILE"
         )
-    elif left == 0 and leader is not None:
+    elif can_lose == 0:
         sentences.append("If one more voter fails, no writes are possible.")
     return sentences
 

@@ -12,6 +12,8 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from grampus.clock import Clock, SystemClock
+from grampus.consensus.health.peer_vitals import PeerVitals, stop_notice
 from grampus.consensus.members import (
     LEFT_BEHIND,
     MAX_MEMBERS,
@@ -64,8 +66,10 @@ class Peers:
         group: asyncio.TaskGroup,
         tls: Tls | None = None,
         rollback_detector: RollbackDetector | None = None,
+        clock: Clock | None = None,
     ) -> None:
         """`hello` returns the Hello for a lane, `decode` the results of a forwarded proposal."""
+        self.vitals = PeerVitals(id, clock or SystemClock())
         self._tls = tls
         self._rollback_detector = rollback_detector
         self._id = id
@@ -118,6 +122,7 @@ class Peers:
             for member in (*members.servers, *self._contacts.values())
             if member.id != self._id and member.id not in members.lost
         }
+        self.vitals.set_peers(wanted.keys())
         for id, link in list(self._links.items()):
             if wanted.get(id) != link.member:
                 # Delayed, as a removed member may still wait for the answer to its own removal.
@@ -133,6 +138,7 @@ class Peers:
                     self.on_refused,
                     lambda id, reachable: self.on_reachable(id, reachable),
                     self._rollback_detector,
+                    self.vitals,
                 )
 
     def send(self, to: int, messages: Sequence[bytes], expects_commits: bool = False) -> bool:
@@ -149,6 +155,20 @@ class Peers:
     def send_disk_report(self, report_ms: int, expects_commits: bool) -> None:
         for link in self._links.values():
             link.send_disk_report(report_ms, expects_commits)
+
+    def send_disk_report_from_thread(self, report_ms: int) -> None:
+        async def send() -> None:
+            async with asyncio.TaskGroup() as tasks:
+                for link in list(self._links.values()):
+                    tasks.create_task(link.send_disk_report_alone(report_ms, tasks))
+
+        asyncio.run(send())
+
+    def send_stopping(self, failure: BaseException | None) -> None:
+        """Tells all peers that this server stops because of `failure`, or after a signal."""
+        if notice := stop_notice(failure):
+            for link in self._links.values():
+                link.send_stopping(notice)
 
     def send_stamp(self, stamp: Stamp) -> None:
         """Sends a new stamp of this server's folder to all peers: see `RollbackDetector`."""

@@ -12,6 +12,9 @@ import logging
 import random
 from collections.abc import Callable, Sequence
 
+from msgspec.structs import replace
+
+from grampus.consensus.health.peer_vitals import INTERVAL_S, PeerVitals
 from grampus.consensus.members import (
     FINAL_REFUSALS,
     ROLLED_BACK,
@@ -29,12 +32,15 @@ from grampus.protocol import (
     BULK_FRAME,
     CONTROL_FRAME,
     HELLO_TIMEOUT,
+    GetVitals,
     Goodbye,
     Hello,
     Message,
     RaftMessages,
     Stamp,
     StampUpdate,
+    Stopping,
+    Vitals,
     Welcome,
     accept_welcome,
 )
@@ -64,6 +70,8 @@ MAX_BURST_BYTES = 48 * 1024 * 1024
 MIN_RECONNECT_S, MAX_RECONNECT_S = 0.01, 1.0
 #: A lane is replaced after so many retransmissions in a row, which take 3 s on a local network.
 MAX_RETRANSMISSIONS = 4
+#: Seconds that a peer has to send its vitals, and to accept a connection for one report.
+VITALS_TIMEOUT_S, REPORT_TIMEOUT_S = 5.0, 1.0
 
 Peer = Connection[Message]
 
@@ -80,7 +88,11 @@ class PeerLink:
         on_refused: Callable[[NotMember], None],
         on_reachable: Callable[[int, bool], None],
         rollback_detector: RollbackDetector | None = None,
+        vitals: PeerVitals | None = None,
     ) -> None:
+        self._vitals = vitals
+        #: True if the peer supports the messages in `protocol.vitals`.
+        self._has_vitals = False
         self._tls = tls
         self._rollback_detector = rollback_detector
         #: True if the peer supports `StampUpdate`.
@@ -146,6 +158,21 @@ class PeerLink:
         control = self.control
         if control is not None and not control.closed and control.writable:
             control.send(RaftMessages([], expects_commits, report_ms))
+
+    async def send_disk_report_alone(self, report_ms: int, tasks: asyncio.TaskGroup) -> None:
+        """Sends the report over a new connection, so it works on another thread's event loop."""
+        hello = replace(self._hello("control"), stamp=None)
+        with contextlib.suppress(GrampusError, TimeoutError):
+            async with asyncio.timeout(REPORT_TIMEOUT_S):
+                connection, _ = await self._connect(hello, Codec(Message), tasks)
+                connection.send(RaftMessages([], False, report_ms))
+                connection.close("the report is sent")
+                await connection.wait_closed()
+
+    def send_stopping(self, notice: Stopping) -> None:
+        if self._has_vitals and self.control is not None and not self.control.closed:
+            self.control.send(notice)
+            self.control.flush()
 
     def send_stamp(self, stamp: Stamp) -> None:
         if self._accepts_stamps and self.control is not None and not self.control.closed:
@@ -214,6 +241,7 @@ class PeerLink:
                 wait, self.last_error = MIN_RECONNECT_S, ""
                 if lane == "control":
                     self._on_reachable(self.member.id, True)
+                    await self._poll_vitals(connection)
                 reason = await connection.wait_closed()
                 log.info(
                     "the %s connection to server %s is lost: %s", lane, self.member.name, reason
@@ -232,22 +260,49 @@ class PeerLink:
                     await self._peer_connected.wait()
             wait = min(2 * wait, MAX_RECONNECT_S)
 
+    async def _poll_vitals(self, connection: Peer) -> None:
+        """Requests the peer's vitals until the connection is closed."""
+        if self._vitals is None or not self._has_vitals:
+            return
+        while not connection.closed:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(INTERVAL_S):
+                    await connection.wait_closed()
+                    return
+            asked = self._vitals.clock.ticks()
+            with contextlib.suppress(GrampusError):
+                answer = await connection.request(GetVitals(), VITALS_TIMEOUT_S)
+                if isinstance(answer, Vitals):
+                    self._vitals.on_vitals(self.member.id, answer, asked)
+
     async def _open(self, lane: str) -> Peer:
-        frame = CONTROL_FRAME if lane == "control" else BULK_FRAME
-        connection, answer = await connect(
-            self.member.host,
-            self.member.node_port,
-            self._codec,
-            ResponsesOnly(),
-            self._hello(lane),
-            lambda answer: _accept(answer, frame),
-            HELLO_TIMEOUT,
-            tasks=self._group,
-            tls=self._tls,
-        )
+        vitals = self._vitals if lane == "control" else None
+        asked = 0 if vitals is None else vitals.clock.ticks()
+        connection, answer = await self._connect(self._hello(lane), self._codec, self._group)
         if isinstance(answer, Welcome):
             self._check_welcome(connection, answer, lane)
+            if vitals is not None:
+                self._has_vitals = answer.vitals is not None
+                vitals.forget(self.member.id)
+                if answer.vitals is not None:
+                    vitals.on_vitals(self.member.id, answer.vitals, asked)
         return connection
+
+    async def _connect(
+        self, hello: Hello, codec: Codec[Message], tasks: asyncio.TaskGroup
+    ) -> tuple[Peer, Message]:
+        frame = CONTROL_FRAME if hello.lane == "control" else BULK_FRAME
+        return await connect(
+            self.member.host,
+            self.member.node_port,
+            codec,
+            ResponsesOnly(),
+            hello,
+            lambda answer: _accept(answer, frame),
+            HELLO_TIMEOUT,
+            tasks=tasks,
+            tls=self._tls,
+        )
 
     def _check_welcome(self, connection: Peer, answer: Welcome, lane: str) -> None:
         """Checks that this folder contains everything that the peer has seen of this server. Called

@@ -22,6 +22,8 @@ T = TypeVar("T")
 #: Bytes of entries that may be written and synced on the event loop if the disk is fast. A larger
 #: batch is a sign of load, and goes to the log's thread.
 MAX_INLINE_BYTES = 16 * 1024
+#: Bytes of entries up to which the duration of a sync says more about the disk than about the load.
+MAX_SAMPLE_BYTES = 1024 * 1024
 
 
 class AsyncLog:
@@ -43,6 +45,10 @@ class AsyncLog:
         self._inline_sync = InlineSync(inline_limit)
         self._next_tick = next_tick
         self._loop = asyncio.get_running_loop()
+        #: Duration of the last call, without delays of the event loop.
+        self._last_call_s = 0.0
+        #: True while the event loop itself waits for a sync. It may be read from any thread.
+        self.blocks_loop = False
 
     @property
     def hard_state(self) -> HardState:
@@ -54,13 +60,17 @@ class AsyncLog:
         size = sum(len(entry.payload) for entry in entries)
         if self._inline_sync.is_fast and size <= MAX_INLINE_BYTES:
             self._disk.on_start(self._loop.time())
+            self.blocks_loop = True
             try:
                 seconds = self._append_and_measure(entries, hard)
             finally:
-                self._disk.on_end(self._loop.time())
+                self.blocks_loop = False
+                self._last_call_s = self._disk.on_end(self._loop.time())
         else:
             seconds = await self._on_thread(self._append_and_measure, entries, hard)
         self._inline_sync.on_sync(seconds)
+        if size <= MAX_SAMPLE_BYTES:
+            self._disk.samples.add(self._loop.time(), self._last_call_s)
 
     async def write_witness(self) -> None:
         """See `DurableLog.write_witness`."""
@@ -83,4 +93,4 @@ class AsyncLog:
         finally:
             # If the event loop was delayed, the call may have ended at any time since the missed
             # tick.
-            self._disk.on_end(min(self._loop.time(), self._next_tick()))
+            self._last_call_s = self._disk.on_end(min(self._loop.time(), self._next_tick()))

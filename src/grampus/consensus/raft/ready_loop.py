@@ -219,6 +219,13 @@ class ReadyLoop:
             if self._needs_witness:
                 self._needs_witness = False
                 await self._log.write_witness()
+            elif self._state.log_disk.samples.wants_probe(self._loop.time()):
+                await self._log.append([], self._log.hard_state)
+
+    @property
+    def blocks_loop(self) -> bool:
+        """See `AsyncLog.blocks_loop`."""
+        return self._log.blocks_loop
 
     def _feed_node(self) -> None:
         """Gives all waiting input to the node, between two turns: at most one tick, then messages,
@@ -386,6 +393,7 @@ class ReadyLoop:
         state = self._state
         was_leader = state.role == ROLE_LEADER
         if leader != state.raft_leader:
+            state.leader_changes += bool(leader)
             state.leader_since = self._loop.time()
         state.raft_leader, state.role, state.leader_gone = leader, role, False
         if was_leader and role != ROLE_LEADER:

@@ -100,7 +100,7 @@ class RaftReplica:
         )
         #: None where syncs never run on the event loop.
         self._disk_hang_logger = (
-            DiskHangLogger(self._state.log_disk) if limits.inline_sync else None
+            DiskHangLogger(self._state.log_disk, self._on_hanging) if limits.inline_sync else None
         )
         #: Set by the owner. Raises Refused for commands that not every member could apply yet.
         self.check_commands: Callable[[Sequence[bytes]], None] = lambda commands: None
@@ -303,6 +303,22 @@ class RaftReplica:
         others = self._ready_loop.peer_disks.current(self._loop.time())
         own = self._state.disk_report_ms
         return others | ({self.id: own} if own else {})
+
+    @property
+    def sync_ms(self) -> float | None:
+        """The median duration of recent syncs of the log; None before the first."""
+        seconds = self._state.log_disk.samples.median_s
+        return None if seconds is None else round(1000 * seconds, 3)
+
+    @property
+    def leader_changes(self) -> int:
+        """How many times this replica has learned of a new leader."""
+        return self._state.leader_changes
+
+    def _on_hanging(self, seconds: float) -> None:
+        """Called on the thread of the `DiskHangLogger`."""
+        if self._ready_loop.blocks_loop:
+            self._transport.send_disk_report_from_thread(int(1000 * seconds))
 
     def _expects_commits(self) -> bool:
         """Returns True while a client of this server waits for the next commit, or had a watch

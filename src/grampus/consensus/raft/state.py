@@ -42,6 +42,7 @@ class ReplicaState:
         #: Role of this server and id of the leader, as raft-rs reports them; 0: no leader.
         self.role = 0
         self.raft_leader = 0
+        self.leader_changes = 0
         #: Loop time of the last change of the leader, or of its loss.
         self.leader_since = self._loop.time()
         #: Loop time of the last contact with a leader.

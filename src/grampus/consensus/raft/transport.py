@@ -39,6 +39,10 @@ class PeerTransport(Protocol):
         """Sends the state of this server's disk to all peers: see `SlowDiskDetector.report_ms`."""
         ...
 
+    def send_disk_report_from_thread(self, report_ms: int) -> None:
+        """Does the same while the event loop is blocked. It may take a second."""
+        ...
+
     async def propose(
         self, to: int, commands: Sequence[bytes], within: float
     ) -> tuple[list[object], int]:

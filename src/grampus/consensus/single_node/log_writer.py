@@ -248,7 +248,7 @@ class LogWriter:
         self.disk.on_start(started)
         durable_log.append([Entry(index, self._term, payload)])
         ended = time.monotonic()
-        self.disk.on_end(ended)
+        self.disk.samples.add(ended, self.disk.on_end(ended))
         self._inline_sync.on_sync(ended - started)
         self._average_commands += (len(commands) - self._average_commands) / AVERAGE_OVER
         self._count_entry(len(payload))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -122,6 +123,11 @@ class SingleNodeReplica:
 
     def subscribe(self, listener: Listener) -> None:
         self._listeners.append(listener)
+
+    @property
+    def disk_report_ms(self) -> int:
+        """See `SlowDiskDetector.report_ms`."""
+        return self._writer.disk.report_ms(time.monotonic())
 
     @property
     def is_leader(self) -> bool:

@@ -8,6 +8,8 @@ is doubted if it differs much from the newest entry, in either direction.
 A doubt ends when the kernel reports that the clock is synchronized (setting it by hand removes that
 state), when the clock is corrected, or when a user confirms it. Otherwise each caller decides for
 how long it doubts.
+
+In a cluster, `PeerCheck` adds what the other servers say about the clock.
 """
 
 from __future__ import annotations
@@ -89,3 +91,34 @@ class ClockCheck:
     def offset(self) -> tuple[int, Literal["ledger", "boot"]]:
         """Returns by how many ms a doubted clock is wrong, and what it was compared with."""
         return self._offset, self._reference
+
+
+class PeerCheck:
+    """Doubts the clock while other servers disagree with it. The kernel's word doesn't end that,
+    because a time server can be wrong too."""
+
+    def __init__(self) -> None:
+        self._since: int | None = None
+        self._uptime = 0
+        self._is_confirmed = False
+
+    def update(self, uptime: int, is_disputed: bool, is_outvoted: bool) -> None:
+        """The wait of an outvoted server never runs out, because another one should lead."""
+        self._uptime = uptime
+        if not is_disputed:
+            self._since, self._is_confirmed = None, False
+        elif self._since is None or is_outvoted:
+            self._since = uptime
+
+    def on_leadership_begin(self) -> None:
+        """Makes the next update start the wait again, since a follower held nothing back."""
+        self._since = None
+
+    def trust(self) -> None:
+        self._is_confirmed = True
+
+    def doubt_left(self, max_doubt: int) -> int:
+        """See `ClockCheck.doubt_left`."""
+        if self._since is None or self._is_confirmed:
+            return 0
+        return max(self._since + max_doubt - self._uptime, 0)

@@ -27,6 +27,8 @@ from grampus.clock import Clock
 from grampus.cluster.client_side.server_selection import Directory
 from grampus.cluster.monitor import CPU_CHANGE_PERCENT, MEMORY_CHANGE_PART
 from grampus.domain.cluster.pace import SMALL_CLUSTER
+from grampus.domain.health.clocks import worker_clock_condition
+from grampus.domain.health.condition import Condition
 from grampus.errors import NoQuorum, ProtocolError, Refused, ServerUnreachable
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.commands import EndWorkerSession, Refusal
@@ -217,6 +219,8 @@ class WorkerConnections:
         self._takes_visits: set[int] = set()
         self._gives_diagnostics: set[int] = set()
         self._ignores_pins: set[int] = set()
+        #: The last `Ping.skew`, by session.
+        self._skews: dict[int, int] = {}
         #: Name and boot ID of each connected worker, by session.
         self._boots: dict[int, tuple[str, str]] = {}
         #: What is left of `Register.results`, by session.
@@ -372,6 +376,7 @@ class WorkerConnections:
             self._gives_diagnostics.discard(session)
             self._ignores_pins.discard(session)
             self._boots.pop(session, None)
+            self._skews.pop(session, None)
             self._results.pop(session, None)
             self.gpu_watch.idle_since.pop(session, None)
             self.leadership.add_inputs([WorkerGone(session, last_heartbeat)])
@@ -473,7 +478,16 @@ class WorkerConnections:
         # The session may have moved to another connection, or been given up, in the meantime.
         self._check_session(connection, message.session)
         self.heartbeats.on_confirmed(connection)
-        return Pong(self._cluster_size())
+        self._skews[message.session] = message.skew
+        return Pong(self._cluster_size(), self._clock.now())
+
+    def clock_conditions(self) -> list[Condition]:
+        """Returns a condition for each connected worker whose clock disagrees with the leader's."""
+        return [
+            worker_clock_condition(self._names[session], skew)
+            for session, skew in self._skews.items()
+            if skew
+        ]
 
     def _check_session(self, connection: Peer, session: int) -> None:
         if self._sessions.get(connection) != session:
@@ -551,6 +565,7 @@ class WorkerConnections:
         self._gives_diagnostics.clear()
         self._ignores_pins.clear()
         self._boots.clear()
+        self._skews.clear()
         self._results.clear()
         self.gpu_watch.idle_since.clear()
         for connection in leaving.values():

@@ -62,6 +62,9 @@ class ClusterMember(Struct, frozen=True, kw_only=True):
     `lacks`: number of bundles and results that it still has to copy from other servers.
     `disk`: state of its disk, in ms. 0: it is fast enough. Below 2000: writes repeatedly take so
         long. From 2000 on: a write has been hanging for so long.
+    `free_disk`: free disk space in bytes; None when unknown.
+    `sync_ms`: median duration of recent syncs of its log; None when unknown.
+    `clock_offset`: how many ms its clock is ahead of the majority's; None when unknown.
     """
 
     name: str
@@ -76,6 +79,9 @@ class ClusterMember(Struct, frozen=True, kw_only=True):
     memory: int | None = None
     lacks: int = 0
     disk: int = 0
+    free_disk: int | None = None
+    sync_ms: float | None = None
+    clock_offset: int | None = None
 
 
 class HealthCondition(Struct, frozen=True, kw_only=True):

@@ -1,4 +1,7 @@
-"""Raises an alert when this server's disk has no room for results."""
+"""Measures the room on this server's disk, for the condition `low_disk`.
+
+Until the cluster's apply version has conditions, it raises an alert of its own.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,9 @@ import asyncio
 import logging
 
 from grampus.clock import Clock
+from grampus.domain.health.disks import DiskSpace
 from grampus.errors import GrampusError
-from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
+from grampus.ledger.apply_versions import HEALTH_VERSION, LARGE_VALUE_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.outputs.commands import ReportFullDisk
 from grampus.ledger.proposer import Proposer
@@ -18,9 +22,11 @@ from grampus.storage.blob_threads import on_blob_thread
 
 log = logging.getLogger("grampus.server")
 
-CHECK_S = 60.0
+CHECK_S = 5.0
+#: For how many checks a refused result counts. Workers offer it again within that time.
+REFUSED_CHECKS = 12
 #: How many checks in a row raise the alert, and how many with room allow the next one.
-FULL_CHECKS, FREE_CHECKS = 3, 30
+FULL_CHECKS, FREE_CHECKS = 36, 360
 
 
 class DiskAlert:
@@ -36,23 +42,33 @@ class DiskAlert:
         self._clock, self._server = clock, server
         self._refusals = self._full = self._free = 0
         self._has_alerted = False
+        self._checks_since_refusal = REFUSED_CHECKS
+        #: None before the first check.
+        self.space: DiskSpace | None = None
 
     async def run(self) -> None:
         """Runs until it is cancelled."""
         while True:
-            await asyncio.sleep(CHECK_S)
             try:
                 await self.check()
             except (GrampusError, OSError) as error:
                 log.warning("can't report on the disk for now: %s", error)
+            await asyncio.sleep(CHECK_S)
 
     async def check(self) -> None:
         before, self._refusals = self._refusals, self._blobs.refusals
-        is_full = self._refusals > before or not await on_blob_thread(self._blobs.spare_bytes)
+        self._checks_since_refusal = (
+            0 if self._refusals > before else self._checks_since_refusal + 1
+        )
+        free, reserve = await on_blob_thread(self._blobs.space)
+        self.space = DiskSpace(free, reserve, self._checks_since_refusal < REFUSED_CHECKS)
+        is_full = self.space.has_refused or free <= reserve
         self._full, self._free = (self._full + 1, 0) if is_full else (0, self._free + 1)
         if self._free >= FREE_CHECKS:
             self._has_alerted = False
         if self._full < FULL_CHECKS or self._has_alerted:
+            return
+        if await self._reads.query_with_retries(RunQueries.has_version, HEALTH_VERSION):
             return
         if await self._reads.query_with_retries(RunQueries.has_version, LARGE_VALUE_VERSION):
             (answer,) = await self._proposer.propose(

@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from grampus.consensus.health.peer_vitals import PeerVitals
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import LEFT_BEHIND, NotMember
 from grampus.consensus.membership.controller import MembershipController
@@ -22,6 +23,7 @@ from grampus.protocol import (
     CONTROL_FRAME,
     PROTOCOL_VERSION,
     ClusterRequest,
+    GetVitals,
     Goodbye,
     Hello,
     Message,
@@ -33,6 +35,7 @@ from grampus.protocol import (
     ReadIndex,
     ReadIndexed,
     StampUpdate,
+    Stopping,
     Welcome,
 )
 from grampus.rpc.connection import Connection
@@ -61,11 +64,13 @@ class PeerHandler:
         rollback_detector: RollbackDetector | None = None,
         on_left_behind: Callable[[NotMember], None] = lambda error: None,
         duplicate_detector: DuplicateDetector | None = None,
+        vitals: PeerVitals | None = None,
     ) -> None:
         """`own_hello` is the Hello of this server, whose cluster history the peers must have too.
         `apply_version` returns the apply version of the ledger. `on_left_behind` is called when a
         peer has a newer history, so the cluster was recovered without this server."""
         self._replica = replica
+        self._vitals = vitals
         self._encode = encode
         self._own_hello = own_hello
         self._controller = controller
@@ -109,7 +114,8 @@ class PeerHandler:
         if hello.listens is not None and hello.listens.id == hello.id:
             self._replica.add_contact(hello.listens)
         limit = CONTROL_FRAME if hello.lane == "control" else BULK_FRAME
-        answer = Welcome(PROTOCOL_VERSION, me.node, me.cluster, me.apply)
+        vitals = None if self._vitals is None else self._vitals.own()
+        answer = Welcome(PROTOCOL_VERSION, me.node, me.cluster, me.apply, vitals=vitals)
         if (detector := self._rollback_detector) is not None:
             term, peer = self._replica.term, self._replica.peer_progress.get(hello.id)
             acknowledged = 0 if peer is None else peer[0]
@@ -180,6 +186,8 @@ class PeerHandler:
                         self._replica.step(message.messages)
                 case StampUpdate() if detector is not None:
                     detector.on_stamp(hello.id, message.stamp)
+                case Stopping() if self._vitals is not None:
+                    self._vitals.on_stopping(hello.id, hello.node, message)
                 case Goodbye() if detector is not None:
                     detector.on_rolled_back(hello.id)
                 case _:
@@ -203,6 +211,8 @@ class PeerHandler:
                 return await self._propose(message.commands)
             case ReadIndex():
                 return ReadIndexed(0) if self.non_member_reason(hello) else await self._read_index()
+            case GetVitals() if self._vitals is not None:
+                return self._vitals.own()
             case PutSnapshot():
                 # No member check: the leader may have joined while this server was stopped.
                 return await self._snapshot(hello, message)

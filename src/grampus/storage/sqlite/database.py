@@ -21,7 +21,7 @@ from typing import Any
 import apsw
 
 from grampus.errors import Overloaded
-from grampus.storage.sqlite.errors import StorageFailed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, Damaged, StorageFailed
 
 log = logging.getLogger("grampus.database.database")
 Value = None | int | float | str | bytes
@@ -43,7 +43,7 @@ _MEMORY = ":memory:"
 _STEPS = 100_000
 _ADVICE: tuple[tuple[type[apsw.Error], str], ...] = (
     (apsw.FullError, "the disk is full; free some space, then start again"),
-    (apsw.CorruptError, "the file is damaged; restore it from a snapshot or a backup"),
+    (apsw.CorruptError, "the file is damaged"),
     (apsw.NotADBError, "it is not a database of Grampus, or it is damaged"),
     (apsw.ReadOnlyError, "it cannot be written; give this user access to it"),
     (apsw.CantOpenError, "it cannot be opened; check that it exists and who may access it"),
@@ -273,4 +273,6 @@ def _failed(path: str, error: apsw.Error) -> StorageFailed | Overloaded:
     if isinstance(error, apsw.InterruptError):
         return Overloaded("this read takes too long: request less, or try again later")
     advice = next(text for kind, text in _ADVICE if isinstance(error, kind))
+    if isinstance(error, apsw.CorruptError | apsw.NotADBError):
+        return Damaged(f"database {path}: {advice} ({error}); {AFTER_DAMAGE}")
     return StorageFailed(f"database {path}: {advice} ({error})")

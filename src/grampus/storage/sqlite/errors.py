@@ -19,12 +19,21 @@ ADVICE = {
     errno.EIO: "the device reports an error: check it before starting again",
     errno.EACCES: "give this user access to it, then start again",
 }
+#: What to do about damaged data. The other servers would reject a restored folder.
+AFTER_DAMAGE = (
+    "if the cluster has other servers, run `grampus cluster replace NAME` and join again with an"
+    " empty folder, otherwise restore a backup with `grampus cluster restore`"
+)
 
 
 class StorageFailed(GrampusError):
     """A file of this node cannot be read or written. The process stops."""
 
     exit_code = 4
+
+
+class Damaged(StorageFailed):
+    """Durable data of this node is damaged or missing, so starting again won't help."""
 
 
 def storage_failed(doing: str, path: object, error: OSError) -> StorageFailed:

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from grampus.storage.sqlite import StorageFailed
-from grampus.storage.sqlite.errors import storage_failed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.record import (
     HEADER_BYTES,
@@ -120,8 +120,8 @@ class DurableLog:
         newest = self._segments[-1]
         if newest.has_successor:
             raise LogCorrupt(
-                f"the segment after {newest.path} is missing, and it contained durable data:"
-                " restore this node from a snapshot or a backup"
+                f"the segment after {newest.path} is missing, and it contained durable data;"
+                f" {AFTER_DAMAGE}"
             )
         if len(self._segments) > 1:  # a crash may have happened before the mark was written
             self._segments[-2].mark_successor()

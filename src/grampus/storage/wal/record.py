@@ -21,7 +21,7 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-from grampus.storage.sqlite import StorageFailed
+from grampus.storage.sqlite.errors import Damaged
 
 LOG_FORMAT = 1
 #: Bytes of a segment header with its padding; the first record follows.
@@ -39,7 +39,7 @@ RECORD_HEAD_BYTES = _PREFIX.size + _SUMMED.size
 SECTOR_BYTES = 4096
 
 
-class LogCorrupt(StorageFailed):
+class LogCorrupt(Damaged):
     """Durable data of the log is damaged or missing. The node must not continue without it."""
 
 

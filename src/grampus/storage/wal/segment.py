@@ -10,7 +10,7 @@ import os
 from array import array
 from pathlib import Path
 
-from grampus.storage.sqlite.errors import storage_failed
+from grampus.storage.sqlite.errors import AFTER_DAMAGE, storage_failed
 from grampus.storage.wal.disk import Disk
 from grampus.storage.wal.record import (
     HEADER_BYTES,
@@ -105,8 +105,7 @@ class Segment:
         if seen is not None:
             raise LogCorrupt(
                 f"log segment {path} is damaged at byte {end}, in durable data, as byte {seen}"
-                " proves: nothing was changed; restore this node from a snapshot"
-                " or a backup"
+                f" proves: nothing was changed; {AFTER_DAMAGE}"
             )
         segment = cls(disk, path, disk.open(path), header, end, len(data))
         segment.has_successor = data[_HAS_SUCCESSOR_AT:HEADER_BYTES] == HAS_SUCCESSOR

@@ -18,6 +18,7 @@ from grampus.consensus.log_limits import LogLimits
 from grampus.consensus.members import Members
 from grampus.consensus.raft.log_retention import LogRetention
 from grampus.domain.cluster.member import Member
+from grampus.domain.health.disks import DiskSpace
 from grampus.errors import GrampusError
 from grampus.ledger.keys.limits import MAX_HISTORY_ROWS
 from grampus.ledger.ledger import Ledger
@@ -135,6 +136,8 @@ class SimMachine:
         self.starts = 0
         #: Error of the wall clock in ms.
         self.skew = 0
+        #: What the disk reports.
+        self.space = DiskSpace(50 << 30, 2 << 30)
         for part in ("ledger", "log"):
             (folder / part).mkdir(parents=True)
         DurableLog.open(folder / "log").close()

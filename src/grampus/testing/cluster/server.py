@@ -16,6 +16,8 @@ from typing import Any
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.lane_router import LaneRouter
 from grampus.cluster.server_side.server import ClusterServer
+from grampus.consensus.health.peer_vitals import PeerVitals
+from grampus.consensus.health.source import ServerConditions
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
 from grampus.consensus.membership.controller import MembershipController
@@ -55,6 +57,8 @@ from grampus.testing.world.clock import SteadyClock
 from grampus.testing.world.world import ProcessLoop, World, current
 
 CLUSTER, HISTORY = "sim", "h1"
+#: How long a process takes to exit, in seconds.
+EXIT_S = 0.35
 Peer = Connection[Message]
 
 
@@ -111,6 +115,8 @@ class SimServer:
         #: The task that runs the whole server.
         self.task: asyncio.Task[None] | None = None
         self.membership: MembershipController | None = None
+        self.vitals: PeerVitals | None = None
+        self.conditions: ServerConditions | None = None
         self._clock = SteadyClock(loop.world, lambda: machine.skew)
         #: Handles the connections at the node port. None while the ledger is not open.
         self._lane_router: LaneRouter | None = None
@@ -207,7 +213,9 @@ class SimServer:
                     decode_answers,
                     group,
                     rollback_detector=self._rollback_detector,
+                    clock=self._clock,
                 )
+                vitals = self.vitals = peers.vitals
                 peers.invariants, peers.world = invariants, world
                 replica = await RaftReplica.open(
                     member.id, generation, ledger, peers,
@@ -215,9 +223,10 @@ class SimServer:
                     is_light=ledger.is_light, disk=self.machine.disk,
                     seed=world.rng.getrandbits(32),
                 )  # fmt: skip
+                vitals.replica, vitals.space = replica, lambda: self.machine.space
                 replica.check_commands = ledger.check_apply_version
                 invariants.on_started(member.id, replica.term, replica.vote)
-                keys = ClusterServer(replica, reads, self._clock, HISTORY, world.rng.randbytes)
+                keys = ClusterServer(replica, reads, vitals.clock, HISTORY, world.rng.randbytes)
                 self._create_handlers(replica, ledger, peers, keys, DuplicateDetector(group))
                 parts = [
                     group.create_task(self._run_part(work))
@@ -236,12 +245,18 @@ class SimServer:
                         part.cancel()
                     self.replica = self.membership = self._lane_router = None
                     keys.close()
+                    await self._say_goodbye(peers, replica.failure)
                     peers.close()
         except BaseExceptionGroup as errors:
             raise errors.exceptions[0] from None
         finally:
             self._files.close()
             self.ledger = None
+
+    async def _say_goodbye(self, peers: Peers, failure: BaseException | None) -> None:
+        if self.loop.alive and not isinstance(failure, SnapshotInstalled):
+            peers.send_stopping(None if isinstance(failure, Stopped) else failure)
+            await asyncio.sleep(EXIT_S)
 
     async def _run_part(self, work: Coroutine[Any, Any, None]) -> None:
         """Runs a part of the server. Ignores Stopped, because the replica itself reports why it has
@@ -262,10 +277,11 @@ class SimServer:
             replica, peers, self.machine.member, CLUSTER, HISTORY,
             apply_version=lambda: ledger.apply_version, newest=self.program_version,
         )  # fmt: skip
+        self.conditions = ServerConditions(replica, self.membership.view, self._clock.ticks)
         peer_handler = PeerHandler(
             replica, encode_answers, self._hello("control"), self.membership,
             apply_version=lambda: ledger.apply_version, rollback_detector=self._rollback_detector,
-            duplicate_detector=duplicate_detector,
+            duplicate_detector=duplicate_detector, vitals=peers.vitals,
         )  # fmt: skip
         self._lane_router = LaneRouter(
             self._create_lane(peer_handler), KeyHandler(keys, MemberDirectory(replica))
