@@ -271,6 +271,7 @@ class Worker:
                     tasks,
                     self._tls,
                     ticks=self._clock.ticks,
+                    now=self._clock.now,
                     leased=self._leased,
                     histories=self._histories,
                     on_servers=self._on_servers,
