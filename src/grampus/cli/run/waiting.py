@@ -21,7 +21,7 @@ INTERVAL_S, MAX_INTERVAL_S = 3.0, 60.0
 _TOLD = frozenset(
     {
         "behind-others", "environment", "given-ahead", "no-free-slot", "no-master", "no-service",
-        "quota", "storage",
+        "other-worker", "quota", "storage",
         "no-worker", "pool-full", "secrets-locked", "too-big", "unkillable", "worker-draining",
         "worker-old", "worker-silent", "worker-troubled",
     }

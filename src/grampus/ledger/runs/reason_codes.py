@@ -37,6 +37,7 @@ Code = Literal[
     "worker-troubled",  # workers of its group cannot start processes, e.g. with a full disk
     "worker-silent",  # workers of its group, or the one that runs it, are unreachable
     "worker-draining",  # workers of its group get no new attempts until a user ends the draining
+    "other-worker",  # it leaves a worker unused on which it has failed, or tasks keep failing
     "too-big",  # no worker of its group has the slots, resources or labels that it needs
     "no-service",  # no worker that accepts tasks runs the Spark service that it uses
     "secrets-locked",  # no server has the key that decrypts its secrets

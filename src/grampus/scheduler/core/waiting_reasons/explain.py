@@ -25,6 +25,7 @@ from grampus.scheduler.core.waiting_reasons.booked import describe_members, give
 from grampus.scheduler.core.waiting_reasons.elements import explain_held_elements
 from grampus.scheduler.core.waiting_reasons.endpoints import answers, starts_again
 from grampus.scheduler.core.waiting_reasons.other_dags import waiting_in_all_slots
+from grampus.scheduler.core.waiting_reasons.other_worker import explain_elements
 from grampus.scheduler.core.waiting_reasons.placement import explain_placement, is_retrying
 from grampus.scheduler.core.waiting_reasons.teams import explain_next_element
 from grampus.scheduler.core.waiting_reasons.workers import MAX_NAMES, cannot_start, plural
@@ -171,6 +172,7 @@ def _explain_open_task(
         yield _elements(task.elements)
         if scheduler is not None:
             yield from explain_held_elements(scheduler, status.run.id, task)
+            yield from explain_elements(scheduler, status.run.id, task.index, now)
             yield from explain_next_element(scheduler, status.run.id, task.index, now)
     elif task.state == TaskState.RUNNING and task.sub_run is not None:
         yield _waits_for_run(task, task.sub_run)

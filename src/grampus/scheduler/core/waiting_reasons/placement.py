@@ -27,6 +27,7 @@ from grampus.scheduler.core.placement.placement import (
 )
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.endpoints import waits_for_room
+from grampus.scheduler.core.waiting_reasons.other_worker import waits_for_other_worker
 from grampus.scheduler.core.waiting_reasons.pools import waits_for_places
 from grampus.scheduler.core.waiting_reasons.room import (
     cannot_be_placed,
@@ -105,6 +106,8 @@ def explain_placement(
         yield from full
         if not is_retrying(task, now):
             yield from _others_before(scheduler, status, task, count)
+    elif entry and (detour := waits_for_other_worker(scheduler, entry, now)):
+        yield detour
     elif entry and entry.books:
         if not is_retrying(task, now):
             yield from _booked(scheduler, status, task, entry, available, now, count)
