@@ -240,7 +240,7 @@ def test_a_failed_run_says_why(node: Node, grampus: Call, client: Client) -> Non
     assert f"state     FAILED: {why}\n" in grampus("run", "show", run)[1]
     failure = {
         "task": "load", "attempt": 2, "tries": 2, "exit": 3, "error": "ValueError: no rows",
-        "more": 0, "call": "",
+        "more": 0, "call": "", "worker": "",
     }  # fmt: skip
     (listed,) = json.loads(grampus("run", "list", "-o", "json")[1])
     shown = json.loads(grampus("run", "show", run, "-o", "json")[1])

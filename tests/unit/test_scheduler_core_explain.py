@@ -223,7 +223,7 @@ def test_a_failed_run_names_what_failed() -> None:
     ((session, n),) = world.attempts
     world.report(session, n, AttemptState.FAILED, 1)
     found = told(world, "r1")
-    assert found.reasons[0].text == "it is FAILED: a failed: 1 FAILED, 1 UPSTREAM_FAILED"
+    assert found.reasons[0].text == "it is FAILED: a failed (on worker w1): 1 FAILED, 1 UPSTREAM_FAILED"
     assert [task.task for task in found.tasks] == ["a"]
 
 

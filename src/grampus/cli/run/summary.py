@@ -96,7 +96,7 @@ def print_run(
         if task.members:
             last = None  # The rows of the members say where they run, and why they have ended.
         # A task that is skipped in a later round has attempts, too.
-        where = last.worker if last and begun is not None else ""
+        where = last.worker if last and begun is not None else _some_of(task.workers)
         why = task.reason or (_attempt_note(last, now) if last else "") or waits.get(task.name, "")
         if not why and task.state not in FINAL_TASK:
             why = _loss_note(task.attempts)
@@ -113,6 +113,11 @@ def print_run(
     print_usage(tasks)
     _print_startups(tasks)
     _print_images(tasks)
+
+
+def _some_of(workers: Sequence[str]) -> str:
+    more = f" +{len(workers) - 2}" if len(workers) > 2 else ""
+    return ",".join(workers[:2]) + more
 
 
 def _print_dag_run(run: Run) -> None:

@@ -41,6 +41,8 @@ class FailureView(Struct, frozen=True, kw_only=True):
     more: int
     #: The call that made a dynamic run fail, or "".
     call: str = ""
+    #: Where it failed; "" on a single node.
+    worker: str = ""
 
 
 class SubRunView(Struct, frozen=True):
@@ -66,7 +68,8 @@ def describe_failure(failure: FailureView) -> str:
         return f"{failure.task} was {failure.error}"
     after = f" after {failure.tries} attempts" if failure.tries > 1 else ""
     error = next(iter(failure.error.splitlines()), "")
-    return f"{failure.task} failed{after}{f': {error}' if error else ''}"
+    where = f" (on worker {failure.worker})" if failure.worker else ""
+    return f"{failure.task} failed{after}{f': {error}' if error else ''}{where}"
 
 
 class WarningView(Struct, frozen=True):
@@ -326,6 +329,8 @@ class TaskView(Struct, frozen=True, kw_only=True):
     task_group: str = ""
     #: The name of its operator, if it is an Airflow task.
     operator: str = ""
+    #: For a `map`: see `read_map_workers`.
+    workers: tuple[str, ...] = ()
 
 
 class TaskColumnsView(Struct, frozen=True, kw_only=True):

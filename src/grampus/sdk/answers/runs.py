@@ -30,6 +30,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     `error`: why it failed, at most 500 characters.
     `more`: number of other tasks that failed.
     `call`: the call that made a dynamic run fail, if one did.
+    `worker`: where it failed, or "" on a single node.
     """
 
     task: str
@@ -39,6 +40,7 @@ class Failure(Struct, frozen=True, kw_only=True):
     error: str = ""
     more: int = 0
     call: str = ""
+    worker: str = ""
 
 
 class RunWarning(Struct, frozen=True, kw_only=True):

@@ -146,6 +146,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     `members`: with `nodes`, all members of its newest attempt. `attempts` has those of member 0.
     `task_group`: its group, with dots between nested groups, or "".
     `operator`: the operator of an Airflow task, or "".
+    `workers`: with `map`, where its last elements ran, or its failed ones if it has failed.
     """
 
     name: str
@@ -169,6 +170,7 @@ class TaskRun(Struct, frozen=True, kw_only=True):
     members: tuple[Attempt, ...] = ()
     task_group: str = ""
     operator: str = ""
+    workers: tuple[str, ...] = ()
 
 
 class LogPiece(Struct, frozen=True, kw_only=True):

@@ -180,6 +180,7 @@ class FailureAnswer(Answer):
     )
     more: int = Field(description="Number of other failed tasks.")
     call: str = Field(description="The call that made a dynamic run fail, if one did.")
+    worker: str = Field(default="", description="Where it failed. Empty on a single node.")
 
 
 class RunWarningAnswer(Answer):

@@ -141,6 +141,11 @@ class TaskAnswer(Answer):
         description="For a task with `nodes`: all members of its newest attempt, by rank. Those in"
         " `attempts` are member 0."
     )
+    workers: list[str] = Field(
+        default_factory=list,
+        description="For a task with `map`: the workers of its last 1,000 attempts, or of its"
+        " failed elements if it has failed. The most frequent comes first.",
+    )
 
 
 class TaskList(Answer):

@@ -19,6 +19,7 @@ from grampus.ledger.runs.queries.attempt_outcomes import (
     read_outcomes,
 )
 from grampus.ledger.runs.queries.sub_runs import read_child
+from grampus.ledger.runs.queries.workers.task_workers import read_map_workers
 from grampus.ledger.runs.views import (
     AttemptView,
     ElementCounts,
@@ -145,6 +146,8 @@ def _task_view(
         started=started, ended=ended, max_attempts=allowed, tries=tries + is_try,
         attempts=attempts, output=has_output,
         elements=None if counts is None else ElementCounts(*counts),
+        workers=read_map_workers(db, run, index, has_failed=state == TaskState.FAILED)
+        if counts else (),
         sub_run=read_child(db, run, index) if task_index(index) in graph.starts else "",
         optional=task.optional, cleanup=task.cleanup or "", rules=rules_of(task),
         task_group=task.task_group, operator=operator_of(task),

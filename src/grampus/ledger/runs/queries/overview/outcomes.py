@@ -15,6 +15,7 @@ from grampus.domain.flow.elements import element_index, element_name
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.queries.overview.failures import find_failures
+from grampus.ledger.runs.queries.workers.task_workers import read_failed_worker
 from grampus.ledger.runs.views import FailureView
 from grampus.storage.sqlite import Database
 
@@ -125,8 +126,9 @@ def read_outcome(
     if index in graph.gangs:
         members = element_index(index, 0), element_index(index + 1, 0)
         (exit,) = db.one(_BLAMED_EXIT, (run, *members, attempt)) or (exit,)
+    task, call_name = graph.tasks[index].name, element_name(*call) if call else ""
     failure = FailureView(
-        task=graph.tasks[index].name, attempt=attempt, tries=tries, exit=exit, error=error,
-        more=more, call=element_name(*call) if call else "",
+        task=task, attempt=attempt, tries=tries, exit=exit, error=error,
+        more=more, call=call_name, worker=read_failed_worker(db, graph, run, call_name or task),
     )  # fmt: skip
     return Outcome(counts, failure)
