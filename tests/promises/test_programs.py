@@ -279,6 +279,12 @@ def upgraded(tmp_path: Path) -> Iterator[Upgraded]:
         made.end()
 
 
+def too_old_for_diagnostics(upgraded: Upgraded) -> list[str]:
+    with upgraded.client(servers="a") as client:
+        nodes = client.save_diagnostics(upgraded.folder / "diagnostics.tar.gz")
+    return [node.name for node in nodes if "older Grampus" in node.problem]
+
+
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     "release",
@@ -313,6 +319,9 @@ def test_a_cluster_goes_from_a_release_to_today_without_a_stop(
         upgraded.settled(3)
         with upgraded.client() as client:
             assert client.wait(run, 60).state == "SUCCEEDED"
+        if name == "b":
+            until(lambda: too_old_for_diagnostics(upgraded) == ["c", "w"])
+    until(lambda: too_old_for_diagnostics(upgraded) == ["w"])
     with upgraded.client() as client:
         until(lambda: client.cluster().apply_version == newest())
         assert client.wait(client.submit("letters").id, 60).state == "SUCCEEDED"
