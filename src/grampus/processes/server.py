@@ -384,6 +384,7 @@ class ClusterNode:
                     self._services.clock,
                 ),
                 LedgerChecks(self._audit, lambda: self._replica.members),
+                lambda: self._replica.leader_changes,
             ),
             blobs=self._bucket.blobs,
             storage=self._bucket,

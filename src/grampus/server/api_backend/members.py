@@ -120,7 +120,7 @@ class RaftCluster:
         snapshots: Snapshots,
         tokens: JoinTokenAdmin,
         checks: LedgerChecks,
-        leader_changes: Callable[[], int] = int,
+        leader_changes: Callable[[], int],
     ) -> None:
         self._controller = controller
         self._leader_changes = leader_changes
