@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.ledger.alerts.commands import RUN_CHANNEL, Part
@@ -36,6 +37,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.labels.rows import read_labels, split_labels
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.workers.task_workers import read_failed_worker
 from grampus.storage.sqlite.database import Database
 
 #: How many of the newest notifications of a channel are searched for alerts like those that wait.
@@ -218,8 +220,23 @@ def _read_alerts(
     views = []
     for row in rows:
         is_over = bool(row[8]) or _is_resolved(queries, row[9])
-        views.append(AlertView(*(*row[:8], is_over, row[9], bool(row[10]), owners.get(row[2], ()))))
+        view = AlertView(*(*row[:8], is_over, row[9], bool(row[10]), owners.get(row[2], ())))
+        views.append(replace(view, worker=_find_worker(queries, view)))
     return views
+
+
+def _find_worker(queries: RunQueries, alert: AlertView) -> str:
+    if not alert.task or alert.event not in ("failed", "retry"):
+        return ""
+    db = queries.database
+    found = db.one("SELECT workflow, version FROM run WHERE id = ?", (alert.run,))
+    graph = None if found is None else queries.graph(*found)
+    if graph is None:
+        return ""
+    if graph.is_dynamic and alert.event == "failed":  # The cause may be one of its calls.
+        run = queries.run(alert.run)
+        return run.failure.worker if run and run.failure else ""
+    return read_failed_worker(db, graph, alert.run, alert.task, alert.at)
 
 
 def _is_resolved(queries: RunQueries, subject: str) -> bool:

@@ -17,6 +17,8 @@ class RuleView(Struct, frozen=True):
     created: int
     tags: tuple[str, ...] = ()
     owners: tuple[str, ...] = ()
+    #: The worker of a cluster on which its task has failed, or "".
+    worker: str = ""
 
 
 class MuteView(Struct, frozen=True):

@@ -35,7 +35,7 @@ from grampus.ledger.alerts.titles import (
     title_of,
 )
 from grampus.ledger.alerts.views import AlertView, NotificationView
-from grampus.ledger.runs.story import span
+from grampus.ledger.runs.story import listed, span
 
 #: Maximum number of different alerts that a message describes, and of workflows that it counts.
 MAX_SHOWN, MAX_COUNTED = 10, 10
@@ -115,6 +115,7 @@ def to_document(message: Message, limit: int = MAX_LISTED) -> dict[str, Any]:
                 "task": alert.task, "reason": alert.text,
                 "title": shorten(describe(alert), MAX_TITLE), "at": time_text(alert.at),
                 **({"owners": list(alert.owners)} if alert.owners else {}),
+                **({"worker": alert.worker} if alert.worker else {}),
                 **_describe_incident(alert),
             }
             for alert in message.alerts[:limit]
@@ -147,6 +148,8 @@ def _describe_one(console: str, alert: AlertView) -> list[str]:
             lines.append(f"{alert.workflow} {_describe_end(alert)}.")
     if alert.event == APPROVAL and alert.duration is not None:
         lines.append(f"The question expires after {span(alert.duration)}.")
+    if alert.worker:
+        lines.append(f"Worker: {alert.worker}")
     if alert.owners:
         lines.append(_name_owners(alert))
     commands = _find_commands(alert)
@@ -239,6 +242,8 @@ def _describe_many(console: str, alerts: Sequence[AlertView], count: int) -> lis
         same.setdefault(text, []).append(alert)
     for text, each in list(same.items())[:MAX_SHOWN]:
         lines.append(f"- {text}" + (f" ({len(each)} times)" if len(each) > 1 else ""))
+        if workers := sorted({alert.worker for alert in each if alert.worker}):
+            lines.append(f"  on {listed(workers)}")
         if each[0].run:
             lines.append(f"  {link_of(console, each[0]) or 'grampus run show ' + each[0].run}")
     shown = sum(map(len, list(same.values())[:MAX_SHOWN]))
