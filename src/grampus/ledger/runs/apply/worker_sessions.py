@@ -10,7 +10,7 @@ from msgspec import UNSET, UnsetType
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.cluster.site import is_other_device, is_same_hardware, is_upgraded
 from grampus.domain.run import AttemptState
-from grampus.ledger.apply_versions import ELASTIC_VERSION, SITE_VERSION
+from grampus.ledger.apply_versions import ELASTIC_VERSION, READMISSION_VERSION, SITE_VERSION
 from grampus.ledger.runs.apply.attempts import report_attempt
 from grampus.ledger.runs.apply.leases import record_leadership
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -123,10 +123,27 @@ def _why_ended(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) 
                 return "its machine was rebooted"
         elif command.clean and (is_alone or not is_other_device(old.machine, command.machine)):
             return "its worker was started anew"
-    live = "SELECT 1 FROM attempt INDEXED BY attempt_live WHERE session = ? AND ended IS NULL"
-    if old.silent is not None and tx.db.one(f"{live} LIMIT 1", (old.id,)) is None:
+    if old.silent is not None and not _keeps_name(tx, old, command):
         return "it was silent, and another worker has its name now"
     return None
+
+
+def _keeps_name(tx: RunTransaction, old: OldSession, command: OpenWorkerSession) -> bool:
+    """Returns True if a silent session has attempts that its successor must wait for.
+
+    Kernels and most replicas have no lease, and do no harm if they live on. So they don't hold up
+    a new folder, which had to join under this name. A clone of the old folder didn't have to."""
+    live = tx.db.query(
+        "SELECT a.lease, a.task, r.workflow, r.version FROM attempt a INDEXED BY attempt_live"
+        " LEFT JOIN run r ON r.id = a.run WHERE a.session = ? AND a.ended IS NULL",
+        (old.id,),
+    )
+    if tx.version < READMISSION_VERSION or old.folder == command.folder:
+        return bool(live)
+    return any(
+        lease != KEEP or index not in tx.graph(workflow, version).endpoints
+        for lease, index, workflow, version in live
+    )
 
 
 def _why_ended_by_ids(old: OldSession, command: OpenWorkerSession) -> str | None:

@@ -9,13 +9,11 @@ from grampus.storage.sqlite import Database
 #: Number of commands that a sentence contains, and of workers that get a sentence.
 MAX_COMMANDS, MAX_WORKERS = 5, 10
 
-#: Endpoints have no slots. They are replaced without a user.
 _KEPT = """
 SELECT s.name, a.run, r.workflow, r.version, a.task
 FROM attempt a INDEXED BY attempt_live CROSS JOIN session s ON s.id = a.session
 CROSS JOIN run r ON r.id = a.run
-WHERE a.ended IS NULL AND (a.lease = ? OR a.lease > ?) AND a.slots > 0
-    AND (s.silent IS NOT NULL OR NOT ?)
+WHERE a.ended IS NULL AND (a.lease = ? OR a.lease > ?) AND (s.silent IS NOT NULL OR NOT ?)
 """
 
 
@@ -28,6 +26,8 @@ def commands_for_kept(
     for worker, run, workflow, version, index in db.query(_KEPT, arguments):
         graph = graphs.get(db, workflow, version)
         assert graph is not None
+        if index in graph.endpoints:
+            continue  # They are replaced without a user.
         found.setdefault(worker, []).append(f"grampus run declare-lost {run} {graph.label(index)}")
     return found
 
