@@ -13,6 +13,7 @@ from grampus.domain.health.condition import Condition, Unknown
 from grampus.ledger.health import queries
 from grampus.ledger.runs.events import TickDone, WorkerDraining, WorkerMarkedSilent
 from grampus.ledger.runs.queries.reader_pool import RunReaders
+from grampus.scheduler.core.placement.failing_workers import judge_failing
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.unserved import find_unserved
 from grampus.scheduler.workers.connections import WorkerConnections
@@ -47,6 +48,7 @@ class Survey:
         return [
             *await self._find_silent(),
             *self._find_reported(scheduler),
+            *judge_failing(scheduler.avoidance, listed),
             *self._find_unreported(scheduler, listed),
             *await self._find_unserved(scheduler, listed),
             *await self._find_skipping(),

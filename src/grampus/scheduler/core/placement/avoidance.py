@@ -214,7 +214,10 @@ class Avoidance:
     ) -> list[tuple[WorkerCapacity, Scope, Streak]]:
         """Returns the streaks of at most `most` workers. If there are more suspects, the task is
         probably at fault, so only blamed workers count."""
-        tallies = self._tallies_with_suspects(task)
+        tallies, unable = self._tallies_with_suspects(task), len(self._workers) - len(able)
+        is_everywhere = any(len(tally.suspects) - unable > most for _, tally in tallies)
+        if is_everywhere and not any(tally.blamed for _, tally in tallies):
+            return []  # Without looking at each worker of a large cluster.
         found = [
             (w, s, streak) for s, t in tallies for w, streak in t.suspects.items() if w in able
         ]
