@@ -190,6 +190,7 @@ ASSEMBLED = {
     "DagFinding",
     "DagReport",
     "Deployment",
+    "DiagnosedNode",
     "Interpreter",
     "InterpreterUse",
     "MetricRow",

@@ -331,6 +331,13 @@ def test_a_map_explains_what_holds_up_its_elements() -> None:
     assert reasons() == ["load.0 and 1 more are held up on w1: the worker does not respond"]
 
 
+def test_a_map_of_which_nothing_runs_shows_its_first_element() -> None:
+    world = FlowWorld(task("load", map="{{ [1, 2] }}", group="gpu"))
+    world.decide(total=2)
+    assert list(told(world)) == ["", "load", "load.0"]
+    assert "gpu" in told(world)["load.0"][0][1]
+
+
 def test_a_cancelled_task_with_a_list_opens_no_more_elements() -> None:
     world = FlowWorld(task("load", map="{{ [1, 2, 3] }}", max_parallel=2), task("b", "load"))
     world.decide(total=3)

@@ -20,7 +20,7 @@ def diagnostics(
     file: Annotated[
         Path | None,
         typer.Argument(
-            metavar="[FILE]", help="File to create (default: grampus-diagnostics-TIME.tar.gz)."
+            metavar="FILE", help="File to create (default: grampus-diagnostics-TIME.tar.gz)."
         ),
     ] = None,
     nodes: Annotated[

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 
 from grampus.domain.secrets.named_values import hide_arguments
 from grampus.domain.secrets.secret import SECRETS
@@ -24,6 +25,8 @@ _USER = re.compile(r"(https?://)[^\s/@]{1,2000}(?=@)")
 class Redaction:
     def __init__(self, secrets: Iterable[str]) -> None:
         self._masks = Masks({f"{SECRETS}{n}": text for n, text in enumerate(secrets)})
+        # Most nodes have the same settings.
+        self._cached_text = lru_cache(1024)(self.text)
 
     def text(self, text: str) -> str:
         text = _CREDENTIAL.sub(HIDDEN, self._masks.mask_text(text))
@@ -35,7 +38,7 @@ class Redaction:
         """Hides the secrets in all texts of a JSON value."""
         match value:
             case str():
-                return self.text(value)
+                return self._cached_text(value)
             case dict():
                 return {name: self.document(item) for name, item in value.items()}
             case list() | tuple():

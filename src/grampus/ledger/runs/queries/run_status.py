@@ -143,19 +143,31 @@ def _tasks(
 def _with_waiting_elements(
     db: Database, graph: Graph, run: str, rows: Iterable[Any]
 ) -> Iterator[Any]:
-    """Yields the rows of tasks. A `map` whose elements wait for a condition, a pool or room is
-    followed by the first element that does, because the task's counts do not show the reason."""
+    """Yields the rows of tasks. A `map` whose elements wait for a condition, a pool or room, or
+    of which none runs, is followed by the first element that waits, because the task's counts do
+    not show the reason."""
     for row in rows:
         yield row
         index, task = row[0], graph.task(row[0])
         may_wait = task.claims or graph.run_claims(run, index) or task.poll or graph.needs_of(index)
         is_grouped = index in graph.group_upstream
-        if index in graph.maps and (may_wait or is_grouped or isinstance(task.action, Wait)):
+        if index in graph.maps and (
+            may_wait or is_grouped or isinstance(task.action, Wait) or _is_idle(db, run, index)
+        ):
             yield from db.query(
                 _ELEMENTS + " AND idx >= ? AND idx < ?"
                 " AND state IN ('WAITING', 'READY', 'RETRYING') ORDER BY idx LIMIT 1",
                 (run, element_index(index, 0), element_index(index + 1, 0)),
             )
+
+
+def _is_idle(db: Database, run: str, index: int) -> bool:
+    """Returns True if no element of the `map` has a live attempt."""
+    return not db.one(
+        "SELECT 1 FROM attempt INDEXED BY attempt_live"
+        " WHERE ended IS NULL AND run = ? AND task >= ? AND task < ? LIMIT 1",
+        (run, element_index(index, 0), element_index(index + 1, 0)),
+    )
 
 
 def _read_task(
