@@ -106,7 +106,7 @@ def test_a_disk_is_slow_if_nearly_every_sync_is(syncs: str, slow: bool) -> None:
     disk = SlowDiskDetector()
     for second, kind in enumerate(syncs):
         disk.samples.add(second, 0.3 if kind == "S" else 0.001)
-        disk.samples.add(second + 0.3, 0.3)  # too early for another sample
+        disk.samples.add(second + 0.2, 0.3)  # too early for another sample
     assert disk.report_ms(len(syncs)) == (300 if slow else 0)
     assert disk.samples.wants_probe(len(syncs)) == (slow or syncs.endswith("S"))
     assert disk.report_ms(len(syncs) + 61) == 0

@@ -31,10 +31,11 @@ class SyncSamples:
 
     def __init__(self) -> None:
         self._samples: deque[float] = deque(maxlen=SAMPLES)
-        self._next_at = 0.0
+        self._next_at = self._synced_at = 0.0
         self.is_slow = False
 
     def add(self, now: float, seconds: float) -> None:
+        self._synced_at = now
         if now >= self._next_at:
             self._next_at = now + SAMPLE_INTERVAL_S
             self._samples.append(seconds)
@@ -47,12 +48,12 @@ class SyncSamples:
 
     def slow_s(self, now: float) -> float:
         """Returns the median if the disk is slow and was measured lately, otherwise 0."""
-        is_current = self.is_slow and now - self._next_at < SAMPLES_VALID_S
+        is_current = self.is_slow and now - self._synced_at < SAMPLES_VALID_S
         return (self.median_s or 0.0) if is_current else 0.0
 
     def wants_probe(self, now: float) -> bool:
         """Returns True if an idle log should sync, to confirm or end a suspicion."""
-        if now < self._next_at or not self._samples:
+        if now < self._synced_at + SAMPLE_INTERVAL_S or not self._samples:
             return False
         return self.is_slow or self._samples[-1] >= STEADY_SLOW_S
 

@@ -243,9 +243,10 @@ class SimServer:
                 finally:
                     for part in parts:
                         part.cancel()
-                    self.replica = self.membership = self._lane_router = None
+                    self.replica = self.membership = None
                     keys.close()
                     await self._say_goodbye(peers, replica.failure)
+                    self._lane_router = None
                     peers.close()
         except BaseExceptionGroup as errors:
             raise errors.exceptions[0] from None
