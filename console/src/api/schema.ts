@@ -447,6 +447,7 @@ export interface components {
             can_lose: number | null;
             cluster: string;
             commit: number;
+            conditions: components["schemas"]["ConditionAnswer"][];
             held_back: string[];
             history: string;
             leader: string | null;
@@ -503,6 +504,19 @@ export interface components {
             value: string | null;
             /** @default null */
             version: number | null;
+        };
+        ConditionAnswer: {
+            cause: string;
+            kind: string;
+            remedy: string;
+            /** @enum {string} */
+            severity: "error" | "warning";
+            /** Format: date-time */
+            since: string;
+            subject: string;
+        };
+        ConditionList: {
+            conditions: components["schemas"]["ConditionAnswer"][];
         };
         ConnectionAnswer: {
             author: string;
@@ -753,6 +767,8 @@ export interface components {
             more: number;
             task: string;
             tries: number;
+            /** @default  */
+            worker: string;
         };
         FieldProblem: {
             /** @default null */
@@ -1250,9 +1266,11 @@ export interface components {
             address: string;
             apply_version: number;
             behind: number | null;
+            clock_offset?: number | null;
             complaint: string;
             cpu: number | null;
             disk: number;
+            free_disk?: number | null;
             id: string;
             lacks: number;
             memory: number | null;
@@ -1261,6 +1279,7 @@ export interface components {
             role: "voter" | "learner" | "lost";
             /** @enum {string} */
             state: "leads" | "follows" | "behind" | "silent" | "waits" | "unknown";
+            sync_ms?: number | null;
         };
         MetricAnswer: {
             greatest: number | null;
@@ -2002,7 +2021,7 @@ export interface components {
         };
         ReasonAnswer: {
             /** @enum {string} */
-            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "suspended" | "keeps-process" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
+            code: "workflow-paused" | "queue-limit" | "overlap" | "run-paused" | "cancelling" | "run-timeout" | "late" | "event" | "run-finished" | "deadlock" | "retry-left" | "upstream" | "deciding" | "handler" | "cleanup" | "retry-due" | "looking" | "approval" | "run-waits" | "no-worker" | "worker-old" | "worker-troubled" | "worker-silent" | "worker-draining" | "other-worker" | "too-big" | "no-service" | "secrets-locked" | "environment" | "pool-full" | "quota" | "no-free-slot" | "drivers-full" | "suspended" | "keeps-process" | "call" | "no-room" | "behind-others" | "unkillable" | "storage" | "sub-run" | "given-ahead" | "elements" | "starting" | "ending" | "not-answering" | "running" | "task-finished" | "no-master" | "stopping";
             names: string[];
             since: string | null;
             text: string;
@@ -2990,6 +3009,7 @@ export interface components {
             sub_run: string | null;
             task_group: string;
             tries: number;
+            workers?: string[];
         };
         TaskColumns: {
             attempts: number[];

@@ -30,6 +30,7 @@ const cluster = (members: Member[], fields: Partial<Cluster> = {}): Cluster => (
   members,
   can_lose: 1,
   advice: [],
+  conditions: [],
   apply_version: 2,
   held_back: [],
   ...fields,

@@ -31,7 +31,16 @@ function run(id: string, seq: number, more: Partial<Run> = {}): Run {
     ended: time(30),
     tasks: 1,
     counts: {},
-    failure: { task: "check", attempt: 1, tries: 1, exit: 1, error: "no rows", more: 0, call: "" },
+    failure: {
+      task: "check",
+      attempt: 1,
+      tries: 1,
+      exit: 1,
+      error: "no rows",
+      more: 0,
+      call: "",
+      worker: "",
+    },
     trial: false,
     deadline: null,
     late: "",
@@ -103,6 +112,16 @@ describe("workflows that fail", () => {
     expect(sentence(after)).toBe("All is well")
     const later = follow(after, overview([workflow("a", null, [done])]), NOW + 60_000)
     expect([names(later.trouble), names(later.others)]).toEqual([[], ["a"]])
+  })
+
+  test("come after the cluster's errors, and before its warnings", () => {
+    const down = { kind: "server_down", subject: "s3", severity: "error" } as const
+    const skips = { kind: "skipped_ticks", subject: "load", severity: "warning" } as const
+    expect(sentence(both, { conditions: [down, skips] })).toBe("Server s3 is down")
+    expect(sentence(both, { conditions: [down, down] })).toBe("The cluster has 2 problems")
+    expect(sentence(both, { conditions: [{ ...down, kind: "new_kind" }] })).toBe("New kind")
+    expect(sentence(both, { conditions: [skips] })).toBe("2 workflows need attention")
+    expect(sentence(NOTHING, { conditions: [skips] })).toBe("load keeps skipping ticks")
   })
 
   test("are counted in the sentence", () => {
@@ -207,6 +226,7 @@ test.each([
     error: "no rows",
     more,
     call: "",
+    worker: "",
   }
   const failing: Failing = {
     run: run("a", 1, { failure }),

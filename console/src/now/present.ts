@@ -14,6 +14,7 @@ import type {
 } from "../api/types"
 import { count } from "../parts/text"
 import { moment, ms } from "../parts/time"
+import { headline, type Named } from "./present_health"
 
 /** A workflow that fails, or whose failed run runs again. */
 export interface Trouble {
@@ -131,6 +132,7 @@ export function explainWait(run: Run, explanation: Explanation | undefined, now:
 
 /** The numbers of things that need a person, besides failing workflows. */
 export interface Needs {
+  conditions?: Named[]
   /** Runs that wait for a person. */
   stuck?: number
   services?: number
@@ -146,7 +148,10 @@ export interface Needs {
 
 /** The state of everything in one sentence. */
 export function sentence({ trouble, running, waiting }: Present, needs: Needs = {}): string {
-  const { stuck = 0, services = 0, asked = 0, held = 0, jobs = 0 } = needs
+  const { stuck = 0, services = 0, asked = 0, held = 0, jobs = 0, conditions = [] } = needs
+  // A problem of the cluster is often the cause of the others.
+  const problem = headline(conditions, "error")
+  if (problem) return problem
   const failed = trouble.filter(({ state }) => state === "FAILED").length
   const who = [
     ...(failed > 0 ? [count(failed, "workflow")] : []),
@@ -160,6 +165,7 @@ export function sentence({ trouble, running, waiting }: Present, needs: Needs = 
   if (jobs > 0) return `${count(jobs, "job")} failed`
   const late = [...running, ...waiting.runs].filter((run) => run?.late).length
   if (late > 0) return `${count(late, "run")} ${late === 1 ? "is" : "are"} late`
+  if (conditions.length > 0) return headline(conditions, "warning")
   if (needs.isIncomplete) return "Part of the status is unknown"
   if (trouble.some(({ state }) => state !== "SUCCEEDED")) return "Nothing needs your attention"
   return "All is well"

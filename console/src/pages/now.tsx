@@ -4,6 +4,7 @@ import { useMe } from "../api/me"
 import { LIVE_MS, useRead, useReads } from "../api/queries"
 import { toServerTime } from "../api/server_time"
 import type {
+  ConditionList,
   Explanation,
   Overview,
   QuestionList,
@@ -13,6 +14,7 @@ import type {
   WorkflowSummary,
 } from "../api/types"
 import { Next, Running, Services, Waiting } from "../now/beside"
+import { ConditionItem } from "../now/condition_item"
 import { FirstSteps } from "../now/first_steps"
 import { Held } from "../now/held"
 import { Jobs } from "../now/jobs"
@@ -56,20 +58,28 @@ export function NowPage() {
   const mine = asked.filter(({ may_approve }) => may_approve).length
   const me = useMe()
   const jobs = me && chooseJobs(data?.jobs ?? [], me, shown.at)
+  const health = useRead<ConditionList>(address(["health"]))
+  const conditions = health.data?.conditions ?? []
+  const problems = conditions.map((each) => (
+    <ConditionItem key={`${each.kind}/${each.subject}`} condition={each} />
+  ))
   const text = sentence(present, {
+    conditions,
     stuck,
     services: services.length,
     asked: mine,
     held: data?.held ?? 0,
     jobs: jobs?.failed ?? 0,
-    isIncomplete: Boolean(error ?? all.error ?? questions.error),
+    isIncomplete: Boolean(error ?? all.error ?? questions.error ?? health.error),
   })
   useTitle(data ? text : "")
   // What needs a person is at the top, so that the rest would move if the services came later.
-  if (!data || all.isPending || questions.isPending || (!jobs && data.jobs.length > 0)) {
+  const isPending = all.isPending || questions.isPending || health.isPending
+  if (!data || isPending || (!jobs && data.jobs.length > 0)) {
     return (
       <main className="page" aria-busy={!error}>
         <ProblemText error={error} />
+        {error && problems}
       </main>
     )
   }
@@ -77,7 +87,8 @@ export function NowPage() {
   if (data.workflows.length + data.runs.length + services.length + active.length === 0) {
     return (
       <main className="page">
-        <h1>No workflows yet</h1>
+        <h1>{problems.length > 0 ? text : "No workflows yet"}</h1>
+        {problems}
         <FirstSteps />
       </main>
     )
@@ -91,6 +102,7 @@ export function NowPage() {
       <History runs={data.runs} />
       <div className="now-columns">
         <div className="now-workflows">
+          {problems}
           {data.held > 0 && <Held />}
           <OpenQuestions questions={asked} />
           <div>

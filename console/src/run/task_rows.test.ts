@@ -36,7 +36,16 @@ test.each([
 })
 
 test("the page selects the task that failed first, not the first in the list", () => {
-  const failure = { task: "task_1", attempt: 1, tries: 1, exit: 1, error: "", more: 1, call: "" }
+  const failure = {
+    task: "task_1",
+    attempt: 1,
+    tries: 1,
+    exit: 1,
+    error: "",
+    more: 1,
+    call: "",
+    worker: "",
+  }
   expect(chooseTask(rows("FAILED", "FAILED"), failure)?.index).toBe(1)
   expect(chooseTask([], failure)).toBeUndefined()
 })

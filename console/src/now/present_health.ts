@@ -1,0 +1,43 @@
+/** Headlines for the cluster's health conditions. */
+
+import type { HealthCondition } from "../api/types"
+
+export type Named = Pick<HealthCondition, "kind" | "subject" | "severity">
+
+/** `*` stands for the subject. */
+const TITLES: Record<string, string> = {
+  no_leader: "The cluster has no leader",
+  server_down: "Server * is down",
+  server_lagging: "Server * is falling behind",
+  low_disk: "Server * is short of disk space",
+  slow_disk: "Server * has a slow disk",
+  hanging_disk: "The disk of server * hangs",
+  clock_skew: "The clock of * is wrong",
+  clock_held: "Schedules are held back",
+  no_worker: "Group * needs a worker",
+  worker_unreachable: "Worker * is unreachable",
+  worker_troubled: "Worker * can't run tasks",
+  worker_failing: "Tasks keep failing on worker *",
+  stuck_attempts: "Worker * has stuck tasks",
+  broken_gpu: "Worker * has a broken GPU",
+  bucket: "The bucket is unavailable",
+  skipped_ticks: "* keeps skipping ticks",
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1)
+}
+
+export function titleOf({ kind, subject }: Named): string {
+  const title = TITLES[kind]
+  if (!title || (title.includes("*") && !subject)) return capitalized(kind.replaceAll("_", " "))
+  return title.replace("*", subject)
+}
+
+/** Returns the headline for the conditions of one severity, or "" if there are none. */
+export function headline(conditions: Named[], severity: Named["severity"]): string {
+  const [first, ...others] = conditions.filter((each) => each.severity === severity)
+  if (!first) return ""
+  if (others.length === 0 || first.kind === "no_leader") return titleOf(first)
+  return `The cluster has ${others.length + 1} ${severity === "error" ? "problems" : "warnings"}`
+}
