@@ -73,7 +73,7 @@ def test_a_server_without_workers_names_the_alarm_too(tmp_path: Path) -> None:
         waiting = httpx.get(f"{url}/readyz")
         assert waiting.status_code == 503
         assert waiting.json()["detail"].startswith(f"no worker is connected; {alarm}")
-        assert f"→ S{alarm[1:]}" in ground.cli("cluster", "status").stdout
+        assert ground.cli("cluster", "status").stdout.lower().count(alarm) == 1
         doctor = ground.cli("doctor", "--listen", ground.address("a")).stdout
         assert f"runs at {url}; no worker is connected; {alarm}" in doctor
         assert "does not respond" not in doctor

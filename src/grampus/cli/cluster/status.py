@@ -43,7 +43,10 @@ def status(connect: Connect, output: Output = Format.text) -> None:
     print()
     _print_members(found)
     _print_conditions(found)
-    for number, text in enumerate(found.advice):
+    # The advice repeats some conditions for older clients.
+    causes = tuple(each.cause.partition(";")[0].lower() for each in found.conditions)
+    advice = [text for text in found.advice if not text.lower().startswith(causes)]
+    for number, text in enumerate(advice):
         print(("\n" if not number else "") + f"→ {text}")
 
 
