@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health import work_rules
 from grampus.domain.training.booking import Gpu
-from grampus.domain.workflow import Resources, Schedule, Shell, Task, Workflow
+from grampus.domain.workflow import Resources, Retry, Schedule, Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
@@ -64,7 +64,8 @@ class Fleet(WorkerFleet):
         self.do(ApplyWorkflow, "w", pack_definition(Workflow("w", (task,), **options).content()))
 
     def submit(self, **options):
-        self.publish(Task("t", Shell("true"), **options))
+        retry = Retry(max=9, delay=0)  # Simulated attempts fail at random.
+        self.publish(Task("t", Shell("true"), retry=retry, **options))
         self.do(SubmitRun, "r", "w", 1, b"{}", "r", 0, self.world.now())
 
     def terminate_worker(self):
