@@ -17,8 +17,6 @@ class RuleView(Struct, frozen=True):
     created: int
     tags: tuple[str, ...] = ()
     owners: tuple[str, ...] = ()
-    #: The worker of a cluster on which its task has failed, or "".
-    worker: str = ""
 
 
 class MuteView(Struct, frozen=True):
@@ -47,6 +45,8 @@ class AlertView(Struct, frozen=True):
     is_failing: bool = False
     #: The owners that the workflow has at present.
     owners: tuple[str, ...] = ()
+    #: The worker of a cluster on which its task has failed, or "".
+    worker: str = ""
 
 
 class NotificationView(Struct, frozen=True):
