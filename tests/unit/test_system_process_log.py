@@ -113,6 +113,7 @@ def test_the_recent_log_is_limited_and_keeps_the_newest_lines():
     assert "…" in long
     assert long.endswith("end\n")
     assert recent.read(1000) == recent.read(len(last)) == last
+    assert recent.read(len(everything.encode())) == everything
     assert recent.read(0) == ""
 
 
