@@ -390,6 +390,8 @@ bench-readme: $(VENV)/bench.stamp $(VENV)/rivals.stamp $(VENV)/raft.stamp
 soak: $(VENV)/dev.stamp $(RAFT)
 	@$(BIN)/python -m tests.soak --minutes $(or $(SOAK),10)
 	@$(BIN)/python -m tests.soak.cluster --minutes $(or $(SOAK),10)
+	@$(BIN)/python -m tests.soak.cluster.health
+	@$(BIN)/python -m tests.soak.cluster.health --healthy $(or $(SOAK),10)
 	@SOAK=$(or $(SOAK),10) $(BIN)/python -m pytest --tier soak --hypothesis-profile=soak --timeout=0
 
 fuzz: $(VENV)/dev.stamp $(VENV)/serving.stamp

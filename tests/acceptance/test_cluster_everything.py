@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.more_seeds, pytest.mark.raft, pytest.mark.timeout(600)
 
 
 def test_everything_at_once_keeps_its_promises_under_faults(tmp_path: Path) -> None:
-    with busy_cluster(tmp_path, [sys.executable, aged.__file__]) as faults:
+    with busy_cluster(tmp_path, lambda name: [sys.executable, aged.__file__]) as faults:
         faults.work.add_failure()
         for fault in (faults.kill_worker, faults.stop_leader):
             faults.work.add_work()

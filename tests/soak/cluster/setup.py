@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -13,14 +13,16 @@ from tests.soak.cluster.workload import Workload
 
 
 @contextmanager
-def busy_cluster(folder: Path, server: list[str] | None = None) -> Iterator[Faults]:
-    """`server` is the command that runs a server in place of `grampus`."""
+def busy_cluster(
+    folder: Path, server: Callable[[str], list[str]] | None = None
+) -> Iterator[Faults]:
+    """`server` returns the command that runs the server of a name in place of `grampus`."""
     with (
         machines(folder, SERVERS, WORKERS) as ground,
         closing(WebReceiver(host=ground.lan.host)) as web,
     ):
         if server is not None:
-            ground.program = lambda name: server
+            ground.program = server
         ground.grow()
         faults = Faults(Workload(ground, web))
         faults.start_workers(WORKERS)
