@@ -14,6 +14,17 @@ from tests.waiting import until
 pytestmark = [pytest.mark.raft, pytest.mark.workbench, pytest.mark.timeout(900)]
 
 SESSION = "jupyterapp.shell.currentWidget.context.sessionContext"
+#: A notebook's console has a connection of its own to the same kernel.
+ON_TWO_CONNECTIONS = """async () => {
+    const kernel = SESSION.session.kernel, clone = kernel.clone();
+    await clone.info;
+    const texts = [kernel, clone].map((each) => new Promise((resolve) => {
+        each.iopubMessage.connect((_, { content }) => content.text && resolve(content.text));
+        setTimeout(resolve, 60000, null);
+    }));
+    kernel.requestExecute({ code: "print('both')", store_history: false });
+    return Promise.all(texts).finally(() => clone.dispose());
+}""".replace("SESSION", SESSION)
 
 
 def open_workbench(cluster, browser):
@@ -58,6 +69,7 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
         try:
             shown.wait_until_idle()
             assert hosts() == [lan.hosts[home]]
+            assert page.evaluate(ON_TWO_CONNECTIONS) == ["both\n", "both\n"]
             shown.run(0)
             shown.wait_for(0, "<3>")
 

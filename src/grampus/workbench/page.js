@@ -66,11 +66,13 @@
       event.target.dispatchEvent(new CustomEvent('grampus-beat', { detail: content() }));
       return false;
     }
-    if (seen.has(header.msg_id)) {
+    // A notebook and its console are two clients of one kernel, and each needs every message.
+    const id = `${/session_id=[^&]*/.exec(event.target.url)} ${header.msg_id}`;
+    if (seen.has(id)) {
       window.grampusDropped = (window.grampusDropped || 0) + 1;
       return false;
     }
-    seen.add(header.msg_id);
+    seen.add(id);
     if (seen.size > LIMIT) seen.delete(seen.values().next().value);
     if (header.msg_type === 'grampus_steps') {
       window.dispatchEvent(new CustomEvent('grampus-steps', { detail: { url: event.target.url, ...content() } }));
