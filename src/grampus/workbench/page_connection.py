@@ -305,16 +305,23 @@ class PageConnection(ZMQChannelsWebsocketConnection):
         page.attach(self)
         if re.fullmatch(r"\d{1,15}", first := handler.get_argument("first_request", "")):
             self._counter = RequestCounter(self.received, self.session_key, int(first))
-            self._beat(page, self._counter)
+            self._send_beat(self._counter)
         page.send()
+        if self._counter is not None:
+            # The second heartbeat tells the page that no large output is blocking the connection.
+            self._keep_beating(page, self._counter)
         if not self.has_published.is_set():
             await self._until_subscribed(page)
 
-    def _beat(self, page: Page, counter: RequestCounter) -> None:
+    def _send_beat(self, counter: RequestCounter) -> None:
+        content = {"received": counter.received, "state": self.kernel_manager.execution_state}
+        self.send(iter([("iopub", self.session.serialize(self.session.msg(BEAT, content)))]))
+
+    def _keep_beating(self, page: Page, counter: RequestCounter) -> None:
         if page.connection is self:
-            content = {"received": counter.received, "state": self.kernel_manager.execution_state}
-            self.send(iter([("iopub", self.session.serialize(self.session.msg(BEAT, content)))]))
-            asyncio.get_running_loop().call_later(BEAT_INTERVAL_S, self._beat, page, counter)
+            self._send_beat(counter)
+            loop = asyncio.get_running_loop()
+            loop.call_later(BEAT_INTERVAL_S, self._keep_beating, page, counter)
 
     async def _until_subscribed(self, page: Page) -> None:
         """Waits until a published message of the kernel arrives, which shows that the subscription
