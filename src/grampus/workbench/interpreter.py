@@ -18,6 +18,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, cast
 
+from grampus.system import garbage_collector
 from grampus.tasks.extras import missing_on_worker, unsupported_versions
 from grampus.tasks.run_warnings import warn
 from grampus.tasks.tracking.relay.server import connect_notebook
@@ -25,6 +26,8 @@ from grampus.tasks.tracking.relay.server import connect_notebook
 # This comes first, because another version may already fail to import.
 if __name__ == "__main__" and (problem := unsupported_versions("workbench")):
     warn(f"on this worker, {problem}")
+if __name__ == "__main__":
+    garbage_collector.begin_start()
 
 try:
     from jupyter_client.kernelspec import NoSuchKernel
@@ -396,4 +399,5 @@ def _serve(options: argparse.Namespace, port: int, secret: str) -> int:
 
 
 if __name__ == "__main__":
+    garbage_collector.end_start()
     sys.exit(main())

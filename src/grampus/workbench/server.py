@@ -13,12 +13,15 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from grampus.system import garbage_collector
 from grampus.tasks.extras import missing_on_worker, unsupported_versions
 from grampus.tasks.run_warnings import warn
 
 # This comes first, because another version may already fail to import.
 if __name__ == "__main__" and (problem := unsupported_versions("workbench")):
     warn(f"on this worker, {problem}")
+if __name__ == "__main__":
+    garbage_collector.begin_start()
 
 try:
     from jupyter_server.serverapp import ServerApp
@@ -152,6 +155,7 @@ def main() -> None:
     server.web_app.add_handlers(".*", menu_routes(BASE_PATH))
     server.web_app.add_handlers(".*", [(f"{BASE_PATH}api/copies", CopyList)])
     CONTACT.on_lost = _end
+    garbage_collector.end_start()
     server.start()
 
 
