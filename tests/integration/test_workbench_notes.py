@@ -302,3 +302,18 @@ def test_checkpoints_are_versions(pages: list[Page]) -> None:
     assert bob.ask("POST", "kept.ipynb/checkpoints/1")[0] == 204
     assert bob.open("kept.ipynb")["content"]["cells"][0]["source"] == "one"
     assert ada.save("kept.ipynb", notebook, "three")[0] == 409
+
+
+def test_the_start_of_a_kernel_outlasts_an_election_but_not_an_outage(monkeypatch):
+    from unittest.mock import Mock
+
+    from grampus.errors import NoQuorum
+    from grampus.workbench import cluster_client
+
+    monkeypatch.setattr(cluster_client, "connect", Mock())
+    monkeypatch.setattr(cluster_client, "PAUSE_S", 0)
+    call = cluster_client.ClusterClient().call_patiently
+    assert asyncio.run(call(Mock(side_effect=[NoQuorum("no leader"), 7]))) == 7
+    monkeypatch.setattr(cluster_client, "PATIENCE_S", 0)
+    with pytest.raises(Exception, match=r"503.*no leader"):
+        asyncio.run(call(Mock(side_effect=NoQuorum("no leader"))))

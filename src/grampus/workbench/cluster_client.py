@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from grampus.errors import GrampusError
+from grampus.errors import GrampusError, ServerUnreachable
 from grampus.sdk.client import Client
 from grampus.workbench.note_client import as_http, connect
 from grampus.workbench.server_contact import CONTACT
 
 T = TypeVar("T")
+#: For how long the start of a kernel waits for the servers, and between two tries, in seconds.
+PATIENCE_S, PAUSE_S = 20.0, 0.5
 
 
 class ClusterClient:
@@ -31,6 +34,21 @@ class ClusterClient:
             raise as_http(error) from error
         CONTACT.on_outcome(None)
         return result
+
+    async def call_patiently(self, request: Callable[[Client], T]) -> T:
+        """Like `call`, but outlasts an election. It must be safe to repeat the request."""
+        deadline = time.monotonic() + PATIENCE_S
+
+        def repeat(client: Client) -> T:
+            while True:
+                try:
+                    return request(client)
+                except ServerUnreachable:
+                    if time.monotonic() >= deadline:
+                        raise
+                time.sleep(PAUSE_S)
+
+        return await self.call(repeat)
 
     def _client(self) -> Client:
         """Returns the client of this thread."""

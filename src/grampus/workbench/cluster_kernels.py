@@ -171,7 +171,7 @@ class ClusterSessions(SessionManager):
     ) -> dict[str, Any]:
         kernel, group = split_name(kernel_name)
         setup = _requested_setup(kernel_name)
-        session = await CLIENT.call(
+        session = await CLIENT.call_patiently(
             lambda client: client.interpreters.open_session(
                 path or "", name=name or "", type=type or "notebook", kernel=kernel, group=group,
                 interpreter=kernel_id, setup=setup,
@@ -183,7 +183,7 @@ class ClusterSessions(SessionManager):
         return any(each.path == path for each in await self._all())
 
     async def list_sessions(self) -> list[dict[str, Any]]:
-        return [_session_model(each) for each in await self._all()]
+        return [_session_model(each) for each in await self._all(is_poll=True)]
 
     async def get_session(self, **wanted: str) -> dict[str, Any]:
         """Returns the session in which all these fields are equal. They can be `session_id`, `path`
@@ -212,15 +212,18 @@ class ClusterSessions(SessionManager):
     async def update_session(self, session_id: str, **change: str) -> None:
         if "kernel_id" in change:
             change["interpreter"] = change.pop("kernel_id")
-        await CLIENT.call(lambda client: client.interpreters.change_session(session_id, **change))
+        await CLIENT.call_patiently(
+            lambda client: client.interpreters.change_session(session_id, **change)
+        )
 
     async def delete_session(self, session_id: str) -> None:
         await CLIENT.call(lambda client: client.interpreters.delete_session(session_id))
 
-    async def _all(self) -> list[NoteSession]:
+    async def _all(self, *, is_poll: bool = False) -> list[NoteSession]:
         """Returns all sessions. One with aliases is listed once for each of its ids, because a page
         drops its session if the id is missing."""
-        found = await CLIENT.call(lambda client: client.interpreters.sessions())
+        call = CLIENT.call if is_poll else CLIENT.call_patiently
+        found = await call(lambda client: client.interpreters.sessions())
         return [replace(each, id=id) for each in found for id in (each.id, *each.aliases)]
 
 
