@@ -38,6 +38,9 @@ def become(request, streams):
         os.close(stream)
     if request["session"]:
         os.setsid()
+    if request["network"]:
+        with open(request["network"]) as namespace:
+            assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
     os.chdir(request["cwd"])
     os.umask(request["umask"])
     os.environ.clear()

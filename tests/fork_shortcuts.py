@@ -28,6 +28,9 @@ def apply():
         # The worker treats every module like a pipeline that imports a slow library.
         make, eager = reports.WarmLibraries, {"is_shared": True, "is_slow": True}
         reports.WarmLibraries = lambda *fields, **named: make(*fields, **named | eager)
+    journal = sys.modules.get("grampus.api.experiments.journal")
+    if journal and "TESTS_FOLD_BYTES" in os.environ:
+        journal.FOLD_BYTES = int(os.environ["TESTS_FOLD_BYTES"])
     if path := os.environ.get("TESTS_MLFLOW_FORKS"):
         import asyncio
 

@@ -4,8 +4,8 @@ Importing takes a server two seconds of processor time, and the tests start abou
 forked process is a real child of the test: it has its own ID, signals, streams and exit code.
 
 Only `python -m grampus.cli.main` and the scripts in `_SCRIPTS` are forked. With another
-interpreter, a wrapper, a terminal, or variables that change how Python starts, the program starts
-from scratch. So does every program with `pytest --no-forks`.
+interpreter, a wrapper other than `ip netns exec`, a terminal, or variables that change how Python
+starts, the program starts from scratch. So does every program with `pytest --no-forks`.
 """
 
 import ctypes
@@ -24,7 +24,8 @@ COMMAND = [sys.executable, "-m", "grampus.cli.main"]
 _SCRIPTS = [
     str(Path(__file__).parent / f"acceptance/{name}.py")
     for name in (
-        "aged buggy forged hanging_disk hurried next_grampus/__main__ slow_office without_rust"
+        "aged buggy forged hanging_disk hurried next_grampus/__main__ short_log slow_office"
+        " without_rust"
     ).split()
 ]
 _CLI = "grampus.cli.app grampus.config grampus.cli.output grampus.sdk.client"
@@ -56,6 +57,13 @@ _SPECIAL = ("executable", "preexec_fn", "pass_fds", "shell", "gid", "gids", "uid
 
 def start_variables(environment):
     return {name: text for name, text in environment.items() if text and _READ_AT_START.match(name)}
+
+
+def _split_network(args):
+    """Returns the file of the network namespace that a command enters, or "", and the rest."""
+    if args[:3] == ["ip", "netns", "exec"]:
+        return f"/run/netns/{args[3]}", args[4:]
+    return "", args
 
 
 def _can_be_forked(args):
@@ -95,7 +103,10 @@ class Forks:
     def _fork(self, process, given):
         """Returns False if this program has to start from scratch."""
         args = given["args"]
-        if not isinstance(args, list | tuple) or not _can_be_forked(list(args)):
+        if not isinstance(args, list | tuple):
+            return False
+        network, args = _split_network(list(args))
+        if not _can_be_forked(args):
             return False
         args = [os.fsdecode(each) for each in args]
         wanted = os.environ if given["env"] is None else given["env"]
@@ -115,6 +126,7 @@ class Forks:
         request = {
             "args": args,
             "env": env,
+            "network": network,
             "cwd": os.path.abspath(given["cwd"] or "."),
             "session": given["start_new_session"],
             "umask": int(umask, 8),

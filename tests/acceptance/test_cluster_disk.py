@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -18,10 +19,12 @@ from tests.acceptance.cluster import Site, site
 from tests.acceptance.node import until
 
 pytestmark = [pytest.mark.raft, pytest.mark.timeout(240)]
+SHORT_LOG = str(Path(__file__).with_name("short_log.py"))
 #: Of one value, in bytes; a transaction has three of them.
 VALUE = 60_000
-#: Transactions whose log is longer than what is kept for those who are behind (64 MiB).
-MANY = 600
+#: Transactions whose log is longer than what is kept for those who are behind, and whose
+#: values don't fit on the small disk.
+MANY = 200
 
 
 @pytest.fixture
@@ -34,6 +37,7 @@ def ground(tmp_path: Path) -> Iterator[Site]:
         pytest.skip("only root can mount a small file system")
     try:
         with site(tmp_path) as made:
+            made.program = lambda name: [sys.executable, SHORT_LOG]
             yield made
     finally:
         assert subprocess.run(["umount", "--lazy", str(disk)]).returncode == 0

@@ -86,7 +86,12 @@ def count(ground, rows):
         return db.execute(f"SELECT count(*) FROM {rows}").fetchone()[0]
 
 
-def test_snapshots_have_experiments_and_only_sources_of_models_never_expire(tmp_path, monkeypatch):
+def test_snapshots_have_experiments_and_only_sources_of_models_never_expire(
+    tmp_path, monkeypatch, request
+):
+    # Only forked nodes read the variable.
+    params = 3_000 if request.config.getoption("--no-forks") else 400
+    monkeypatch.setenv("TESTS_FOLD_BYTES", str(1 << 20))
     monkeypatch.setenv("MLFLOW_DISABLE_TELEMETRY", "true")
     from mlflow.entities import Param
 
@@ -107,14 +112,14 @@ def test_snapshots_have_experiments_and_only_sources_of_models_never_expire(tmp_
         laptop.create_model_version("kept", f"runs:/{source}/m", source)
         # These make the journal long enough to be folded.
         laptop.log_batch(
-            other, params=[Param(f"p{n}", os.urandom(3_000).hex()) for n in range(3_000)]
+            other, params=[Param(f"p{n}", os.urandom(3_000).hex()) for n in range(params)]
         )
         client.save_snapshot(tmp_path / "all.tar")
 
     cli(new, "cluster", "restore", tmp_path / "all.tar", "--yes")
     with new.up(), new.client() as client:
         assert client.curves(plain, "fit")["m60"][0].value == 1
-        assert len(connect(new.client(), monkeypatch).get_run(other).data.params) == 3_000
+        assert len(connect(new.client(), monkeypatch).get_run(other).data.params) == params
 
     new.env["GRAMPUS_EXPERIMENT_RETENTION"] = "1s"
     for _ in ("expire and fold", "start from the folded journal"):
