@@ -16,7 +16,7 @@ from grampus.cli.run.progress import Watched, WatchedTask
 from grampus.cli.run.summary import warn_of_future
 from grampus.cli.run.wait import print_summary
 from grampus.domain.run import AttemptState, RunState, TaskState
-from grampus.sdk.answers import Attempt, Run, RunEvent, TaskRun
+from grampus.sdk.answers import Attempt, Failure, Run, RunEvent, TaskRun
 from grampus.sdk.answers.tasks import Element, ElementCounts
 
 T0 = datetime(2026, 11, 21, 12, 0, tzinfo=UTC)
@@ -396,3 +396,10 @@ def test_a_run_for_a_tick_that_is_still_to_come_is_probably_a_mistake(
 )
 def test_ticks_of_a_backfill_differ_also_within_a_minute(local: str, text: str) -> None:
     assert short_time(datetime.fromisoformat(local)) == text
+
+
+def test_a_failure_in_a_cluster_names_its_worker(capsys: pytest.CaptureFixture[str]) -> None:
+    client = SimpleNamespace(tasks=lambda run: [task(name, state="FAILED") for name in "ab"])
+    ended = run(RunState.FAILED, failure=Failure(task="a", worker="w1"))
+    print_summary(client, ended)  # type: ignore[arg-type]
+    assert capsys.readouterr().err.count("worker:   w1") == 1

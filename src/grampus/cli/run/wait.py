@@ -176,6 +176,8 @@ def _print_failure(client: Client, run: Run, task: TaskRun) -> None:
     state = paint(task.state, task.state, sys.stderr)
     why = next(iter(task.reason.splitlines()), "")
     note(f"\n{task.name} {state}{f' ({details})' if details else ''}: {escape(why)}")
+    if run.failure is not None and run.failure.worker and run.failure.task == task.name:
+        note(f"  worker:   {escape(run.failure.worker)}")
     if last is not None:
         error = last.error.strip()
         lines = _last_lines(client, run.id, task.name, last)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from grampus.domain.flow.elements import element_number
 from grampus.domain.health.condition import Condition, Unknown
 from grampus.scheduler.core.placement.avoidance import Avoidance
 
@@ -27,10 +28,16 @@ def judge_failing(
             KIND,
             name,
             f"tasks keep failing on worker {name} but succeed on others, so they avoid it",
-            f"read the errors (grampus run logs {streak.first_run}), and check the machine's"
+            f"read an error ({_log_command(*streak.first)}), and check the machine's"
             " mounts, packages and network. It returns when such a task succeeds there, or at once"
             f" with: grampus worker drain {name}; grampus worker undrain {name}",
         )
     if others := [each.subject for each in listed if each.kind == KIND]:
         unclear = avoidance.unproven | {w.name for tally in tallies for w in tally.suspects}
         yield from (Unknown(KIND, name) for name in others if name in unclear - blamed.keys())
+
+
+def _log_command(run: str, index: int) -> str:
+    """It has a placeholder for the task, whose name not every reader may know."""
+    number = element_number(index)
+    return f"grampus run logs {run}" + ("" if number is None else f" TASK.{number}")
