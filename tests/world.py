@@ -86,6 +86,7 @@ class World:
             events, self.pending = self.loader.complete(self.pending), []
             turn = self.scheduler.step(self.now, events, uptime=self.now + self.skew)
             check(self.scheduler)
+            self.wake_at = turn.wake_at
             self.carry_out(turn.messages)
             if not turn.commands:
                 if not self.pending:

@@ -8,13 +8,22 @@ import pytest
 from grampus.api.routes.runs import control
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import Grant, Role
+from grampus.domain.workbench import interpreter_workflow
 from grampus.domain.workflow import Schedule, Shell, Task
 from grampus.errors import Forbidden
 from grampus.ledger.backfills.commands import SteerBackfill
 from grampus.ledger.commands import Refusal
 from grampus.ledger.restores.commands import DecideHeld, EndHold, MarkRestored, NotePeers
 from grampus.ledger.restores.queries import list_held, read_peers
-from grampus.ledger.runs.commands import ExpireRun, PauseRun, ResumeRun
+from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
+    ExpireRun,
+    OpenWorkerSession,
+    PauseRun,
+    ResumeRun,
+    SubmitRun,
+    pack_definition,
+)
 from grampus.ledger.runs.events import RunResumed
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
 from grampus.scheduler.core.scheduler import Scheduler
@@ -23,6 +32,7 @@ from tests.looped import looped
 from tests.unit.deadline_world import HOUR
 from tests.unit.following_world import Flows
 from tests.unit.runs_book import Book
+from tests.unit.services_book import ServiceBook
 from tests.unit.test_ledger_sub_runs import begun
 
 
@@ -213,3 +223,32 @@ def test_the_ledger_knows_the_peers_of_the_newest_leader():
     for peers in (("a:1", "b:1"), ()):
         book.do(NotePeers(1, peers))
         assert read_peers(book.ledger.database) == peers
+
+
+@pytest.mark.parametrize(
+    ("work", "folder", "version", "is_admitted"),
+    [
+        ("kernel", "new", 0, True),
+        ("replica", "new", 0, True),
+        ("exclusive", "new", 0, False),
+        ("kernel", "f-w1", 0, False),
+        ("kernel", "new", 10, False),
+    ],
+)
+def test_endpoints_without_a_lease_do_not_keep_a_workers_name(work, folder, version, is_admitted):
+    book = ServiceBook(workers=1, version=version)
+    (session,) = book.sessions
+    if work == "kernel":
+        flow = interpreter_workflow("default")
+        book.do(ApplyWorkflow2(book.at, flow.name, 10, pack_definition(flow.content())))
+        book.do(SubmitRun(book.at, "k", flow.name, 1, b"{}", "k", 0, book.at))
+        book.start("k", 1, session)
+    else:
+        book.apply(replicas=1, exclusive=work == "exclusive")
+        book.settle()
+    assert book.live
+    book.do(MarkRestored(book.at, False))
+    joining = OpenWorkerSession(book.at, "w1", "i2", "m2", "b2", True, "default", 4, folder, True)
+    assert isinstance(book.do(joining), Refusal)
+    book.fall_silent(session)
+    assert isinstance(book.do(joining), int) == is_admitted == (not book.live)

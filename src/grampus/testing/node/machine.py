@@ -57,6 +57,8 @@ class Machine:
         self.world = world
         #: How many bytes to add to the output of each attempt, to make it a blob.
         self.output_padding = 0
+        #: The exit code of all its attempts, or None for random ones. A failure then comes at once.
+        self.exit_code: int | None = None
         self.durations = durations
         self.invariants = invariants
         self.folder = folder

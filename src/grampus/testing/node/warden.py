@@ -220,6 +220,8 @@ class Warden:
             return
         rng = random.Random(f"{self.world.seed}/{launch.stem}")
         attempt = self.attempts[launch.n] = Attempt(launch, slot, rng, self.machine.durations)
+        if (code := self.machine.exit_code) is not None:
+            attempt.exit_code, attempt.duration = code, 0.005 if code else attempt.duration
         if padding := self.machine.output_padding:
             attempt.output += f"rows={launch.stem}{'x' * padding}\n".encode()
         self.world.record(f"{self.instance} starts {launch.stem} as {launch.n}")

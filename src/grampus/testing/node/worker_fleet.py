@@ -61,6 +61,8 @@ class WorkerFleet:
     #: Durations of faults in seconds, and the time before which none happens.
     fault_durations: Sequence[float] = (0.5, 4.0, 9.0, 12.0, 20.0, 35.0, 60.0)
     calm_s = 0.0
+    #: The longest time between two runs.
+    run_pause_s = 12.0
 
     def __init__(self, seed: int, folder: Path) -> None:
         self.world = World(seed)
@@ -157,7 +159,7 @@ class WorkerFleet:
             lambda: None,
         )
         if self._runs < self.runs:
-            self.world.call_after(self.world.rng.uniform(0, 12), self._submit)
+            self.world.call_after(self.world.rng.uniform(0, self.run_pause_s), self._submit)
 
     def _send(
         self, command: Callable[[], Command | ServiceCommand], then: Callable[[], None]

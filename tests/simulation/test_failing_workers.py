@@ -1,0 +1,265 @@
+"""Where attempts go when they fail on some workers, and which workers are blamed."""
+
+import random
+
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.flow.elements import element_number
+from grampus.domain.workflow import Resources, Retry
+from grampus.ledger.alerts.commands import AddAlertRule, OpenNotification
+from grampus.ledger.alerts.queries import read_notification
+from grampus.ledger.runs.commands import DrainWorker
+from grampus.ledger.runs.views import describe_failure
+from grampus.scheduler.core.inputs import OwnerLoaded, WorkerGone
+from grampus.scheduler.core.placement.failing_workers import judge_failing
+from grampus.scheduler.core.placement.failure_streaks import FORGET_AFTER_MS
+from grampus.server.alerts.message import compose, to_document
+from grampus.testing.node.broken_worker import MODULE, run_seed
+from tests.failing_world import GIB, FailingWorld, task
+from tests.simulation.play import Seeds, soaks
+
+HOUR = 3_600_000
+BOOKED = {"resources": Resources(memory=2 * GIB)}
+PACKAGES = {"requires": ("numpy",)}
+every_kind = pytest.mark.parametrize(
+    "fields", [{}, BOOKED, PACKAGES, BOOKED | PACKAGES], ids=["plain", "booked", "packages", "both"]
+)
+
+
+def never(worker, sent):
+    return False
+
+
+def single_runs(world, count, pause=1_500, name="w"):
+    for _ in range(count):
+        world.submit(f"r{len(world.log)}", name)
+        world.wait(pause)
+
+
+def blamed(**fields):
+    world = FailingWorld()
+    world.map(60, **fields)
+    world.finish()
+    assert world.failing() == {"w1"}
+    return world
+
+
+def test_real_workers_route_around_a_broken_one_until_it_is_repaired():
+    Seeds(run_seed, MODULE).end_well([1])
+
+
+@soaks
+def test_many_other_seeds():
+    Seeds(run_seed, MODULE).soak()
+
+
+@pytest.mark.parametrize("workers", [2, 10])
+@pytest.mark.parametrize("shape", ["map", "single runs"])
+def test_a_broken_worker_gets_at_most_a_fifth_of_500_attempts(workers, shape, monkeypatch):
+    monkeypatch.setattr("tests.world.check", lambda _: None)  # It reads the queue in each step.
+    world = FailingWorld(workers)
+    if shape == "map":
+        world.map(500)
+    else:
+        world.publish(task())
+        single_runs(world, 500)
+    assert world.finish() == 0
+    assert world.shares()["w1"] <= 100
+    assert world.failing() == world.ever_listed == {"w1"}
+    world.fails = never
+    world.submit("repaired", elements=100) if shape == "map" else single_runs(world, 30)
+    world.finish()
+    assert world.failing() == set()
+
+
+@pytest.mark.parametrize(
+    ("takes", "fields"),
+    [
+        (4_000, BOOKED), (4_000, PACKAGES), (4_000, BOOKED | PACKAGES), (60_000, {}),
+        (4_000, {"parallel": 2}), (5, {}),
+    ],
+    ids=["booked", "packages", "both", "slow", "started early", "queued ahead"],
+)  # fmt: skip
+def test_every_way_to_start_avoids_it(takes, fields):
+    world = FailingWorld(takes=takes)
+    world.map(100, **fields)
+    assert world.finish() == 0
+    assert world.shares()["w1"] <= len(world.history) / 5
+
+
+def test_different_tasks_add_up():
+    world = FailingWorld()
+    world.publish(*(task(f"t{n}") for n in range(100)))
+    world.submit()
+    assert world.finish() == 0
+    assert world.shares()["w1"] <= 25
+    assert world.failing() == {"w1"}
+
+
+@every_kind
+def test_a_retry_goes_to_another_worker_also_under_a_new_leader(fields):
+    world = FailingWorld(3, fails=lambda worker, _: worker != "w3")
+    world.publish(replace(task(**fields), retry=Retry(max=2, delay=1_000)))
+    world.submit()
+    world.wait(1_500)
+    world.now += 1_000
+    world.change_leader()
+    assert world.finish() == 0
+    assert world.workers_of("r") == ["w1", "w2", "w3"]
+
+
+def with_w2_busy():
+    world = FailingWorld(takes=HOUR, fails=lambda worker, sent: worker == "w1" and sent.run != "ok")
+    world.publish(task(slots=4), name="long")
+    world.submit("long", "long")
+    world.wait(100)
+    world.takes = 1_000
+    return world
+
+
+@every_kind
+def test_a_retry_waits_briefly_and_delays_nobody(fields):
+    world = with_w2_busy()
+    world.publish(task(**fields))
+    world.submit()
+    world.wait(100)
+    world.submit("ok")
+    assert world.workers_of("ok") == ["w1"]
+    world.wait(29_000)
+    text = "t waits up to 30s for another worker, because it has failed on w1"
+    assert (world.workers_of("r"), world.reasons("r")) == (["w1"], {"other-worker": text})
+    world.wait(2_000)
+    assert world.workers_of("r") == ["w1", "w1"]
+
+
+def test_a_booked_retry_keeps_its_room_while_it_waits():
+    world = with_w2_busy()
+    world.publish(task(resources=Resources(memory=6 * GIB)))
+    world.submit()
+    world.wait(1)
+    world.submit("ok")
+    world.wait(20_000)
+    assert world.workers_of("ok") == []
+
+
+def test_a_suspicion_that_nothing_can_settle_stops_delaying_tasks():
+    world = with_w2_busy()
+    world.map(50, retries=0)
+    world.wait(20_000)
+    assert "because tasks keep failing on w1" in world.reasons("w")["other-worker"]
+    world.wait(12_000)
+    assert (len(world.workers_of("w")), world.ever_listed) == (50, set())
+
+
+def flaky(share, seed=0):
+    rng = random.Random(seed)
+    return lambda *_: rng.random() < share
+
+
+INNOCENT = {
+    "flaky": lambda: flaky(0.5),
+    "everywhere": lambda: lambda *_: True,
+    "first tries": lambda: lambda _, sent: sent.attempt == 1,
+    "a block of bad inputs": lambda: lambda _, sent: 20 <= element_number(sent.index) < 50,
+    "every other input": lambda: lambda _, sent: element_number(sent.index) % 2,
+}
+
+
+@pytest.mark.parametrize("retries", [0, 2])
+@pytest.mark.parametrize("cause", INNOCENT)
+def test_failures_of_the_task_blame_no_worker(cause, retries):
+    world = FailingWorld(slots=2, fails=INNOCENT[cause]())
+    world.map(120, retries=retries)
+    world.finish()
+    assert world.ever_listed == set()
+    assert world.now < (3_000 if cause == "everywhere" else 150_000)
+
+
+@every_kind
+def test_the_last_worker_is_not_avoided(fields):
+    world = blamed(**fields)
+    world.propose(DrainWorker(at=world.now, name="w2", draining=True, by="ann"))
+    world.submit(elements=4)
+    assert world.workers_of("r") == ["w1"] * 4
+
+
+def test_most_of_a_group_is_not_avoided():
+    world = FailingWorld(4, fails=lambda worker, _: worker in ("w1", "w2"))
+    world.map(150, retries=0)
+    world.finish()
+    assert world.failing() == {"w1", "w2"}
+    world.pending.append(WorkerGone(4))
+    world.submit(elements=12)
+    assert len(set(world.workers_of("r"))) == 2
+
+
+def test_other_tasks_and_other_teams_still_use_it():
+    world = blamed(retries=0)
+    world.submit(elements=20)
+    world.map(2, "other")
+    world.pending.append(OwnerLoaded("team", "ml.*"))
+    world.submit("team", elements=2)
+    assert world.workers_of("other") == world.workers_of("team") == ["w1", "w1"]
+    world.wait(60_000)
+    assert set(world.workers_of("r")) == {"w2"}, "tasks without retries are no probes"
+
+
+def test_a_new_leader_reports_no_false_recovery():
+    world = blamed()
+    world.change_leader()
+    world.wait(60_000)
+    assert world.failing() == {"w1"}
+    world.fails = never
+    world.submit(elements=4)
+    world.finish()
+    assert world.failing() == set()
+
+
+@pytest.mark.parametrize("by", ["drain", "time"])
+def test_blame_also_ends_without_a_probe(by):
+    world = blamed(retries=0)
+    if by == "time":
+        world.now += FORGET_AFTER_MS
+    for draining in (True, False) if by == "drain" else ():
+        world.propose(DrainWorker(at=world.now, name="w1", draining=draining, by="ann"))
+    world.wait(1)
+    assert world.failing() == set()
+    assert not world.scheduler.avoidance.streaks.tallies
+
+
+@pytest.mark.parametrize("is_map", [False, True])
+def test_a_failure_names_its_worker(is_map):
+    world = FailingWorld(fails=lambda worker, _: worker == "w2" or not is_map)
+    world.propose(AddAlertRule(1, ("failed", "retry"), "*", "team", "ann"))
+    if is_map:
+        world.map(3, retries=0)
+        assert world.queries().tasks("w")[0].workers == ("w1", "w2")
+    else:
+        world.publish(task(retries=1))
+        world.submit("w")
+    world.finish()
+    assert describe_failure(world.queries().run("w").failure).endswith(" (on worker w2)")
+    assert world.queries().tasks("w")[0].workers == ("w2",) * is_map
+    world.propose(OpenNotification(world.now, world.scheduler.epoch, "team"))
+    id = world.ledger.database.value("SELECT id FROM notification")
+    message = compose("c", "", *read_notification(world.queries(), id, 10))
+    assert "Worker: w2" in message.body
+    named = [each["worker"] for each in to_document(message)["alerts"]]
+    assert named == (["w2"] if is_map else ["w1", "w2"])
+
+
+def test_the_remedy_leads_to_a_failed_attempt():
+    (found,) = judge_failing(blamed().scheduler.avoidance, ())
+    assert "(grampus run logs w TASK.0)" in found.remedy
+
+
+@pytest.mark.parametrize("workers", [2, 3])
+def test_a_gang_restarts_without_the_failed_members_worker_if_it_can(workers):
+    world = FailingWorld(workers, fails=lambda worker, _: worker == "w2")
+    world.publish(replace(task(nodes=2), retry=Retry(max=1, delay=2_000)))
+    world.submit()
+    world.wait(5_000)
+    world.change_leader()
+    world.wait(2_000)
+    assert world.workers_of("r") == ["w1", "w2", "w1", f"w{workers}"]
