@@ -8,8 +8,8 @@ import pytest
 
 pytest.importorskip("grampus_raft", reason="the binding of Raft is not built")
 
-from grampus.consensus.health.rules import RESTART_MS
 from grampus.consensus.log_limits import LogLimits
+from grampus.consensus.membership.conditions import RESTART_MS
 from grampus.domain.health.condition import Condition, Unknown
 from grampus.domain.health.disks import DiskSpace
 from grampus.errors import Refused

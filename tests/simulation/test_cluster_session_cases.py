@@ -132,9 +132,9 @@ def told_late_and_then_cut_off(tmp_path: Path) -> str:
         world.run(world.time + 2.0, holder.is_about_to_ask)
         answers = (leader.name, "holder")
         world.one_way_partition = {answers}
-        world.run(world.time + 0.1)
+        world.run(world.time + 0.35)  # longer than any delay of the request
         world.one_way_partition |= {("holder", server.name) for server in cluster.running_servers()}
-        world.run(world.time + 1.2)
+        world.run(world.time + 0.45)  # the answer arrives before the request times out
         world.one_way_partition.remove(answers)
         return holder.until_it_is_over()
 

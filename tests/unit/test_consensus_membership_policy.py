@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.members import REPLACED, Conf, MemberChange, Members
+from grampus.consensus.membership.conditions import ClusterView, advice
 from grampus.consensus.membership.policy import (
     LEARNER,
     REMOVE,

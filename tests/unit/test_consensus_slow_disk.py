@@ -7,8 +7,8 @@ import logging
 import pytest
 
 from grampus.consensus.disk_hang_logger import LOG_INTERVAL_S, DiskHangLogger
-from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.members import Members
+from grampus.consensus.membership.conditions import ClusterView, advice
 from grampus.consensus.membership.status import disk_problem, member_statuses
 from grampus.consensus.slow_disk import (
     HANGING_S,

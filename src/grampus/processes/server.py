@@ -22,9 +22,9 @@ from grampus.cluster.monitor import About, server_key
 from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config
-from grampus.consensus.health.source import ServerConditions
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
+from grampus.consensus.membership.condition_source import ServerConditions
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.membership.status import MemberLoad
 from grampus.consensus.peers.connections import Peers
@@ -173,6 +173,7 @@ class ClusterNode:
         conditions = ServerConditions(replica, self._controller.view, clock.ticks)
         # If a worker and a server share a machine and its name, the later condition is listed.
         services.health.sources += [services.workers.clock_conditions, conditions.as_leader]
+        services.health.leader_age = lambda: replica.leader_age_ms
         services.health.local_sources.append(conditions.without_leader)
         self._services.listeners.ask_others = partial(ask_peers, replica, peers)
         services.diagnostics.others = OtherServers(replica, peers)

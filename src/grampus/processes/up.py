@@ -29,8 +29,8 @@ from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.lane_router import LaneRouter
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.config import Config, Listen
-from grampus.consensus.health.rules import disk_conditions
 from grampus.consensus.initial_members import read_initial_members
+from grampus.consensus.membership.conditions import disk_conditions
 from grampus.consensus.single_node.log_writer import SWITCH_INTERVAL_S
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.domain.health.disks import low_disk

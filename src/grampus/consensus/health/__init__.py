@@ -1,1 +1,1 @@
-"""What servers know about each other's clocks and disks, and the conditions that follow."""
+"""What servers know about each other's clocks and disks."""

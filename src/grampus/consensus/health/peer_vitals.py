@@ -9,8 +9,8 @@ from typing import Protocol
 
 from grampus.clock import Clock
 from grampus.consensus.health.cluster_clock import FRESH_MS, ClusterClock
+from grampus.consensus.health.member_health import MemberHealth
 from grampus.consensus.members import NotMember
-from grampus.consensus.membership.status import MemberHealth
 from grampus.consensus.raft.snapshots import SnapshotInstalled
 from grampus.domain.health.disks import DiskSpace
 from grampus.errors import Diverged
@@ -77,6 +77,10 @@ class PeerVitals:
         self._stops[peer] = self.clock.ticks(), notice
         if notice.kind != PLANNED:
             log.warning("server %s stops: %s", name, notice.reason)
+
+    def on_hello(self, peer: int) -> None:
+        """A server that has started again may now fail for another reason."""
+        self._stops.pop(peer, None)
 
     def has_wrong_clock(self, id: int) -> bool:
         """A peer's own verdict counts too, because it would hand the lead straight back."""

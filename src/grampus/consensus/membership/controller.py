@@ -13,10 +13,10 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from grampus.consensus.health.rules import ClusterView, advice
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import MemberChange
 from grampus.consensus.membership.apply_version import KnownVersions, common_version, held_back
+from grampus.consensus.membership.conditions import ClusterView, advice
 from grampus.consensus.membership.policy import (
     LEARNER,
     REMOVE,

@@ -1,6 +1,6 @@
 """Describes the status of a cluster for users: members, leader, missing entries, and advice.
 
-Advice on what is wrong with a server comes from `health.rules`. All functions are pure.
+Advice on what is wrong with a server comes from `conditions`. All functions are pure.
 """
 
 from __future__ import annotations
@@ -9,12 +9,11 @@ from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
+from grampus.consensus.health.member_health import MemberHealth
 from grampus.consensus.members import Members
 from grampus.consensus.membership.apply_version import KnownVersions
 from grampus.consensus.membership.policy import Progress, spare_voters
 from grampus.consensus.slow_disk import HANGING_S
-from grampus.domain.health.disks import DiskSpace
-from grampus.protocol.vitals import Stopping
 
 
 class MemberLoad(Struct, frozen=True):
@@ -29,21 +28,6 @@ class MemberLoad(Struct, frozen=True):
     refuses_logs: bool = False
     #: True if it may have the only copy of some logs, because a server was removed.
     copies_logs: bool = False
-
-
-class MemberHealth(Struct, frozen=True):
-    """What a member has recently said about itself. An earlier release says nothing."""
-
-    #: As in `Vitals`.
-    space: DiskSpace | None = None
-    sync_ms: float | None = None
-    #: See `ClusterClock.offsets`.
-    clock_offset: int | None = None
-    is_outvoted: bool = False
-    lags: bool = False
-    #: Why it has stopped, and how long ago.
-    stop: Stopping | None = None
-    stopped_ms: int = 0
 
 
 class MemberStatus(Struct, frozen=True):

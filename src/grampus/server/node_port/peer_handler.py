@@ -114,7 +114,10 @@ class PeerHandler:
         if hello.listens is not None and hello.listens.id == hello.id:
             self._replica.add_contact(hello.listens)
         limit = CONTROL_FRAME if hello.lane == "control" else BULK_FRAME
-        vitals = None if self._vitals is None else self._vitals.own()
+        vitals = None
+        if self._vitals is not None:
+            self._vitals.on_hello(hello.id)
+            vitals = self._vitals.own()
         answer = Welcome(PROTOCOL_VERSION, me.node, me.cluster, me.apply, vitals=vitals)
         if (detector := self._rollback_detector) is not None:
             term, peer = self._replica.term, self._replica.peer_progress.get(hello.id)

@@ -17,9 +17,9 @@ from grampus.cluster.server_side.key_handler import KeyHandler
 from grampus.cluster.server_side.lane_router import LaneRouter
 from grampus.cluster.server_side.server import ClusterServer
 from grampus.consensus.health.peer_vitals import PeerVitals
-from grampus.consensus.health.source import ServerConditions
 from grampus.consensus.interfaces import Stopped
 from grampus.consensus.members import ROLLED_BACK, NotMember
+from grampus.consensus.membership.condition_source import ServerConditions
 from grampus.consensus.membership.controller import MembershipController
 from grampus.consensus.peers.connections import Peers
 from grampus.consensus.peers.duplicate_detector import DuplicateDetector

@@ -10,7 +10,8 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
-from grampus.consensus.membership.status import MemberHealth, MemberStatus, advice_on_members
+from grampus.consensus.health.member_health import MemberHealth
+from grampus.consensus.membership.status import MemberStatus, advice_on_members
 from grampus.consensus.slow_disk import HANGING_S
 from grampus.domain.health.clocks import SET_CLOCK, describe_gap, describe_offset
 from grampus.domain.health.condition import Condition, Unknown

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from grampus.consensus.health.rules import (
+from grampus.consensus.membership.conditions import (
     NO_LEADER_MS,
     ClusterView,
     lasting_conditions,
