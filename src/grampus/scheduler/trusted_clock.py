@@ -126,7 +126,7 @@ class TrustedClock:
         steady.update(self._clock.now(), self._clock.ticks(), synchronised)
         if isinstance(self._clock, ClusterClock):
             self._check_peers(self._clock)
-        if steady.jump < 0:
+        if steady.jump < 0 and not self._is_outvoted:
             back = span(-steady.jump)
             log.warning(
                 "the clock went back by %s: ticks that were fired already are not fired again", back
