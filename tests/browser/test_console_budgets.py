@@ -12,8 +12,9 @@ import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
 from tests.browser.conftest import DESKTOP, PHONE, Site, Tabs
-from tests.browser.made_up_api import add_large_run, busy_overviews
+from tests.browser.made_up_api import add_large_run, busy_overviews, read
 from tests.requirements import CONSOLE
+from tests.waiting import until
 
 MAX_GZIP_BYTES = 220_000
 MAX_LAYOUT_SHIFT = 0.05
@@ -24,6 +25,11 @@ OBSERVE_SHIFTS = """
       for (const entry of list.getEntries()) if (!entry.hadRecentInput) window.shift += entry.value
     }).observe({ type: "layout-shift", buffered: true })
 """
+
+
+def wait_for_the_missing_worker(site: Site) -> None:
+    """One example run has no worker. That news would move the page in the middle of a test."""
+    until(lambda: "no_worker" in str(read(site, "overview")["conditions"]))
 
 
 def test_size_of_script_and_styles() -> None:
@@ -39,6 +45,7 @@ def test_size_of_script_and_styles() -> None:
 def test_requests_and_layout_of_a_new_page(
     site: Site, tabs: Tabs, size: tuple[int, int], workflow: str, most: int
 ) -> None:
+    wait_for_the_missing_worker(site)
     asked: set[str] = set()
 
     def on_request(request: Request) -> None:
@@ -53,6 +60,9 @@ def test_requests_and_layout_of_a_new_page(
     expect(page.get_by_role("button", name="Run check_lisbon again")).to_be_visible()
     if workflow:
         expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("Traceback")
+    else:
+        problem = page.get_by_role("article").filter(has_text="Group gpu needs a worker")
+        expect(problem).to_contain_text("--group gpu")
     page.wait_for_timeout(1_500)
     assert len(asked) <= most, asked
     assert page.evaluate("window.shift") < MAX_LAYOUT_SHIFT

@@ -20,6 +20,7 @@ def test_first_screen_has_failure_cause_and_button(
     with site.client() as client:
         # The newest failure is the first one, also after other tests.
         run = client.start("refunds", {"file": str(tmp_path / "none")}, wait=True)
+        until(client.health)  # An example run has no worker, which is shown above the failure.
     for route in ("/", f"/runs/{run.id}"):
         page = tabs.new(size, login=False)
         page.goto(f"/#code={site.code()}&to={quote(route, safe='')}")

@@ -116,7 +116,8 @@ def test_now_and_the_runs_show_a_job_with_its_command(site: Site, tabs: Tabs) ->
 
 def test_now_says_that_work_is_held(site: Site, tabs: Tabs) -> None:
     page = tabs.new()
-    answer_with(page, "overview", read(site, "overview") | {"workflows": [], "held": 2})
+    held = {"workflows": [], "conditions": [], "held": 2}
+    answer_with(page, "overview", read(site, "overview") | held)
     page.goto("/")
     expect(page.get_by_role("heading", level=1)).to_have_text("Work is held after a restore")
     expect(page.get_by_role("article")).to_contain_text("grampus cluster held")

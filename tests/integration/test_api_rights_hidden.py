@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from grampus.api.rights.table import RULES, On
+from grampus.domain.health.work_rules import SkippingSchedule, judge_schedules
 from grampus.domain.run import AttemptState
 from grampus.ids import run_id_of_key
 from grampus.ledger.access.commands import RevokeRole
@@ -332,5 +333,21 @@ def test_the_usage_of_a_quota_names_only_visible_workflows(tmp_path: Path) -> No
         assert (await vera.get("/quotas?usage=true"))["usage"] == {
             "ml_*": {"slots": 2, "gpus": 0, "waiting": {"ml_train": 2}}
         }
+
+    play(tmp_path, scenario)
+
+
+def test_conditions_name_only_visible_workflows(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        await upgrade(node)
+        skipping = [SkippingSchedule(name, 3, "overlap", 1) for name in ("hr_pay", "ml_train")]
+        object.__setattr__(
+            node.app.state.shared.backend, "conditions", lambda: list(judge_schedules(skipping))
+        )
+        vera = await add_user(node, "vera", "viewer", "ml_*")
+        for path in ("/health", "/cluster", "/overview"):
+            [condition] = (await vera.get(path))["conditions"]
+            assert condition["subject"] == "ml_train"
+        assert (await node.client.get("/readyz")).json()["alarms"] == []
 
     play(tmp_path, scenario)

@@ -1783,6 +1783,7 @@ export interface components {
             file: string;
         };
         OverviewAnswer: {
+            conditions: components["schemas"]["ConditionAnswer"][];
             held: number;
             jobs: components["schemas"]["RunAnswer"][];
             more: number;

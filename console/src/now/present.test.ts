@@ -70,6 +70,7 @@ function overview(workflows: WorkflowSummary[], running: Run[] = []): Overview {
     more: 0,
     jobs: [],
     held: 0,
+    conditions: [],
     running: { count: running.length, runs: running },
     waiting: none,
     next: [],

@@ -1,4 +1,5 @@
 import { useState } from "react"
+import { useMayChange } from "../api/connection"
 import { address } from "../api/http"
 import { useMe } from "../api/me"
 import { LIVE_MS, useRead, useReads } from "../api/queries"
@@ -58,8 +59,10 @@ export function NowPage() {
   const mine = asked.filter(({ may_approve }) => may_approve).length
   const me = useMe()
   const jobs = me && chooseJobs(data?.jobs ?? [], me, shown.at)
-  const health = useRead<ConditionList>(address(["health"]))
-  const conditions = health.data?.conditions ?? []
+  // Without a leader the overview stands still, and can't say why.
+  const isCurrent = useMayChange() && !error
+  const health = useRead<ConditionList>(isCurrent ? null : address(["health"]))
+  const conditions = health.data?.conditions ?? data?.conditions ?? []
   const problems = conditions.map((each) => (
     <ConditionItem key={`${each.kind}/${each.subject}`} condition={each} />
   ))
@@ -70,12 +73,11 @@ export function NowPage() {
     asked: mine,
     held: data?.held ?? 0,
     jobs: jobs?.failed ?? 0,
-    isIncomplete: Boolean(error ?? all.error ?? questions.error ?? health.error),
+    isIncomplete: Boolean(error ?? all.error ?? questions.error),
   })
   useTitle(data ? text : "")
   // What needs a person is at the top, so that the rest would move if the services came later.
-  const isPending = all.isPending || questions.isPending || health.isPending
-  if (!data || isPending || (!jobs && data.jobs.length > 0)) {
+  if (!data || all.isPending || questions.isPending || (!jobs && data.jobs.length > 0)) {
     return (
       <main className="page" aria-busy={!error}>
         <ProblemText error={error} />

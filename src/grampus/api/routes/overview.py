@@ -11,7 +11,9 @@ from grampus.api.problems import responses
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.responses import local_text, run_answers, run_brief
 from grampus.api.rights.rights import TheRights
+from grampus.api.routes.health import condition_answers
 from grampus.api.schemas.base import time_text
+from grampus.api.schemas.health import ConditionAnswer
 from grampus.api.schemas.overview import (
     FailingAnswer,
     NextTickAnswer,
@@ -53,9 +55,10 @@ async def get_overview(shared: TheState, rights: TheRights, stale: Stale, tag: T
         runs = (*failed, *view.running.runs, *view.waiting.runs, *view.jobs)
         held = sum(visible.has(each.workflow) for each in await backend.reads.query(list_held))
         answers = {each.id: each for each in await run_answers(backend, runs)}
+        conditions = condition_answers(backend, rights)
         # On a thread, because the answer has thousands of runs.
         return await asyncio.to_thread(
-            lambda: overview_answer(view, answers, held).model_dump_json().encode()
+            lambda: overview_answer(view, answers, held, conditions).model_dump_json().encode()
         )
 
     body, applied = await answer.get(backend.clock, backend.status, stale, compute)
@@ -63,7 +66,9 @@ async def get_overview(shared: TheState, rights: TheRights, stale: Stale, tag: T
     return Response(body, headers=tag.headers, media_type="application/json")
 
 
-def overview_answer(view: OverviewView, answers: dict[str, RunAnswer], held: int) -> OverviewAnswer:
+def overview_answer(
+    view: OverviewView, answers: dict[str, RunAnswer], held: int, conditions: list[ConditionAnswer]
+) -> OverviewAnswer:
     """`answers` has the failed, running and waiting runs and the jobs by ID."""
     return OverviewAnswer(
         revision=view.revision,
@@ -80,6 +85,7 @@ def overview_answer(view: OverviewView, answers: dict[str, RunAnswer], held: int
         ],
         jobs=[answers[run.id] for run in view.jobs],
         held=held,
+        conditions=conditions,
     )
 
 

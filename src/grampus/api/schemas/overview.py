@@ -5,6 +5,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, RunIdText, Time
+from grampus.api.schemas.health import ConditionAnswer
 from grampus.api.schemas.runs.runs import RunAnswer
 from grampus.domain.run import RunState
 from grampus.ledger.runs.queries.jobs import MAX_JOBS_OF_USER
@@ -90,3 +91,6 @@ class OverviewAnswer(Answer):
         description=f"Recent jobs, newest first: at most {MAX_JOBS_OF_USER} of each person."
     )
     held: int = Field(description="Number of runs and backfills that are held after a restore.")
+    conditions: list[ConditionAnswer] = Field(
+        description="As in `GET /api/v1/health`, which is also current without a leader."
+    )
