@@ -113,6 +113,14 @@ def test_skipped_ticks_alert_only_if_no_run_starts_in_between():
     for since in range(1, 9):
         assert leader.sees(120, *skips(3, since)) == []
     assert len(leader.sees(120, *skips(100, 0))) == 1
+    assert leader.sees(300, *skips(3, 99)) == []  # It is still the same incident.
+
+
+def test_a_recovery_is_reported_after_a_long_mute():
+    leader = Leader()
+    assert leader.sees(200, DOWN) == [ALERT]
+    leader.ticks += 7_200_000
+    assert leader.sees(5) == [RESOLVED]
 
 
 def test_workflows_and_the_bucket_are_only_named_to_those_who_may_see_them():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
+
 import pytest
 
 from grampus.domain.health.condition import Condition
@@ -12,6 +14,7 @@ from grampus.ledger.bucket.commands import ReportBucket, SetBucket
 from grampus.ledger.health import queries
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, OpenWorkerSession
+from grampus.scheduler.health.board import HealthBoard
 from grampus.server.alerts.message import compose, to_document
 from grampus.server.alerts.pagerduty import make_events
 from tests.unit.alerts_book import Alerts
@@ -81,3 +84,12 @@ def test_the_last_worker_to_go_decides_whether_a_group_was_drained(book):
     assert last() == ("w2", False)
     book.do(DrainWorker(3, "w3", True, "ann"))
     assert last() == ("w3", True)
+
+
+def test_a_server_without_a_leader_adds_that_to_its_last_list(book):
+    book.do(RecordConditions(5, book.epoch, (DOWN,), (), ()))
+    board = HealthBoard("s1", book.queries, SimpleNamespace(now=lambda: 900, doubt=""))
+    board.local_sources.append(lambda: [Condition("no_leader", "", "none", "start the others")])
+    board.leader_age = lambda: 100
+    listed = [(each.kind, each.since) for each in board.conditions()]
+    assert listed == [("no_leader", 800), ("server_down", 4)]

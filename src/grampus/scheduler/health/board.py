@@ -26,6 +26,8 @@ class HealthBoard:
         self.local_sources: list[Callable[[], Iterable[Condition]]] = [self._judge_clock]
         #: The list while this server leads. The ledger may be too old or too full to take it.
         self.decided: list[Condition] | None = None
+        #: Returns for how many ms this server has had its leader, or none.
+        self.leader_age: Callable[[], int] = int
         self._recorded: list[Condition] | None = None
         self._local_since: dict[Key, int] = {}
 
@@ -54,6 +56,8 @@ class HealthBoard:
             key: each.since or self._local_since.get(key) or self._clock.now()
             for key, each in found.items()
         }
+        if ("no_leader", "") in found:  # It may have begun long before anyone asked.
+            self._local_since["no_leader", ""] = self._clock.now() - self.leader_age()
         return {key: replace(each, since=self._local_since[key]) for key, each in found.items()}
 
     def _judge_clock(self) -> Iterable[Condition]:
