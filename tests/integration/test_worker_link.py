@@ -6,6 +6,7 @@ import asyncio
 import itertools
 import time
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 from unittest.mock import ANY, AsyncMock, Mock
@@ -20,6 +21,7 @@ from grampus.protocol import (
     Forget,
     HasBlob,
     Hello,
+    Left,
     Load,
     Message,
     Ping,
@@ -29,6 +31,7 @@ from grampus.protocol import (
 )
 from grampus.rpc.client import ForeignServer
 from grampus.rpc.server import Server
+from grampus.rpc.wire.calls import RequestTimedOut
 from grampus.rpc.wire.codec import Codec
 from grampus.scheduler.core.inputs import SchedulerInput, WorkerConnected, WorkerGone
 from grampus.scheduler.workers.blob_handler import BlobHandler
@@ -40,7 +43,9 @@ from grampus.scheduler.workers.connections import (
 from grampus.scheduler.workers.reports import ReportWriter
 from grampus.storage.blob_store import LocalBlobStore
 from grampus.worker import server_link
+from grampus.worker.link.bulk import BulkConnection
 from grampus.worker.server_link import ServerLink
+from grampus.worker.staging import blob_transfer
 from tests.waiting import PATIENCE
 from tests.waiting_async import until
 
@@ -267,7 +272,7 @@ def test_a_bulk_connection_without_responses_is_replaced(blobs, monkeypatch):
         old = link._bulk.connection
         old._transport.pause_reading()
         for silence_s, is_closed in ((3600, False), (0.015, True)):
-            monkeypatch.setattr("grampus.worker.link.bulk.NODE_SILENCE_S", silence_s)
+            monkeypatch.setattr("grampus.worker.link.bulk.MAX_SILENCE_S", silence_s)
             with pytest.raises(TimeoutError):
                 await link.request(HasBlob("0" * 64), 0.01)
             assert old.closed == is_closed
@@ -275,6 +280,31 @@ def test_a_bulk_connection_without_responses_is_replaced(blobs, monkeypatch):
         await link.request(HasBlob("0" * 64), PATIENCE)
 
     play(blobs, scenario)
+
+
+@pytest.mark.parametrize("between", [None, Left(), GrampusError("refused")])
+def test_a_slow_piece_is_not_cut_off_by_the_requests_behind_it(between):
+    async def scenario():
+        bulk, connection = BulkConnection(Mock(), Mock(), Mock()), Mock()
+        clock = asyncio.get_running_loop().time = Mock(return_value=1000.0)
+
+        async def send(seconds, outcome):
+            def request(*arguments):
+                clock.return_value += seconds
+                return AsyncMock(side_effect=[outcome])()
+
+            connection.request = request
+            with suppress(GrampusError):
+                await bulk._send(connection, HasBlob("0" * 64), seconds)
+
+        await send(blob_transfer.RESPONSE_TIMEOUT_S - 1, RequestTimedOut())
+        assert not connection.close.called
+        if between is not None:
+            await send(0, between)
+        await send(1, RequestTimedOut())
+        assert connection.close.called == (between is None)
+
+    asyncio.run(scenario())
 
 
 def test_another_server_names_the_leader(blobs: LocalBlobStore) -> None:

@@ -14,12 +14,14 @@ from grampus.errors import GrampusError, ServerUnreachable
 from grampus.protocol import Message
 from grampus.rpc.connection import Connection
 from grampus.rpc.wire.calls import RequestTimedOut
-from grampus.system.dead_peers import NODE_SILENCE_S
 from grampus.worker.server_selection import FIRST_PAUSE_S, MAX_PAUSE_S, Address
 
 log = logging.getLogger("grampus.worker")
 
 Peer = Connection[Message]
+#: Seconds without any response after which the connection is replaced. On a slow network, one piece
+#: of a blob may take this long, while the requests behind it time out.
+MAX_SILENCE_S = 60
 _MOVED = "the worker has registered at another server"
 
 
@@ -87,8 +89,8 @@ class BulkConnection:
         try:
             response = await connection.request(message, timeout_s)
         except RequestTimedOut:
-            if self._waits_since is not None and now() - self._waits_since >= NODE_SILENCE_S:
-                connection.close(f"no request got a response for {NODE_SILENCE_S} s")
+            if self._waits_since is not None and now() - self._waits_since >= MAX_SILENCE_S:
+                connection.close(f"no request got a response for {MAX_SILENCE_S} s")
             raise
         except GrampusError:
             self._waits_since = None
