@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from grampus.auth import endpoints
 from grampus.config import load_config
 from grampus.errors import Refused
 from grampus.processes import self_description
@@ -50,6 +51,13 @@ def test_no_file_contains_a_secret(text):
         found = [word for word in ("before", SECRET, "plankton", "after") if word in content]
         assert found == ["before", "after"], name
     assert json.loads(files["worker-w/status.json"])["why"] == files["worker-w/node.log"]
+
+
+def test_the_tokens_of_services_and_attempts_are_masked():
+    key = endpoints.endpoint_key(SECRET)
+    attempt = endpoints.attempt_credential("r1", 7, endpoints.attempt_secret(key, "r1", 7))
+    text = f"{endpoints.service_token(key, 'shop', 1)} and '{attempt}'"
+    assert Redaction([]).text(text) == "shop.1.*** and 'attempt.r1.7.***'"
 
 
 def test_ordinary_lines_stay():

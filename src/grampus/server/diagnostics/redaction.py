@@ -17,6 +17,8 @@ _CREDENTIAL = re.compile(
     r"|(?:grampus-join\.|grampus_hook_|whsec_|Bearer |Basic )[\w.+/=~-]{16,}"
     r"|-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----[^-]*"
 )
+#: The tokens of services and attempts end with a number and a signature.
+_SIGNED = re.compile(r"(\.\d{1,20}\.)[\w-]{43}(?![\w-])")
 #: The query of a URL can be a signature, and its user can be a token.
 _QUERY = re.compile(r"(https?://[^\s?]{1,2000}\?)[^\s'\")]+")
 _USER = re.compile(r"(https?://)[^\s/@]{1,2000}(?=@)")
@@ -30,7 +32,7 @@ class Redaction:
 
     def text(self, text: str) -> str:
         text = _CREDENTIAL.sub(HIDDEN, self._masks.mask_text(text))
-        for pattern in (_QUERY, _USER):
+        for pattern in (_SIGNED, _QUERY, _USER):
             text = pattern.sub(rf"\1{HIDDEN}", text)
         return "\n".join(hide_arguments(hide_passwords(line)) for line in text.split("\n"))
 
