@@ -4,11 +4,14 @@ import asyncio
 import ctypes
 import socket
 import struct
-from contextlib import suppress
+from contextlib import closing, suppress
 
+from grampus.cli.console import relay
+from grampus.http_client.address import Address
 from grampus.rpc import limits
 from grampus.system import dead_peers
 from tests.looped import looped
+from tests.waiting import PATIENCE
 from tests.waiting_async import until
 
 SO_ATTACH_FILTER = 26
@@ -26,8 +29,7 @@ def as_node(writer):
 
 
 def as_client(writer):
-    dead_peers.probe_when_idle(writer.get_extra_info("socket"), 1)
-    dead_peers.PeerWatch(writer.transport, 1)
+    dead_peers.watch_stream(writer, 1)
 
 
 @looped
@@ -59,3 +61,21 @@ async def test_only_dead_peers_are_cut_off(monkeypatch):
         peer.close()
         with suppress(OSError):
             await writer.wait_closed()
+
+
+@looped
+async def test_the_console_relay_notices_that_its_only_server_is_dead(monkeypatch):
+    monkeypatch.setattr(relay, "CLIENT_SILENCE_S", 0)
+    monkeypatch.setattr(dead_peers, "CHECK_EVERY_S", 0.1)
+    request = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.setblocking(False)
+        address = Address(f"http://127.0.0.1:{server.getsockname()[1]}", "secret", None)
+        async with await relay.Relay([address]).start(0) as listener:
+            reader, browser = await asyncio.open_connection(*listener.sockets[0].getsockname())
+            browser.write(request)
+            peer, _ = await asyncio.get_running_loop().sock_accept(server)
+            with peer, closing(browser):
+                go_deaf(peer)
+                browser.write(request)
+                assert await asyncio.wait_for(reader.read(), PATIENCE) == b""

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import struct
+import sys
 
 #: Seconds of silence after which another node counts as dead.
 NODE_SILENCE_S = 30
@@ -47,6 +48,13 @@ def abort_if_dead(transport: asyncio.WriteTransport, silence_s: int) -> bool:
         return False
     transport.abort()
     return True
+
+
+def watch_stream(writer: asyncio.StreamWriter, silence_s: int) -> None:
+    """Closes a stream whose peer is silent for `silence_s`. It does nothing outside of Linux."""
+    if sys.platform == "linux" and not writer.is_closing():
+        probe_when_idle(writer.get_extra_info("socket"), silence_s)
+        PeerWatch(writer.transport, silence_s)
 
 
 class PeerWatch:

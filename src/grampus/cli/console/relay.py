@@ -19,6 +19,7 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from grampus.http_client.address import Address
+from grampus.system.dead_peers import CLIENT_SILENCE_S, watch_stream
 
 HOST = "127.0.0.1"
 #: The port is the same each time if it is free, so that open pages and bookmarks keep working.
@@ -82,6 +83,7 @@ class Relay:
             return
         address, from_server, to_server = found
         try:
+            watch_stream(to_server, CLIENT_SILENCE_S)
             to_server.write(head)
             async with asyncio.TaskGroup() as group:
                 tasks = {

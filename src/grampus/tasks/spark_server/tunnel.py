@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import hmac
 import ssl
-import sys
 from contextlib import closing, suppress
 from email.message import Message
 from email.parser import BytesHeaderParser
@@ -19,7 +18,7 @@ from urllib.parse import urlsplit
 from grampus.domain.access.roles import Role
 from grampus.errors import Refused
 from grampus.http_client.address import Address
-from grampus.system.dead_peers import NODE_SILENCE_S, PeerWatch, probe_when_idle
+from grampus.system.dead_peers import NODE_SILENCE_S, watch_stream
 from grampus.tasks.spark_server.launch import LOOPBACK
 
 Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -77,9 +76,7 @@ async def dial(service: Address) -> tuple[Stream, str]:
         head = await asyncio.wait_for(reader.readuntil(_END_OF_HEAD), _TIMEOUT_S)
     status = head.partition(b" ")[2][:3].decode("latin-1")
     if status == "101":
-        if sys.platform == "linux" and not writer.is_closing():
-            probe_when_idle(writer.get_extra_info("socket"), NODE_SILENCE_S)
-            PeerWatch(writer.transport, NODE_SILENCE_S)
+        watch_stream(writer, NODE_SILENCE_S)
         return (reader, writer), _headers(head).get("Spark-Token", "")
     writer.close()
     if status == "403":
