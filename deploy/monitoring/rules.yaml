@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Prometheus can't scrape any server
-          description: The servers are down, or Prometheus has the wrong token or addresses. Its list of targets shows the error.
+          description: The servers are down, or Prometheus has the wrong token or addresses. Its list of targets shows the error. If they are up, add "grampus" to the name of their job.
 
       - alert: GrampusNoLeader
         expr: max by (job) (grampus_has_leader) == 0
