@@ -17,6 +17,8 @@ FRESH_MS = 10_000
 JITTER_MS = 100
 #: How long a verdict is reused while nothing changes, in ms.
 VERDICT_MS = 1_000
+#: How many readings are passed on. They have to fit into the small frame of a `Welcome`.
+MAX_SHARED = 12
 
 
 class ClusterClock:
@@ -85,7 +87,7 @@ class ClusterClock:
     def share(self) -> tuple[int, dict[int, tuple[int, int, int]]]:
         """Returns `Vitals.now` and `Vitals.clocks`."""
         own, clocks = self._read_own(), {}
-        for id, reading in self._readings.items():
+        for id, reading in list(self._readings.items())[:MAX_SHARED]:
             aged = reading.aged(own.at)
             clocks[id] = aged.low - own.high, aged.high - own.low, own.at - reading.at
         return own.low + own.at, clocks
