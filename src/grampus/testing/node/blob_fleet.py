@@ -59,7 +59,7 @@ class SimStore(LocalBlobStore):
         self._counts, self._world = invariants.counts, world
         self._full_from = world.rng.uniform(0, 40)
 
-    def _space(self) -> tuple[int, int]:
+    def space(self) -> tuple[int, int]:
         is_full = 0 <= self._world.time - self._full_from < 30
         self._counts["disk full"] += is_full
         return (0 if is_full else 1 << 40), 0
