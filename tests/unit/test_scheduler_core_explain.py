@@ -223,7 +223,10 @@ def test_a_failed_run_names_what_failed() -> None:
     ((session, n),) = world.attempts
     world.report(session, n, AttemptState.FAILED, 1)
     found = told(world, "r1")
-    assert found.reasons[0].text == "it is FAILED: a failed (on worker w1): 1 FAILED, 1 UPSTREAM_FAILED"
+    assert (
+        found.reasons[0].text
+        == "it is FAILED: a failed (on worker w1): 1 FAILED, 1 UPSTREAM_FAILED"
+    )
     assert [task.task for task in found.tasks] == ["a"]
 
 
@@ -254,7 +257,10 @@ def test_a_task_names_the_run_that_it_has_started() -> None:
 def test_every_reason_code_occurs_in_a_test() -> None:
     here = Path(__file__)
     played = here.parents[1].glob("scenarios/scheduler/explain_*.txt")
-    others = here.parent.glob("test_ledger_*.py")
+    others = [
+        *here.parent.glob("test_ledger_*.py"),
+        here.parents[1] / "simulation/test_failing_workers.py",
+    ]
     text = here.read_text() + "".join(path.read_text() for path in (*played, *others))
     missing = [code for code in typing.get_args(Code) if code not in text]
     assert missing == []
