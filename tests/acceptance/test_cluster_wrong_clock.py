@@ -48,7 +48,7 @@ def test_a_wrong_clock_fires_no_tick_and_no_timeout(site: WrongSite, monkeypatch
 
         def listed() -> set[tuple[str, str]]:
             found = {(each.kind, each.subject) for each in client.health()}
-            return {each for each in found if each[0] in ("clock_skew", "low_disk")}
+            return {each for each in found if each[0] in ("clock_skew", "clock_held", "low_disk")}
 
         due = datetime.now(UTC) + timedelta(minutes=34)
         client.apply(site.write("close_day.yaml", due.strftime(CLOSE_DAY)))
@@ -62,6 +62,7 @@ def test_a_wrong_clock_fires_no_tick_and_no_timeout(site: WrongSite, monkeypatch
         site.set_faults("w")
         until(lambda: "clock of server c" not in str(client.cluster().advice))
         until(lambda: ("low_disk", "c") in listed())
+        assert ("clock_held", "c") not in listed()
         odd = site.leader()
         site.set_faults(odd, skew=HOUR)
         site.leader(among=site.others(odd))

@@ -2,14 +2,49 @@
 
 from __future__ import annotations
 
+from itertools import permutations
 from types import SimpleNamespace
 
+import pytest
+
+from grampus.consensus.health import cluster_clock
 from grampus.consensus.health.cluster_clock import FRESH_MS, ClusterClock
+from grampus.consensus.health.peer_vitals import PeerVitals
 from grampus.domain.health.disks import DiskSpace
 from grampus.protocol import HELLO_FRAME, Message, Stamp, Vitals, Welcome
 from grampus.rpc.wire.codec import Codec, OneWay
+from grampus.scheduler.trusted_clock import TrustedClock
 
-LARGE = 2**62
+LARGE, HOUR = 2**62, 3_600_000
+
+
+class Server:
+    """One of three servers. It is also the clock of its machine."""
+
+    def __init__(self, id: int, wall: int = 0) -> None:
+        self.id, self.wall, self.uptime, self.has_ntp = id, wall, 0, False
+        self.vitals = PeerVitals(id, self)
+        self.vitals.set_peers({1, 2, 3} - {id})
+        self.clock = TrustedClock(self.vitals.clock)
+        self.vitals.clock.vouches = self.clock.vouches
+
+    def now(self) -> int:
+        return self.wall
+
+    def ticks(self) -> int:
+        return self.uptime
+
+    def synchronised(self) -> bool:
+        return self.has_ntp
+
+
+def run(*servers: Server, ms: int = 2_000) -> None:
+    """Lets time pass on these servers only, and then lets them exchange their vitals."""
+    for each in servers:
+        each.wall += ms
+        each.uptime += ms
+    for one, other in permutations(servers, 2):
+        one.vitals.on_vitals(other.id, other.vitals.own(), one.uptime)
 
 
 def clock_among(peers: dict[int, int]) -> ClusterClock:
@@ -25,6 +60,58 @@ def test_a_dispute_ends_when_the_other_server_is_gone():
     assert clock.objection == "the clocks of the servers are 1m apart"
     clock.machine.now = clock.machine.ticks = lambda: FRESH_MS
     assert clock.objection == ""
+
+
+@pytest.mark.parametrize("was_outvoted", [True, False])
+def test_a_follower_whose_clock_was_corrected_holds_nothing_when_it_leads(was_outvoted):
+    leader, late, other = Server(1), Server(2, -HOUR), Server(3)
+    leader.clock.on_leadership_begin(None)
+    if was_outvoted:
+        run(leader, late, other)
+    late.wall += HOUR
+    run(leader, late, other)
+    run(late, other, ms=FRESH_MS)
+    late.clock.on_leadership_begin(leader.wall)
+    assert late.clock.is_trusted()
+
+
+@pytest.mark.parametrize("leader", range(3))
+def test_every_server_holds_after_all_clocks_have_jumped_in_turn(leader):
+    servers = [Server(1), Server(2), Server(3)]
+    servers[leader].clock.on_leadership_begin(None)
+    servers[2].has_ntp = True
+    run(*servers)
+    for each in servers:
+        each.wall, each.has_ntp = each.wall + 48 * HOUR, False
+        run(*servers)
+        run(*servers)
+    assert [each.clock.is_trusted() for each in servers] == [False] * 3
+    servers[leader].clock.trust()
+    run(*servers)
+    assert [each.clock.is_trusted() for each in servers] == [True] * 3
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_paused_machine_does_not_get_the_vote_of_a_dead_server(order):
+    right, paused = Server(1), Server(2)
+    run(right, paused, Server(3))
+    run(right, ms=30_000)
+    run(*[right, paused][::order])
+    for each in (right, paused):
+        assert (each.vitals.clock.verdict.outvoted, each.clock.now()) == ({2}, right.wall)
+
+
+def test_a_jump_is_not_missed_while_another_thread_judges_it(monkeypatch):
+    clock, seen = clock_among({2: 0, 3: 0}), []
+
+    def interrupted(*arguments):
+        monkeypatch.undo()
+        seen.append(clock.now())
+        return cluster_clock.judge(*arguments)
+
+    monkeypatch.setattr(cluster_clock, "judge", interrupted)
+    clock.machine.now = lambda: HOUR
+    assert (clock.now(), seen) == (0, [0])
 
 
 def test_the_largest_welcome_fits_its_frame():

@@ -170,6 +170,7 @@ class ClusterNode:
             log_peers=ServerLogPeers(replica, peers),
             clock=clock,
         )  # fmt: skip
+        clock.vouches = services.clock.vouches
         conditions = ServerConditions(replica, self._controller.view, clock.ticks)
         # If a worker and a server share a machine and its name, the later condition is listed.
         services.health.sources += [services.workers.clock_conditions, conditions.as_leader]

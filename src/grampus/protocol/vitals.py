@@ -35,6 +35,8 @@ class Vitals(Struct, frozen=True, array_like=True, tag="vitals"):
     space: DiskSpace | None = None
     #: The median duration of recent syncs of its log.
     sync_ms: float | None = None
+    #: True if it has checked `now` against an earlier trusted time, and has no doubt about it.
+    vouches: bool = False
 
 
 class Stopping(Struct, frozen=True, array_like=True, tag="stopping"):

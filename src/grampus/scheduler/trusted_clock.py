@@ -42,7 +42,8 @@ class TrustedTime(Struct, frozen=True):
 
 class TrustedClock:
     """Implements `Clock`. `file` stores the last trusted time, and `boot` is the id of this
-    boot. A `ClusterClock` is also doubted while the other servers object to it."""
+    boot. A `ClusterClock` is also doubted while the other servers object to it, and trusted when
+    they confirm it."""
 
     def __init__(self, clock: Clock, file: Path | None = None, boot: str = "") -> None:
         self._clock = clock
@@ -92,6 +93,11 @@ class TrustedClock:
         self._update()
         return self._check.is_trusted(max_doubt) and not self._peer_check.doubt_left(max_doubt)
 
+    def vouches(self) -> bool:
+        """Returns `Vitals.vouches`. It doesn't touch the disk, which may hang."""
+        self._examine()
+        return self._has_reference and not (self._check.is_doubted or self._objection)
+
     def trust(self) -> None:
         """Ends a doubt because a user says that the clock is right."""
         self._check.trust()
@@ -103,8 +109,9 @@ class TrustedClock:
     def doubt(self) -> str:
         """The reason why schedules are held back, for users, or "" if they fire."""
         self._update()
-        left = self._peer_check.doubt_left(FIRING_DOUBT_MS)
-        if left and not self._is_outvoted:  # Otherwise another server leads, and they fire there.
+        if self._is_outvoted:
+            return ""  # Another server leads, and they fire there.
+        if left := self._peer_check.doubt_left(FIRING_DOUBT_MS):
             return f"{self._objection}; they wait for {span(left)} more"
         left = self._check.doubt_left(FIRING_DOUBT_MS)
         return f"{self._describe_doubt()}; they wait for {span(left)} more" if left else ""
@@ -118,15 +125,22 @@ class TrustedClock:
         return f"the clock is suddenly {about} ahead"
 
     def _update(self) -> None:
-        """Checks the clock, logs when a doubt begins or ends, and stores the time while it is
-        trusted."""
+        """Checks the clock, and stores the time while it is trusted."""
+        self._examine()
+        if self._has_reference and not self._check.is_doubted:
+            self._save()
+
+    def _examine(self) -> None:
+        """Checks the clock, and logs when a doubt begins or ends."""
         steady = self._check
         # This system call is made only while the clock is doubted.
         synchronised = steady.is_doubted and self._clock.synchronised()
         steady.update(self._clock.now(), self._clock.ticks(), synchronised)
         if isinstance(self._clock, ClusterClock):
             self._check_peers(self._clock)
-        if steady.jump < 0 and not self._is_outvoted:
+        if self._is_outvoted:
+            return  # `ClusterClock` has logged that.
+        if steady.jump < 0:
             back = span(-steady.jump)
             log.warning(
                 "the clock went back by %s: ticks that were fired already are not fired again", back
@@ -143,16 +157,14 @@ class TrustedClock:
         elif self._reported_doubt:
             log.warning("the clock is trusted again: schedules fire")
             self._reported_doubt = ""
-        if self._has_reference and not steady.is_doubted:
-            self._save()
 
     def _check_peers(self, clock: ClusterClock) -> None:
         before, self._objection = self._objection, clock.objection
         self._is_outvoted = clock.is_outvoted
         self._peer_check.update(clock.ticks(), bool(self._objection), self._is_outvoted)
-        if self._is_outvoted:
-            self._check.trust()  # The jump to the majority's time is no reason for doubt.
-        elif self._objection and not before:
+        if self._check.is_doubted and clock.is_confirmed:
+            self._check.trust()
+        if self._objection and not before and not self._is_outvoted:
             log.error(
                 "ALARM: %s: the leader holds schedules and timeouts back for %s. Correct the wrong"
                 " clock", self._objection, span(FIRING_DOUBT_MS),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 from grampus.clock import Clock
 from grampus.domain.health.clocks import Reading, Verdict, describe_gap, describe_offset, judge
@@ -31,6 +31,10 @@ class ClusterClock:
     def __init__(self, id: int, machine: Clock) -> None:
         self._id = id
         self.machine = machine
+        #: Set by the owner. Returns `Vitals.vouches`.
+        self.vouches: Callable[[], bool] = lambda: False
+        #: The servers that vouched for their clocks at the last reading.
+        self._vouching: set[int] = set()
         self._peers: Collection[int] = ()
         self._readings: dict[int, Reading] = {}
         self._verdict = Verdict()
@@ -50,7 +54,8 @@ class ClusterClock:
         return self.machine.ticks()
 
     def synchronised(self) -> bool:
-        return self.machine.synchronised()
+        """The kernel knows nothing about the time of the other servers."""
+        return not self.is_outvoted and self.machine.synchronised()
 
     @property
     def verdict(self) -> Verdict:
@@ -62,6 +67,14 @@ class ClusterClock:
     @property
     def is_outvoted(self) -> bool:
         return self._id in self.verdict.outvoted
+
+    @property
+    def is_confirmed(self) -> bool:
+        """True if another server vouches for the majority's time. Agreement alone proves little,
+        because all clocks may have jumped together."""
+        verdict = self.verdict
+        majority = self._readings.keys() - verdict.outvoted
+        return verdict.agreed is not None and bool(majority & self._vouching)
 
     @property
     def objection(self) -> str:
@@ -77,7 +90,7 @@ class ClusterClock:
         """Returns how far each live server's clock is ahead of the majority's, in ms. Without a
         majority, they are compared with this server's."""
         reference = self.verdict.agreed or self._own
-        return {id: each.ahead_of(reference) for id, each in self._fresh().items()}
+        return {id: each.ahead_of(reference) for id, each in self._fresh(self._own).items()}
 
     def set_peers(self, peers: Collection[int]) -> None:
         self._peers = peers
@@ -97,11 +110,15 @@ class ClusterClock:
         readings = dict(self._readings)
         new = Reading.of(vitals.now, asked, self.ticks())
         readings[peer] = readings.get(peer, new).refined_by(new)
+        self._vouching.discard(peer)
+        if vitals.vouches:
+            self._vouching.add(peer)
         # A server that has restarted learns from its peers what a dead server's clock showed.
         for id, (low, high, age) in vitals.clocks.items():
             relayed, known = Reading(new.low + low, new.high + high, asked - age), readings.get(id)
-            if known is None or relayed.at - known.at > FRESH_MS // 2:
+            if known is None or known.yields_to(relayed):
                 readings[id] = relayed
+                self._vouching.discard(id)
         self._readings = {id: each for id, each in readings.items() if id in self._peers}
         self._judge()
 
@@ -109,14 +126,14 @@ class ClusterClock:
         before = self.machine.ticks()
         return Reading.of(self.machine.now(), before, self.machine.ticks())
 
-    def _fresh(self) -> dict[int, Reading]:
-        clocks = self._readings | {self._id: self._own}
-        return {id: each for id, each in clocks.items() if self._own.at - each.at < FRESH_MS}
+    def _fresh(self, own: Reading) -> dict[int, Reading]:
+        clocks = self._readings | {self._id: own}
+        return {id: each for id, each in clocks.items() if own.at - each.at < FRESH_MS}
 
     def _judge(self) -> None:
-        own = self._own = self._read_own()
+        own = self._read_own()
         clocks = {id: each.aged(own.at) for id, each in self._readings.items()} | {self._id: own}
-        verdict = self._verdict = judge(clocks, self._fresh(), self._verdict)
+        verdict = self._verdict = judge(clocks, self._fresh(own), self._verdict)
         agreed, before = verdict.agreed, self._corrected
         if agreed is None or self._id not in verdict.outvoted:
             self._corrected = None
@@ -131,3 +148,4 @@ class ClusterClock:
             )
         elif not agreed.low - JITTER_MS <= before <= agreed.high + JITTER_MS:
             self._corrected = agreed.middle
+        self._own = own  # This comes last, or another thread could miss a jump meanwhile.

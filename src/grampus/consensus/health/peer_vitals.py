@@ -54,7 +54,8 @@ class PeerVitals:
         now, clocks = self.clock.share()
         replica = self.replica
         applied, sync_ms = (replica.applied_index, replica.sync_ms) if replica else (0, None)
-        return Vitals(now, clocks, self.clock.is_outvoted, applied, self.space(), sync_ms)
+        is_outvoted, vouches = self.clock.is_outvoted, self.clock.vouches()
+        return Vitals(now, clocks, is_outvoted, applied, self.space(), sync_ms, vouches)
 
     def set_peers(self, peers: Collection[int]) -> None:
         self.clock.set_peers(peers)

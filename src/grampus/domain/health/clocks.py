@@ -21,6 +21,8 @@ from grampus.domain.scalars.duration import format_duration
 MAX_SKEW_MS, SETTLED_SKEW_MS = 5_000, 4_000
 #: How fast two clocks may drift apart, in parts per million.
 MAX_DRIFT_PPM = 1_000
+#: Servers read each other's clocks at different moments, which may be this far apart.
+SAME_ROUND_MS = 5_000
 SET_CLOCK = "for example with: sudo timedatectl set-ntp true"
 
 
@@ -56,6 +58,16 @@ class Reading(Struct, frozen=True):
         if older.ahead_of(newer):
             return newer
         return Reading(max(older.low, newer.low), min(older.high, newer.high), newer.at)
+
+    def yields_to(self, relayed: Reading) -> bool:
+        """Returns True if another server has a better reading of this clock.
+
+        That is usually a later one. But if both saw it show the same time, the greater age is
+        right, because the time since boot stands still while a virtual machine is paused."""
+        later = relayed.at - self.at
+        if abs(later + relayed.middle - self.middle) <= SAME_ROUND_MS:
+            return later < -SAME_ROUND_MS
+        return later > SAME_ROUND_MS
 
 
 class Verdict(Struct, frozen=True):
