@@ -137,6 +137,8 @@ def test_a_wrong_clock_is_known_after_a_server_has_died_and_the_others_restarted
     shows(cluster, ("clock_skew", odd.name), ("server_down", dead.name))
     assert TrustedClock(right.vitals.clock).is_trusted()
     assert right.membership.transfer_candidates() == [], "no other reason moves the lead back"
+    right.vitals.clock.vouches = lambda: True
+    wait(cluster, 3.0)
     odd.machine.skew = 0
     recovers(cluster)
     assert clock.is_trusted()
@@ -212,6 +214,11 @@ def test_a_leader_with_slow_syncs_is_found_even_if_idle_and_hands_over(cluster):
     assert "a write takes 0.3 s" in shows(cluster, ("slow_disk", slow.name))
     within(cluster, 10.0, lambda: cluster.leader() in (one, other))
     assert 300 <= one.vitals.health_of(id_of(slow)).sync_ms < 350
+    one.loop.start_task(one.membership.request_action("transfer", slow.name))
+    wait(cluster, 8.0)
+    assert cluster.leader() is slow, "it has only just handed over for this reason"
+    slow.loop.thread_delay = 0.6
+    within(cluster, 15.0, lambda: cluster.leader() in (one, other))
     slow.loop.thread_delay = 0.0
     recovers(cluster)
 

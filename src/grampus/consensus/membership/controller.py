@@ -39,6 +39,7 @@ from grampus.consensus.peers.connections import Peers
 from grampus.consensus.peers.identity_check import key_refusal
 from grampus.consensus.raft.peer_activity import ACTIVE_WITHIN_S
 from grampus.consensus.raft.replica import RaftReplica
+from grampus.consensus.slow_disk import SLOW_SYNC_S
 from grampus.domain.cluster.member import Member
 from grampus.errors import (
     GrampusError,
@@ -71,6 +72,9 @@ MAX_TRANSFERS, TRANSFER_TIMEOUT_S = 5, 1.5
 #: Checks in a row with a slow disk before leadership is transferred. Meanwhile the reports of the
 #: other servers about their disks arrive.
 SLOW_CHECKS = 5
+#: Minimum seconds between two transfers because of a disk that is only somewhat slow. The leader's
+#: own load may be the cause, and then the next leader would hand the lead straight back.
+SLOW_TRANSFER_INTERVAL_S = 600.0
 _MAYBE = "it may still be done: see grampus cluster status"
 _JSON = msgspec.json.Encoder()
 
@@ -110,6 +114,8 @@ class MembershipController:
         self._stopping = False
         #: Checks in a row at which the disk of this server was slow.
         self._slow_checks = 0
+        #: Loop time until which this server keeps the lead although its disk is somewhat slow.
+        self._bears_slow_until = 0.0
 
     # --- LeaderService
 
@@ -281,7 +287,10 @@ class MembershipController:
                     disk_problem(report_ms),
                 )
             return
-        await self._hand_over(disk_problem(report_ms), candidates[0])
+        now = asyncio.get_running_loop().time()
+        if report_ms >= 1000 * SLOW_SYNC_S or now >= self._bears_slow_until:
+            self._bears_slow_until = now + SLOW_TRANSFER_INTERVAL_S
+            await self._hand_over(disk_problem(report_ms), candidates[0])
 
     async def _hand_over(self, reason: str, to: int = 0) -> None:
         log.warning("leadership is transferred to another server: %s", reason)
