@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
+from grampus.consensus import slow_disk
 from grampus.consensus.interfaces import Replica, Stopped
 from grampus.consensus.log_limits import LogLimits
+from grampus.consensus.single_node import log_writer
 from grampus.consensus.single_node.replica import SingleNodeReplica
 from grampus.errors import OutcomeUnknown, Overloaded
 from grampus.storage.sqlite import StorageFailed
@@ -297,6 +300,28 @@ def test_close_finishes_what_was_accepted_and_refuses_what_comes_later(folder: P
         await solo.wait_failed()
         assert machine.checkpoints == [machine.applied_index]
         assert len(machine.commands) == 20
+
+    run(scenario)
+
+
+def test_an_idle_log_notices_that_its_disk_is_no_longer_slow(folder: Path, monkeypatch) -> None:
+    disk = slow_disk.SlowDiskDetector()
+    monkeypatch.setattr(log_writer, "SlowDiskDetector", lambda: disk)
+    for module in (slow_disk, log_writer):
+        monkeypatch.setattr(module, "SAMPLE_INTERVAL_S", 0.0)
+    for _ in range(slow_disk.SAMPLES):
+        disk.samples.add(time.monotonic(), 0.3)
+    assert disk.samples.is_slow
+
+    async def scenario() -> None:
+        solo = await SingleNodeReplica.open(folder, Register())
+        for _ in range(1_000):
+            if not disk.samples.is_slow:
+                break
+            await asyncio.sleep(0.01)
+        assert (solo.disk_report_ms, solo.applied_index) == (0, 0)
+        assert await solo.propose([b"a"]) == [b"did a"]
+        await solo.close()
 
     run(scenario)
 

@@ -36,7 +36,7 @@ from grampus.consensus.inline_sync import InlineSync
 from grampus.consensus.interfaces import StateMachine
 from grampus.consensus.log_limits import IsLight, LogLimits
 from grampus.consensus.proposal import ProposalPart
-from grampus.consensus.slow_disk import SlowDiskDetector
+from grampus.consensus.slow_disk import SAMPLE_INTERVAL_S, SlowDiskDetector
 from grampus.storage.wal.log import DurableLog
 from grampus.storage.wal.record import Entry, HardState
 
@@ -183,7 +183,20 @@ class LogWriter:
                 # While the event loop writes, the queue is empty, too, but that is not a pause.
                 if self._entries_since == entries_before:
                     self._advance_checkpoint(durable_log)
+        while self.disk.samples.is_slow:
+            try:
+                return self._queue.get(timeout=SAMPLE_INTERVAL_S)
+            except queue.Empty:
+                self._probe_disk(durable_log)
         return self._queue.get()
+
+    def _probe_disk(self, durable_log: DurableLog) -> None:
+        """Measures a sync, because an idle node wouldn't notice that its disk has recovered."""
+        with self._log_lock:
+            self.disk.on_start(time.monotonic())
+            durable_log.append([], durable_log.hard_state)
+            ended = time.monotonic()
+            self.disk.samples.add(ended, self.disk.on_end(ended))
 
     def _collect_batch(self, first: ProposalPart) -> list[ProposalPart]:
         """Returns `first` and the next parts in the queue, as far as they fit into one entry."""
