@@ -13,6 +13,7 @@ from grampus.ledger.alerts.commands import RUN_CHANNEL, Part
 from grampus.ledger.alerts.rules import label_columns
 from grampus.ledger.alerts.subjects import INCIDENT, RUN_SUBJECTS, SERVICE
 from grampus.ledger.alerts.titles import (
+    MAX_READ_FOR_TITLE,
     MAX_TITLE,
     AlertGroup,
     describe,
@@ -44,8 +45,6 @@ from grampus.storage.sqlite.database import Database
 NEWEST = 10
 #: Number of failed tries after which a channel counts as unreachable.
 TROUBLED_TRIES = 3
-#: A message with more alerts than this gets a title from their numbers. It can have 1,000 alerts.
-MAX_READ_FOR_TITLE = 10
 _NOTIFICATION = """
 SELECT id, channel, state, try, epoch, next, waited, repeated, error, alerts, test, opened, ended,
     {} FROM notification

@@ -12,7 +12,15 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from grampus.domain.scalars.terminal_text import without_colours
-from grampus.ledger.alerts.subjects import BACKFILL, RUN_SUBJECTS, SERVICE, START, UPDATE
+from grampus.ledger.alerts.subjects import (
+    BACKFILL,
+    INCIDENT,
+    RESOLVED,
+    RUN_SUBJECTS,
+    SERVICE,
+    START,
+    UPDATE,
+)
 from grampus.ledger.alerts.views import AlertView, NotificationView
 from grampus.ledger.runs.story import span
 
@@ -28,6 +36,8 @@ KIND_TEXTS = {
 MINOR_KINDS = frozenset({"retry", "lost", "warning"})
 #: Maximum length of a title, in characters.
 MAX_TITLE = 150
+#: The title of a message with more alerts is made from their counts.
+MAX_READ_FOR_TITLE = 10
 #: Decides which of several alerts about one run gives a message its title: the end of the run
 #: before its lateness.
 _WEIGHTS = {"failed": 2, "recovered": 2, "succeeded": 2, "late": 1, APPROVAL: 1, "warning": 3}
@@ -54,6 +64,11 @@ def title_of(view: NotificationView, alerts: Sequence[AlertView]) -> str:
     lead = find_lead(view, alerts)
     if lead is not None:
         return shorten(describe(lead), MAX_TITLE)
+    are_incidents = all(one.subject.startswith((INCIDENT, RESOLVED)) for one in alerts)
+    if are_incidents and len(alerts) == view.alerts <= MAX_READ_FOR_TITLE:
+        worst = min(alerts, key=lambda one: (one.subject.startswith(RESOLVED), bool(one.workflow)))
+        more = f" (and {view.alerts - 1} more)"
+        return shorten(describe(worst), MAX_TITLE - len(more)) + more
     groups = [
         AlertGroup(one.event, one.workflow, 1, one.revision, one.run, one.subject in RUN_SUBJECTS)
         for one in alerts

@@ -214,7 +214,11 @@ def _find_commands(alert: AlertView) -> list[tuple[str, str]]:
 
 def _describe_many(console: str, alerts: Sequence[AlertView], count: int) -> list[str]:
     """Returns the counts by workflow, and the first different alerts with reason and link."""
-    counts = Counter((alert.workflow, alert.event) for alert in alerts if alert.workflow)
+    counts = Counter(
+        (alert.workflow, alert.event)
+        for alert in alerts
+        if alert.workflow and alert.event != "worker"
+    )
     over = {
         alert.workflow: _describe_end(alert)
         for alert in alerts
