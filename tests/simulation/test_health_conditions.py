@@ -9,12 +9,14 @@ from grampus.domain.cluster.worker_trouble import STOPPING
 from grampus.domain.health import work_rules
 from grampus.domain.training.booking import Gpu
 from grampus.domain.workflow import Resources, Retry, Schedule, Shell, Task, Workflow
-from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.alerts.commands import AddAlertRule, MuteAlerts
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
     DrainWorker,
+    PauseRun,
     SubmitRun,
+    SubmitTrial,
     pack_definition,
 )
 from grampus.ledger.runs.graph_cache import GraphCache
@@ -159,25 +161,41 @@ def test_a_group_that_scales_from_zero_gets_time(fleet, sign, monkeypatch):
     assert fleet.after(15) == [("no_worker", "spot")]
 
 
-def test_work_that_suits_no_worker(fleet):
-    fleet.submit(resources=Resources(gpu=1_000))
+@pytest.mark.parametrize(
+    "needs", [{"resources": Resources(gpu=1_000)}, {"nodes": 2}, {"slots": 99}]
+)
+def test_work_that_suits_no_worker(fleet, needs):
+    fleet.submit(**needs)
     assert fleet.after(25) == [("no_worker", "default")]
-    assert "resources or labels" in fleet.boards[0].conditions()[0].cause
+    assert "too few workers" in fleet.boards[0].conditions()[0].cause
     fleet.do(CancelRun, "r", "ann")
+    assert fleet.after(6) == []
+
+
+def test_trials_and_paused_runs_miss_no_worker(fleet):
+    trial = pack_definition(Workflow("x", (Task("t", Shell("true"), group="typo"),)).content())
+    fleet.do(SubmitTrial, "trial", "x", 1, trial, b"{}", "trial", 0, fleet.world.now())
+    assert fleet.after(20) == []
+    assert fleet.db.value("SELECT state FROM run") == "RUNNING"
+    fleet.submit(group="typo")
+    assert fleet.after(20) == [("no_worker", "typo")]
+    fleet.do(PauseRun, "r", "ann")
     assert fleet.after(6) == []
 
 
 def test_a_hung_run_makes_a_schedule_skip_ticks(fleet):
     fleet.machines["w1"].durations = (1e9,)
     fleet.publish(Task("t", Shell("true")), schedule=Schedule(every=4_000))
+    fleet.do(MuteAlerts, "w", fleet.world.now() + 60_000, "ann")  # It only delays the alert.
     assert fleet.after(25) == [("skipped_ticks", "w")]
-    fleet.after(35)
+    fleet.after(42)
     run = fleet.db.value("SELECT id FROM run")
     [alert] = fleet.alerts()
     assert run in alert
     assert fleet.survives_a_failover()
     fleet.machines["w1"].durations = (0.1,)
     fleet.do(CancelRun, run, "ann")
+    fleet.do(MuteAlerts, "w", fleet.world.now() + 48_000, "ann")
     assert fleet.after(20) == fleet.after(35) == []
     assert fleet.db.value("SELECT count(*) FROM run WHERE state = 'SUCCEEDED'")
     assert [text[:8] for text in fleet.alerts()[1:]] == ["resolved"]

@@ -6,11 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
+from grampus.consensus.members import Members
+from grampus.domain.cluster.member import Member
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Notice, Record
 from grampus.ledger.alerts.commands import DropAlerts, MuteAlerts
 from grampus.ledger.alerts.queries import read_notification
 from grampus.ledger.bucket.commands import ReportBucket, SetBucket
+from grampus.ledger.elastic.commands import SetWorkerSize
 from grampus.ledger.health import queries
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, OpenWorkerSession
@@ -55,6 +58,17 @@ def test_an_incident_alerts_once_and_resolves_its_page(book):
     assert pages(first) == ["trigger", "resolve"]  # It may be delivered after the second.
 
 
+def test_the_title_of_several_incidents_tells_problems_from_recoveries(book):
+    def title(*notices):
+        book.do(RecordConditions(6, book.epoch, (), (), notices))
+        return compose("c", "", *read_notification(book.queries, book.open(), 10)).title
+
+    book.do(RecordConditions(5, book.epoch, (DOWN,), (), ()))
+    over = Notice("down/s3", True, "resolved: down", "")
+    assert title(over, Notice("disk/s1", False, "full", "")) == "full (and 1 more)"
+    assert title(over, over) == "resolved: down (and 1 more)"
+
+
 def test_an_old_leader_and_a_restored_ledger_leave_no_conditions(book):
     book.do(RecordConditions(5, book.epoch, (DOWN,), (), ()), DropAlerts(6, "ann"))
     refused(book.do(RecordConditions(7, book.epoch - 1, (DOWN,), (), ())), "stale-epoch")
@@ -62,15 +76,50 @@ def test_an_old_leader_and_a_restored_ledger_leave_no_conditions(book):
 
 
 def test_alerts_wait_for_a_rule_and_for_the_end_of_a_mute(book):
-    assert not queries.is_anyone_listening(Alerts().queries, 1)
+    assert queries.read_silenced(Alerts().queries, 1) == ["*"]
     book.do(MuteAlerts(1, "*", 10, "ann"), MuteAlerts(1, "w", 99, "ann"))
-    assert [queries.is_anyone_listening(book.queries, now) for now in (9, 10)] == [False, True]
+    assert [queries.read_silenced(book.queries, now) for now in (9, 10)] == [["*", "w"], ["w"]]
 
 
 def test_the_bucket_alerts_only_through_its_condition(book):
     book.do(SetBucket(0, "s3://one"), ReportBucket(1, "s1", "down", True))
     assert book.waiting() == []
     assert queries.read_bucket_problems(book.queries) == {"s1": "down"}
+
+
+def test_a_removed_server_leaves_no_bucket_problem(book):
+    members = Members(servers=(Member(1, "s1", "host", 1, 2),)).encode()
+    book.queries.database.execute("INSERT OR REPLACE INTO meta VALUES ('members', ?)", (members,))
+    book.do(SetBucket(0, "s3://one"), ReportBucket(1, "s1", "down", True))
+    book.do(ReportBucket(1, "s2", "no key", True))
+    assert queries.read_bucket_problems(book.queries) == {"s1": "down"}
+
+
+def test_a_new_destination_hears_of_open_incidents_once(book):
+    not_due = Record(Condition("low_disk", "s1", "full", "free some"))
+    book.do(RecordConditions(5, book.epoch, (DOWN, not_due), (), ()))
+    book.rule("failed", to="other")
+    for events in (["worker"], ["worker"], ["worker", "late"]):
+        book.rule(*events, to="pager")
+    assert book.waiting() == [("pager", "worker", "", "down. Start it")]
+
+
+def test_a_group_is_autoscaled_unless_a_permanent_worker_has_gone_since(book):
+    def group():
+        [found] = queries.read_groups(book.queries, ["spot"], 99)
+        return found.last_worker, found.is_autoscaled
+
+    permanent = book.do(OpenWorkerSession(0, "w2", "i2", "m", "b", True, "spot", 4))
+    book.do(SetWorkerSize(1, "spot", b"{}"))
+    assert group() == ("", True)
+    book.do(EndWorkerSession(2, permanent, "stopped"))
+    assert group() == ("w2", False)
+    book.queries.database.execute("INSERT INTO ephemeral_worker VALUES ('e')")
+    ephemeral = book.do(OpenWorkerSession(3, "e", "i3", "m", "b", True, "spot", 4))
+    book.do(DrainWorker(4, "e", True, "ann"))
+    assert group() == ("", True)
+    book.do(EndWorkerSession(5, ephemeral, "stopped"))
+    assert group() == ("", True)
 
 
 def test_the_last_worker_to_go_decides_whether_a_group_was_drained(book):

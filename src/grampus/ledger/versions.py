@@ -93,7 +93,7 @@ SUBJECTS: tuple[Subject, ...] = (
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
-    alerts.ALERTS, alerts.LABELS,
+    alerts.ALERTS, alerts.LABELS, CONDITIONS,
     heartbeat_calls.HEARTBEATS,
     access.ACCESS,
     logins.LOGINS,
@@ -105,7 +105,7 @@ SUBJECTS: tuple[Subject, ...] = (
     DAG_RULES,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
-    alerts.GPUS, alerts.TROUBLE, CONDITIONS,
+    alerts.GPUS, alerts.TROUBLE,
     bucket.BUCKET, bucket.DIRECT_ACCESS,
     quotas.QUOTAS,
     EXPIRIES,

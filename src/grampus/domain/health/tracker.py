@@ -6,12 +6,13 @@ The ledger stores each `Record` together with its alerts, so a new leader repeat
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from grampus.domain.definition.workflow_pattern import matches_workflow
 from grampus.domain.health.audience import named_workflow
 from grampus.domain.health.condition import Condition, Unknown
 
@@ -67,6 +68,16 @@ def key_of(condition: Condition) -> Key:
     return condition.kind, condition.subject
 
 
+def opening_notice(incident: str, conditions: Sequence[Condition]) -> Notice:
+    """The ledger calls this too, so the text can only change with a new apply version."""
+    first = conditions[0]
+    text = f"{first.cause}. {first.remedy[:1].upper()}{first.remedy[1:]}"
+    if len(conditions) > 1:
+        count = len(conditions) if len(conditions) <= MAX_LISTED else f"more than {MAX_LISTED}"
+        text = f"{count} cases of {first.kind}. The first: {text}"
+    return Notice(incident, False, text, named_workflow(first))
+
+
 class Tracker:
     """The state of one leadership. `now` is the wall time and `ticks` the time since boot."""
 
@@ -103,13 +114,15 @@ class Tracker:
             else:
                 self._on_absent(key, entry)
 
-    def take_notices(self) -> list[Notice]:
-        """Returns the alerts that are due, and counts them as sent."""
+    def take_notices(self, silenced: Sequence[str] = ()) -> list[Notice]:
+        """Returns the alerts that are due, and counts them as sent. Those that match one of the
+        workflow patterns in `silenced` wait."""
+        heard = [each for each in self._entries.values() if not _matches(each.record, silenced)]
         waiting: dict[str, list[_Entry]] = {}
-        for (kind, _), entry in self._entries.items():
+        for entry in heard:
             if entry.record.is_present and not (entry.record.incident or entry.is_inherited):
-                waiting.setdefault(kind, []).append(entry)
-        notices = list(self._resolve())
+                waiting.setdefault(entry.record.condition.kind, []).append(entry)
+        notices = list(self._resolve(heard))
         for entries in waiting.values():
             due = [each for each in entries if each.lasted >= self._delay_of(each.record.condition)]
             if due and len(entries) > MAX_SEPARATE:
@@ -171,21 +184,18 @@ class Tracker:
     def _open(self, entries: list[_Entry]) -> Notice:
         conditions = [each.record.condition for each in entries]
         first = conditions[0]
-        text = f"{first.cause}. {first.remedy[:1].upper()}{first.remedy[1:]}"
         incident = _own_incident(first)
         if len(entries) > 1:
             incident += "/and-others"
-            count = len(entries) if len(entries) <= MAX_LISTED else f"more than {MAX_LISTED}"
-            text = f"{count} cases of {first.kind}. The first: {text}"
         for each in entries:
             each.record = replace(
                 each.record, incident=incident, incidents=each.record.incidents + 1
             )
-        return Notice(incident, False, text, named_workflow(first))
+        return opening_notice(incident, conditions)
 
-    def _resolve(self) -> Iterator[Notice]:
+    def _resolve(self, entries: list[_Entry]) -> Iterator[Notice]:
         ended: dict[str, Condition] = {}
-        for entry in self._entries.values():
+        for entry in entries:
             if entry.record.incident and self._has_stayed_away(entry):
                 ended[entry.record.incident] = entry.record.condition
                 entry.record = replace(entry.record, incident="")
@@ -195,6 +205,10 @@ class Tracker:
                 is_alone = incident == _own_incident(last)
                 what = last.cause if is_alone else f"the cases of {last.kind} that came together"
                 yield Notice(incident, True, f"resolved: {what}", named_workflow(last))
+
+
+def _matches(record: Record, patterns: Sequence[str]) -> bool:
+    return any(matches_workflow(each, named_workflow(record.condition)) for each in patterns)
 
 
 def _own_incident(condition: Condition) -> str:

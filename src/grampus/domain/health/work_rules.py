@@ -45,7 +45,7 @@ class UnservedGroup(Struct, frozen=True):
     """A group with waiting work that none of its workers can take."""
 
     name: str
-    #: The worker that became unavailable last, or "", and whether an admin drained it.
+    #: The permanent worker that became unavailable last, or "", and whether it was drained.
     last_worker: str = ""
     was_drained: bool = False
     is_autoscaled: bool = False
@@ -98,10 +98,11 @@ def judge_group(group: UnservedGroup, waited: int, has_workers: bool) -> Iterato
     if group.was_drained or waited < (SCALING_MS if group.is_autoscaled else RESTART_MS):
         return
     cause = f"work is waiting in group {group.name}, which has no worker"
-    remedy = f"start a worker with --group {group.name}, or correct the tasks' `group`"
+    remedy = f"start a worker with --group {group.name}, or correct the tasks' group"
     if has_workers:
-        cause += " with the resources or labels that it needs"
-        remedy = "start such a worker, or cancel the work. To see its needs: grampus worker list"
+        cause = f"work is waiting in group {group.name}, which has too few workers that can run it"
+        remedy = "add a suitable worker, or cancel the run. "
+        remedy += "To see what waits: grampus worker list, or grampus run explain RUN"
     elif group.is_autoscaled:
         remedy = "check the group's autoscaler, and the logs of the workers that it starts"
     elif group.last_worker:
@@ -116,7 +117,7 @@ def judge_schedules(schedules: Sequence[SkippingSchedule]) -> Iterator[Condition
                 "skipped_ticks",
                 each.name,
                 f"the schedule of {each.name} keeps skipping ticks ({each.reason})",
-                "cancel the run if it hangs, and give the workflow a `timeout`. To see what was"
+                "cancel the run if it hangs, and give the workflow a timeout. To see what was"
                 f" skipped: grampus schedule ticks {each.name}",
                 "warning",
                 each.since,

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from grampus.domain.health.condition import Condition
+from grampus.domain.health.tracker import Notice, opening_notice
+from grampus.ledger.alerts.commands import AddAlertRule
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import INCIDENT, RESOLVED
 from grampus.ledger.apply_versions import HEALTH_VERSION
@@ -9,7 +12,7 @@ from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.runs.events import Event
-from grampus.ledger.subject import Subject
+from grampus.ledger.subject import Handler, Subject, around
 
 
 class ConditionsChanged(Event, frozen=True, tag="conditions.changed", kw_only=True):
@@ -24,12 +27,8 @@ def record_conditions(tx: RunTransaction, command: RecordConditions) -> str | Re
         is_open = db.one("SELECT 1 FROM health_condition WHERE incident = ?", (notice.incident,))
         if bool(is_open) != notice.is_resolved:
             continue
-        subject = (RESOLVED if notice.is_resolved else INCIDENT) + notice.incident
         for channel in find_channels(tx, command.at, "worker", notice.workflow):
-            write_alert(
-                tx, command.at, channel, "worker", workflow=notice.workflow, text=notice.text,
-                subject=subject,
-            )  # fmt: skip
+            _write(tx, command.at, channel, notice)
     for key in command.forgotten:
         db.execute("DELETE FROM health_condition WHERE kind = ? AND subject = ?", key)
     for record in command.changed:
@@ -45,4 +44,35 @@ def record_conditions(tx: RunTransaction, command: RecordConditions) -> str | Re
     return "recorded"
 
 
-CONDITIONS = Subject(HEALTH_VERSION, commands={RecordConditions: record_conditions})
+def tell_new_channel(add_rule: Handler, tx: RunTransaction, command: AddAlertRule) -> object:
+    """Reports the open incidents to a channel that gets its first rule for `worker`."""
+    at, channel = command.at, command.channel
+    was_told = channel in find_channels(tx, at, "worker", "")
+    answer = add_rule(tx, command)
+    if was_told:
+        return answer
+    incidents: dict[str, list[Condition]] = {}
+    for row in tx.db.query(
+        "SELECT incident, kind, subject, cause, remedy FROM health_condition"
+        " WHERE incident <> '' ORDER BY since, kind, subject"
+    ):
+        incidents.setdefault(row[0], []).append(Condition(*row[1:]))
+    for incident, conditions in incidents.items():
+        notice = opening_notice(incident, conditions)
+        if channel in find_channels(tx, at, "worker", notice.workflow):
+            _write(tx, at, channel, notice)
+    return answer
+
+
+def _write(tx: RunTransaction, at: int, channel: str, notice: Notice) -> None:
+    subject = (RESOLVED if notice.is_resolved else INCIDENT) + notice.incident
+    write_alert(
+        tx, at, channel, "worker", workflow=notice.workflow, text=notice.text, subject=subject
+    )
+
+
+CONDITIONS = Subject(
+    HEALTH_VERSION,
+    commands={RecordConditions: record_conditions},
+    wraps=[around(tell_new_channel, AddAlertRule)],
+)

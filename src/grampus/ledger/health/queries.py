@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import takewhile
 
-from grampus.domain.definition.workflow_pattern import matches_workflow
+from grampus.consensus.members import Members
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Record
 from grampus.domain.health.work_rules import SilentWorker, SkippingSchedule, UnservedGroup
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.ledger.alerts.queries import list_mutes, list_rules
-from grampus.ledger.apply_versions import ELASTIC_VERSION, HEALTH_VERSION
+from grampus.ledger.apply_versions import ELASTIC_VERSION, HEALTH_VERSION, TRIAL_VERSION
 from grampus.ledger.bucket.queries import read_problems, reported_problem
 from grampus.ledger.reservations.queries import is_cluster
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -20,11 +20,23 @@ from grampus.ledger.runs.queries.queries import RunQueries
 MAX_TICKS = 100
 
 _LAST_TO_GO = """
-SELECT name, draining AND NOT leaving AS drained FROM session
+SELECT name, draining AND NOT leaving AS drained,
+    CASE WHEN draining AND NOT leaving THEN coalesce(draining_since, ended, opened)
+    ELSE coalesce(ended, silent, draining_since, opened) END AS gone
+FROM session
 WHERE id IN (SELECT max(id) FROM session WHERE forgotten = 0 GROUP BY name)
 AND grp = ? AND (draining OR ended IS NOT NULL OR silent IS NOT NULL)
-ORDER BY CASE WHEN drained THEN coalesce(draining_since, ended, opened)
-    ELSE coalesce(ended, silent, draining_since) END DESC LIMIT 1
+AND name NOT IN (SELECT name FROM ephemeral_worker) ORDER BY gone DESC LIMIT 1
+"""
+#: The size of ephemeral workers stays after their sessions are deleted.
+_HAD_EPHEMERAL_SINCE = """
+SELECT 1 FROM worker_size z WHERE z.grp = ?1 AND (z.at >= ?2 OR EXISTS (
+    SELECT 1 FROM session WHERE grp = ?1 AND opened >= ?2
+    AND (forgotten OR name IN (SELECT name FROM ephemeral_worker))))
+"""
+_LIVE_TRIALS = """
+SELECT r.id FROM run r JOIN workflow_version v ON v.name = r.workflow AND v.version = r.version
+WHERE r.state IN ('RUNNING', 'PAUSED') AND v.trial
 """
 _REUSABLE_TOKEN = """
 SELECT 1 FROM join_token t LEFT JOIN join_group g ON g.token = t.id
@@ -48,11 +60,11 @@ def read_records(queries: RunQueries) -> list[Record]:
     return [Record(Condition(*row[3:]), bool(row[0]), row[1], row[2]) for row in rows]
 
 
-def is_anyone_listening(queries: RunQueries, now: int) -> bool:
-    """Returns True if an alert about the cluster would reach a channel."""
-    has_rule = any("worker" in rule.events for rule in list_rules(queries))
-    mutes = list_mutes(queries, now)
-    return has_rule and not any(matches_workflow(mute.scope, "") for mute in mutes)
+def read_silenced(queries: RunQueries, now: int) -> list[str]:
+    """Returns the workflow patterns whose alerts would reach nobody. `*` includes the cluster."""
+    if not any("worker" in rule.events for rule in list_rules(queries)):
+        return ["*"]
+    return [mute.scope for mute in list_mutes(queries, now)]
 
 
 def read_silent_workers(queries: RunQueries) -> list[SilentWorker]:
@@ -76,12 +88,19 @@ def read_groups(queries: RunQueries, names: Iterable[str], now: int) -> list[Uns
         return []
     db, groups = queries.database, []
     for name in names:
-        worker, was_drained = db.one(_LAST_TO_GO, (name,)) or ("", False)
-        had_ephemeral = db.one("SELECT 1 FROM worker_size WHERE grp = ?", (name,))
+        worker, was_drained, gone = db.one(_LAST_TO_GO, (name,)) or ("", False, 0)
         awaits_first = not worker and db.one(_REUSABLE_TOKEN, (name, now))
-        is_autoscaled = bool(had_ephemeral or awaits_first)
-        groups.append(UnservedGroup(name, worker, bool(was_drained), is_autoscaled))
+        if awaits_first or db.one(_HAD_EPHEMERAL_SINCE, (name, gone)):
+            groups.append(UnservedGroup(name, is_autoscaled=True))
+        else:
+            groups.append(UnservedGroup(name, worker, bool(was_drained)))
     return groups
+
+
+def read_live_trials(queries: RunQueries) -> set[str]:
+    if not queries.has_version(TRIAL_VERSION):
+        return set()
+    return {run for (run,) in queries.database.query(_LIVE_TRIALS)}
 
 
 def read_skipping(queries: RunQueries, names: Iterable[str] | None) -> list[SkippingSchedule]:
@@ -102,4 +121,9 @@ def read_skipping(queries: RunQueries, names: Iterable[str] | None) -> list[Skip
 
 
 def read_bucket_problems(queries: RunQueries) -> dict[str, str]:
-    return {server: reported_problem(queries, server)[0] for server in read_problems(queries)}
+    servers = list(read_problems(queries))
+    if servers and is_cluster(queries):  # A removed server can't withdraw its report.
+        stored = queries.database.value("SELECT value FROM meta WHERE key = 'members'")
+        members = Members.decode(stored)
+        servers = [server for server in servers if members.named(server)]
+    return {server: reported_problem(queries, server)[0] for server in servers}

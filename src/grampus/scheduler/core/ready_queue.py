@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import heapq
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from itertools import chain
 
 from msgspec.structs import replace
@@ -117,6 +117,16 @@ class ReadyQueue:
     def first_tasks(self) -> Iterator[ReadyTask]:
         """Yields the first task of each line."""
         return (task for line in self._lines if (task := self.peek(line)))
+
+    def one_of_each_line(self, ignored_runs: Container[str]) -> Iterator[ReadyTask]:
+        """Yields the first task of each line, or another if the first one's run is ignored."""
+        for line, heap in self._lines.items():
+            if self.peek(line) is None:
+                continue
+            for _, _, order, key in heap:
+                if key[0] not in ignored_runs and self._is_current(key, order):
+                    yield self._entries[key][1]
+                    break
 
     def is_shared(self) -> bool:
         """Returns True if tasks of several owners are due."""

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from grampus.scheduler.core.booking.selection import suits_line
+from collections.abc import Container, Sequence
+
+from msgspec.structs import replace
+
+from grampus.scheduler.core.booking.selection import first_cohort, suits_line
 from grampus.scheduler.core.inputs import BookedLine, ReadyTask
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.scheduler import Scheduler
 
 
-def find_unserved(scheduler: Scheduler) -> dict[str, bool]:
+def find_unserved(scheduler: Scheduler, ignored_runs: Container[str] = ()) -> dict[str, bool]:
     """Returns these groups, and whether each has available workers at all."""
-    tasks = list(scheduler.queue.first_tasks())
+    tasks = list(scheduler.queue.one_of_each_line(ignored_runs))
     if not tasks:
         return {}
     available: dict[str, list[WorkerCapacity]] = {}
@@ -20,13 +24,16 @@ def find_unserved(scheduler: Scheduler) -> dict[str, bool]:
     return {
         task.group: task.group in available
         for task in tasks
-        if not any(_may_suit(worker, task) for worker in available.get(task.group, ()))
+        if not _may_run(task, available.get(task.group, ()))
     }
 
 
-def _may_suit(worker: WorkerCapacity, task: ReadyTask) -> bool:
+def _may_run(task: ReadyTask, workers: Sequence[WorkerCapacity]) -> bool:
     line = task.line
-    # What a worker offers is unknown until it connects, and a Spark service may still be starting.
-    if not isinstance(line, BookedLine) or not worker.connected or task.spark:
-        return True
-    return suits_line(worker, line)
+    # A Spark service may still be starting.
+    if not isinstance(line, BookedLine) or task.spark:
+        return any(worker.slots >= task.slots for worker in workers)
+    # What a worker offers is unknown until it connects.
+    missing = line.needs.nodes - sum(not worker.connected for worker in workers)
+    suitable = (worker for worker in workers if worker.connected and suits_line(worker, line))
+    return missing <= 0 or bool(first_cohort(suitable, replace(line.needs, nodes=missing)))

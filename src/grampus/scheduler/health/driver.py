@@ -10,7 +10,7 @@ from grampus.clock import Clock
 from grampus.domain.health.tracker import Key, Record, Tracker, key_of
 from grampus.ledger.apply_versions import HEALTH_VERSION
 from grampus.ledger.health.commands import RecordConditions
-from grampus.ledger.health.queries import is_anyone_listening, read_records
+from grampus.ledger.health.queries import read_records, read_silenced
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -90,7 +90,7 @@ class HealthDriver:
     async def _next_command(self, tracker: Tracker, epoch: int) -> RecordConditions | None:
         now = self._clock.now()
         # Alerts wait for a rule, or for the end of a mute.
-        notices = tracker.take_notices() if await self._query(is_anyone_listening, now) else []
+        notices = tracker.take_notices(await self._query(read_silenced, now))
         before, after = self._recorded, tracker.records()
         if before == after:
             return None

@@ -97,6 +97,8 @@ class Survey:
         self, scheduler: Scheduler, listed: Sequence[Condition]
     ) -> list[Condition]:
         ticks, unserved = self._clock.ticks(), find_unserved(scheduler)
+        if unserved and (trials := await self._query(queries.read_live_trials)):
+            unserved = find_unserved(scheduler, trials)  # Trials raise no alerts.
         self._unserved = {name: self._unserved.get(name, ticks) for name in unserved}
         if not unserved:
             return []
