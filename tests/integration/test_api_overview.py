@@ -214,6 +214,18 @@ def test_an_answer_is_computed_once_for_all_clients_that_wait(
     play(tmp_path, scenario)
 
 
+def test_health_and_status_take_stale_like_other_reads(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("grampus.api.stale_header.MAX_SILENCE_MS", 0)
+
+    async def scenario(node: Node) -> None:
+        node.status.cut_off = True
+        for path in ("health", "health?stale=true", "cluster?stale=true"):
+            answer = await node.client.get(f"/api/v1/{path}")
+            assert (answer.status_code, "grampus-stale" in answer.headers) == (200, True)
+
+    play(tmp_path, scenario)
+
+
 def test_without_a_majority_the_overview_needs_stale(tmp_path: Path) -> None:
     async def scenario(node: Node) -> None:
         await read(node)

@@ -123,6 +123,10 @@ async def wait_until_current(
 
 #: True if the client accepts outdated data.
 Stale = Annotated[bool, Depends(wait_until_current)]
+#: Clients that accept outdated data say so with every read.
+IgnoredStale = Annotated[
+    bool, Query(description="Has no effect, because this route never needs a majority.")
+]
 TheState = Annotated[AppState, Depends(get_state)]
 TheCaller = Annotated[Caller, Depends(get_caller)]
 TheBackend = Annotated[Backend, Depends(get_backend)]

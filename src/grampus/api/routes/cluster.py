@@ -15,7 +15,7 @@ from fastapi import Depends, Path, Request, Response
 from starlette.responses import StreamingResponse
 
 from grampus.api.backend import LedgerCheck
-from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.dependencies import IgnoredStale, TheBackend, new_router, wait_until_current
 from grampus.api.gateway_url import gateway_advice
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.recording import record
@@ -38,6 +38,7 @@ from grampus.domain.cluster.expiry import find_notice
 from grampus.errors import InvalidInput, Problem
 from grampus.ledger.alerts.queries import list_troubled
 from grampus.ledger.elastic.queries import list_reusable_tokens
+from grampus.ledger.health.queries import read_bucket_problems
 from grampus.ledger.heartbeat_calls.queries import list_failures
 from grampus.ledger.keys.join_tokens import TokenRow
 from grampus.ledger.reservations.queries import list_token_groups
@@ -64,7 +65,9 @@ WhichAction = Annotated[Action, Path(description="What to do with the server.")]
     description="The response comes from the leader, or from this server if there is no leader.",
     response_model=ClusterAnswer,
 )
-async def get_cluster(backend: TheBackend, request: Request) -> Response:
+async def get_cluster(
+    backend: TheBackend, request: Request, stale: IgnoredStale = False
+) -> Response:
     mark_stale_without_leader(request, backend)
     status = await backend.cluster.request("status", "")
     advice = gateway_advice(backend.gateway())
@@ -95,6 +98,9 @@ async def _advice_for_admins(backend: TheBackend) -> list[str]:
         f" another URL: grampus connection put {name} heartbeat"
         for name, since, error in await backend.reads.query(list_failures)
     ]
+    if servers := await backend.reads.query(read_bucket_problems):
+        names = ", ".join(sorted(servers))
+        advice.append(f"the bucket has a problem on {names}: grampus cluster storage show")
     now = backend.clock.now()
     notices = (find_notice(item, now) for item in await backend.expiries.list())
     advice += [notice.text for notice in notices if notice is not None]

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from fastapi import Request
+
 from grampus.api.backend import Backend
-from grampus.api.dependencies import TheBackend, new_router
+from grampus.api.dependencies import IgnoredStale, TheBackend, new_router
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.health import ConditionAnswer, ConditionList
+from grampus.api.stale_header import mark_stale_without_leader
 from grampus.domain.health.audience import visible_conditions
 
 router = new_router("/api/v1", tags=["cluster"])
@@ -19,7 +22,10 @@ router = new_router("/api/v1", tags=["cluster"])
     description="Without a leader, a server returns the last list that it received, and what it"
     " can see by itself.",
 )
-async def get_health(backend: TheBackend, rights: TheRights) -> ConditionList:
+async def get_health(
+    backend: TheBackend, rights: TheRights, request: Request, stale: IgnoredStale = False
+) -> ConditionList:
+    mark_stale_without_leader(request, backend)
     return ConditionList(conditions=condition_answers(backend, rights))
 
 
