@@ -172,6 +172,15 @@ def test_work_that_suits_no_worker(fleet, needs):
     assert fleet.after(6) == []
 
 
+def test_booked_work_that_waits_for_a_busy_worker_raises_nothing(fleet):
+    fleet.machines["w1"].durations = (1e9,)
+    fleet.submit(resources=Resources(cpu=1), slots=fleet.db.value("SELECT slots FROM session"))
+    fleet.do(SubmitRun, "next", "w", 1, b"{}", "next", 0, fleet.world.now())
+    assert fleet.after(20) == []
+    assert fleet.db.value("SELECT count(*) FROM run WHERE state = 'RUNNING'") == 2
+    assert fleet.db.value("SELECT count(*) FROM attempt WHERE ended IS NULL") == 1
+
+
 def test_trials_and_paused_runs_miss_no_worker(fleet):
     trial = pack_definition(Workflow("x", (Task("t", Shell("true"), group="typo"),)).content())
     fleet.do(SubmitTrial, "trial", "x", 1, trial, b"{}", "trial", 0, fleet.world.now())

@@ -102,6 +102,7 @@ def test_a_new_destination_hears_of_open_incidents_once(book):
     for events in (["worker"], ["worker"], ["worker", "late"]):
         book.rule(*events, to="pager")
     assert book.waiting() == [("pager", "worker", "", "down. Start it")]
+    assert book.queries.database.value("SELECT subject FROM alert") == "incident down/s3"
 
 
 def test_a_group_is_autoscaled_unless_a_permanent_worker_has_gone_since(book):
