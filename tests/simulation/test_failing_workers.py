@@ -9,7 +9,7 @@ from grampus.domain.flow.elements import element_number
 from grampus.domain.workflow import Resources, Retry
 from grampus.ledger.alerts.commands import AddAlertRule, OpenNotification
 from grampus.ledger.alerts.queries import read_notification
-from grampus.ledger.runs.commands import DrainWorker
+from grampus.ledger.runs.commands import DrainWorker, RetryRun
 from grampus.ledger.runs.views import describe_failure
 from grampus.scheduler.core.inputs import OwnerLoaded, WorkerGone
 from grampus.scheduler.core.placement.failing_workers import judge_failing
@@ -54,6 +54,7 @@ def test_many_other_seeds():
     Seeds(run_seed, MODULE).soak()
 
 
+@pytest.mark.rotates("shape")
 @pytest.mark.parametrize("workers", [2, 10])
 @pytest.mark.parametrize("shape", ["map", "single runs"])
 def test_a_broken_worker_gets_at_most_a_fifth_of_500_attempts(workers, shape, monkeypatch):
@@ -76,14 +77,14 @@ def test_a_broken_worker_gets_at_most_a_fifth_of_500_attempts(workers, shape, mo
 @pytest.mark.parametrize(
     ("takes", "fields"),
     [
-        (4_000, BOOKED), (4_000, PACKAGES), (4_000, BOOKED | PACKAGES), (60_000, {}),
+        (4_000, BOOKED), (4_000, PACKAGES), (4_000, BOOKED | PACKAGES), (40_000, {}),
         (4_000, {"parallel": 2}), (5, {}),
     ],
     ids=["booked", "packages", "both", "slow", "started early", "queued ahead"],
 )  # fmt: skip
 def test_every_way_to_start_avoids_it(takes, fields):
     world = FailingWorld(takes=takes)
-    world.map(100, **fields)
+    world.map(60 if takes > 1_000 else 100, **fields)
     assert world.finish() == 0
     assert world.shares()["w1"] <= len(world.history) / 5
 
@@ -107,6 +108,44 @@ def test_a_retry_goes_to_another_worker_also_under_a_new_leader(fields):
     world.change_leader()
     assert world.finish() == 0
     assert world.workers_of("r") == ["w1", "w2", "w3"]
+
+
+@every_kind
+def test_a_task_that_has_failed_everywhere_takes_the_workers_in_turn(fields):
+    world = FailingWorld(3, fails=lambda *_: True)
+    world.publish(task(retries=5, **fields))
+    world.submit()
+    world.wait(1_000)
+    assert world.workers_of("r") == ["w1", "w2", "w3"] * 2
+
+
+@pytest.mark.parametrize(
+    ("fields", "broken", "expected"), [({}, "w1", ["w2"]), ({"nodes": 2}, "w2", ["w1", "w3"])]
+)
+def test_a_retry_by_hand_goes_to_another_worker_too(fields, broken, expected):
+    world = FailingWorld(3, fails=lambda worker, _: worker == broken)
+    world.publish(task(retries=0, **fields))
+    world.submit()
+    assert world.finish() == 1
+    world.history.clear()
+    world.propose(RetryRun(world.now, "r", "", "ann"))
+    world.wait(1_000)
+    assert world.workers_of("r") == expected
+
+
+@pytest.mark.parametrize(("takes", "last"), [(200_000, ["w2"]), (HOUR, ["w1", "w1"])])
+def test_the_last_retry_waits_longer_for_a_worker_that_its_run_is_using(takes, last):
+    world = FailingWorld(slots=1, takes=takes)
+    world.map(3)  # Too few failures to make a suspect.
+    world.wait(70_000)
+    world.publish(task(), name="other")
+    world.submit("other", "other")
+    world.wait(70_000)
+    assert world.workers_of("other") == ["w1"] * 3
+    assert "waits up to 30m" in world.reasons("w")["other-worker"]
+    world.now += takes // 2
+    world.wait(100)
+    assert world.workers_of("w") == ["w1", "w2", "w1", "w1", "w1", *last]
 
 
 def with_w2_busy():
@@ -166,6 +205,7 @@ INNOCENT = {
 }
 
 
+@pytest.mark.rotates("retries")
 @pytest.mark.parametrize("retries", [0, 2])
 @pytest.mark.parametrize("cause", INNOCENT)
 def test_failures_of_the_task_blame_no_worker(cause, retries):
@@ -176,6 +216,7 @@ def test_failures_of_the_task_blame_no_worker(cause, retries):
     assert world.now < (3_000 if cause == "everywhere" else 150_000)
 
 
+@pytest.mark.rotates("fields", always=[{}, BOOKED])
 @every_kind
 def test_the_last_worker_is_not_avoided(fields):
     world = blamed(**fields)

@@ -57,6 +57,12 @@ SELECT s.name FROM attempt a JOIN session s ON s.id = a.session
 WHERE a.run = ? AND a.task >= ? AND a.task < ? AND a.state IN ('FAILED', 'TIMED_OUT')
 GROUP BY s.name ORDER BY min(a.attempt)
 """
+#: The same for each task of a run, up to a limit.
+_FAILURES_OF_RUN = """
+SELECT a.task, s.name FROM attempt a CROSS JOIN session s ON s.id = a.session
+WHERE a.run = ? AND a.state IN ('FAILED', 'TIMED_OUT')
+GROUP BY a.task, s.name ORDER BY max(a.attempt) LIMIT 10000
+"""
 #: If more tasks than this follow a task, they are not started early (`core.early_starts`): the time
 #: of one more commit hardly matters for so many.
 MAX_NEXT_TASKS = 16
@@ -132,7 +138,8 @@ class StateLoader:
                 # A run that the loaded state has seen end would never be forgotten.
                 is_new = each.revision > self._loaded_revision
                 if is_new and (graph := self._graphs.get(self._db, each.workflow, each.version)):
-                    result.append(RunPlan(each.run, each.workflow, graph.tasks))
+                    failed = self._failures_of(each.run, graph) if type(each) is RunRetried else ()
+                    result.append(RunPlan(each.run, each.workflow, graph.tasks, failed))
             elif type(each) is StateLoaded:
                 self._loaded_revision = each.revision
             result.append(each)
@@ -147,6 +154,12 @@ class StateLoader:
             RunPlan(run, workflow, graph.tasks)
             for run, workflow, version in rows
             if (graph := self._graphs.get(self._db, workflow, version))
+        )
+
+    def _failures_of(self, run: str, graph: Graph) -> tuple[tuple[int, str], ...]:
+        return tuple(
+            (task_index(index) if task_index(index) in graph.gangs else index, worker)
+            for index, worker in self._db.query(_FAILURES_OF_RUN, (run,))
         )
 
     def _failures(

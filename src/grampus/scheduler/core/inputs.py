@@ -293,6 +293,8 @@ class RunPlan(Struct, frozen=True):
     run: str
     workflow: str
     tasks: tuple[Task, ...]
+    #: Where its tasks have failed in earlier rounds: index and worker, the latest last.
+    failures: tuple[tuple[int, str], ...] = ()
 
 
 class StateLoaded(Struct, frozen=True):

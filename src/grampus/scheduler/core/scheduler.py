@@ -253,7 +253,7 @@ class Scheduler:
                 self.run_timeouts.cancel(event.run)
                 self._on_run_cancelling(event.run, event.by, event.hard is True)
             case RunPlan():
-                self.avoidance.plans[event.run] = event
+                self.avoidance.add_run(event)
             case RunFinished():
                 self.avoidance.forget_run(event.run)
                 self.teams.owners.pop(event.run, None)

@@ -24,6 +24,8 @@ from grampus.scheduler.core.ready_queue import ReadyQueue
 #: How long a retry leaves a free slot unused, because it has failed on that worker. Tasks keep away
 #: from a suspect for as long, if nothing runs elsewhere that could settle the matter.
 PATIENCE_MS = 30_000
+#: How long the last of several retries waits for a worker that its own run is keeping busy.
+LAST_PATIENCE_MS = 30 * 60_000
 #: How often waiting tasks are looked at again, and how often the evidence is weighed.
 RECHECK_MS, REVIEW_MS = 1_000, 2_000
 
@@ -40,6 +42,8 @@ class Preference(NamedTuple):
     suspects: frozenset[WorkerCapacity]
     #: Tasks with the same value wait for the same workers. See `ReadyTask.detour`.
     detour: tuple[object, ...]
+    #: How long it passes up the workers on which it has failed.
+    patience: int
 
 
 class Avoidance:
@@ -66,6 +70,13 @@ class Avoidance:
         self.unproven, self._loaded = {each.worker for each in loaded.sessions}, now
         for run, index, worker in loaded.failures:
             self._failed_on.setdefault(run, {}).setdefault(index, []).append(worker)
+
+    def add_run(self, plan: RunPlan) -> None:
+        self.plans[plan.run] = plan
+        for index, worker in plan.failures:
+            names = self._failed_on.setdefault(plan.run, {}).setdefault(index, [])
+            if worker not in names:
+                names.append(worker)
 
     def add_worker(self, worker: WorkerCapacity) -> None:
         self._workers[worker.name] = worker
@@ -100,6 +111,8 @@ class Avoidance:
         self._waits_since.get(run, {}).pop(index, None)
         names = self._failed_on.setdefault(run, {}).setdefault(index, [])
         if worker.name in names:
+            names.remove(worker.name)
+            names.append(worker.name)  # The latest comes last.
             return
         names.append(worker.name)
         if (scope := self._scope_of(attempt)) is None:
@@ -150,15 +163,22 @@ class Avoidance:
 
     def preference(self, task: ReadyTask, able: Collection[WorkerCapacity]) -> Preference:
         """`able` are the workers that could run the task if they were free. It never avoids all."""
-        failed = {self._workers[name] for name in self.failed_on(task) if name in self._workers}
-        failed = {worker for worker in failed if worker in able}
+        tried = [self._workers[name] for name in self.failed_on(task) if name in self._workers]
+        tried = [worker for worker in tried if worker in able]
+        failed = set(tried)
         spare = len(able) - (task.needs.nodes if task.needs else 1)
         found = self._suspects(task, able, max(min(len(able) // 2, spare), 0))
         suspects = frozenset(worker for worker, _, _ in found)
-        if len(failed | suspects) > spare and not self._expects_another(task):
+        avoided = suspects | failed
+        if len(avoided) > spare and not self._expects_another(task):
             failed &= suspects
-        since = self._waits_since.get(task.run, {}).get(task.index, self._now)
-        barred = set(failed) if self._now - since < PATIENCE_MS else set()
+            # It takes the workers in turn, or a broken one would get all its remaining retries.
+            avoided = suspects or frozenset(tried[len(tried) - spare :])
+        waited = self._now - self._waits_since.get(task.run, {}).get(task.index, self._now)
+        is_overdue = waited >= PATIENCE_MS and bool(failed - suspects)
+        waits_longer = is_overdue and self._may_wait_longer(task, set(able) - avoided)
+        patience = LAST_PATIENCE_MS if waits_longer else PATIENCE_MS
+        barred = set(failed) if waited < patience else set()
         probes: list[WorkerCapacity] = []
         detour: dict[object, None] = {}
         has_retries = self._has_retries(task)
@@ -179,7 +199,9 @@ class Avoidance:
             if is_worth_waiting and not (may_probe and streak.is_pause_over(self._now)):
                 barred.add(worker)
         name = tuple(detour or sorted(self.failed_on(task)))
-        return Preference(probes, suspects | failed, frozenset(barred), suspects, name)
+        if waits_longer:
+            name = (*name, LAST_PATIENCE_MS)  # It must not hold up retries with less patience.
+        return Preference(probes, avoided, frozenset(barred), suspects, name, patience)
 
     def on_placed(self, task: ReadyTask, worker: WorkerCapacity) -> None:
         if self.streaks.tallies:
@@ -233,6 +255,19 @@ class Avoidance:
             worker.group == task.group and worker.counts and not worker.is_available
             for name, worker in self._workers.items()
             if name not in self.failed_on(task)
+        )
+
+    def _may_wait_longer(self, task: ReadyTask, others: set[WorkerCapacity]) -> bool:
+        """Returns True for the last of several retries, once its run has had a slot on one of
+        `others`. A booked task may not, because it would hold unused room all that time."""
+        if LAST_PATIENCE_MS in task.detour:
+            return True
+        if task.books or (plan := self.plans.get(task.run)) is None:
+            return False
+        return task.attempt > plan.tasks[task_index(task.index)].retry.max > 1 and any(
+            attempt.run == task.run and attempt.slots
+            for worker in others
+            for attempt in self._live.get(worker.session, {}).values()
         )
 
     def _has_retries(self, task: ReadyTask) -> bool:

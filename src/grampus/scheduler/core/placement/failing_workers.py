@@ -29,8 +29,9 @@ def judge_failing(
             name,
             f"tasks keep failing on worker {name} but succeed on others, so they avoid it",
             f"read an error ({_log_command(*streak.first)}), and check the machine's"
-            " mounts, packages and network. It returns when such a task succeeds there, or at once"
-            f" with: grampus worker drain {name}; grampus worker undrain {name}",
+            " mounts, packages and network. Only tasks with retries left still try it, and one"
+            " success clears this. To clear it yourself after the repair:"
+            f" grampus worker drain {name}; grampus worker undrain {name}",
         )
     if others := [each.subject for each in listed if each.kind == KIND]:
         unclear = avoidance.unproven | {w.name for tally in tallies for w in tally.suspects}

@@ -9,7 +9,6 @@ from grampus.ledger.runs.reason_codes import Reason
 from grampus.ledger.runs.story import listed, span
 from grampus.scheduler.core.booking.selection import suits_line
 from grampus.scheduler.core.inputs import BookedLine, ReadyTask
-from grampus.scheduler.core.placement.avoidance import PATIENCE_MS
 from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.waiting_reasons.workers import MAX_NAMES
 
@@ -28,7 +27,8 @@ def waits_for_other_worker(scheduler: Scheduler, task: ReadyTask, now: int) -> R
     names = sorted(worker.name for worker in unused)
     where = listed(names, MAX_NAMES)
     if preference.suspects.isdisjoint(unused):
-        why = f"up to {span(PATIENCE_MS)} for another worker, because it has failed on {where}"
+        patience = span(preference.patience)
+        why = f"up to {patience} for another worker, because it has failed on {where}"
     else:
         why = f"for another worker, because tasks keep failing on {where}"
     text = f"{task.name} waits {why}"
