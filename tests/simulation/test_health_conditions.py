@@ -243,7 +243,7 @@ def test_an_ephemeral_or_removed_worker_is_not_missed(fleet, reason):
 def test_a_cluster_with_older_servers_keeps_its_earlier_alerts(fleet, reported):
     gpus = tuple(Gpu(f"GPU-{n}", n, "H100", 1, "broken", problem="lost") for n in range(2))
     reported.update(gpus=gpus)
-    assert fleet.after(20) == [("broken_gpu", "w1")]
+    assert fleet.after(20) == [("broken_gpu", "w1/0"), ("broken_gpu", "w1/1")]
     reported.update(trouble="full")
     fleet.after(70)
     fleet.kill_worker()

@@ -84,13 +84,16 @@ def judge_report(report: WorkerReport) -> Iterator[Condition]:
             f"{report.stuck} attempts cannot be killed, and keep their slots on {who}",
             f"look for a hanging disk or mount on {name}, or reboot it",
         )
-    if report.gpus:
-        numbers: dict[str, list[str]] = {}
-        for number, problem in report.gpus:
-            numbers.setdefault(problem, []).append(str(number))
-        broken = "; ".join(f"GPU {', '.join(each)}: {why}" for why, each in numbers.items())
+    for number, problem in report.gpus:
+        cause = f"{who} cannot use GPU {number}: {problem}"
         remedy = f"check nvidia-smi on {name}, then reset the GPU or reboot"
-        yield Condition("broken_gpu", name, f"{who} cannot use {broken}", remedy)
+        yield Condition("broken_gpu", f"{name}/{number}", cause, remedy)
+
+
+def reporting_worker(condition: Condition) -> str:
+    """Returns the worker behind a condition of one of the REPORTED_KINDS."""
+    is_gpu = condition.kind == "broken_gpu"
+    return condition.subject.rpartition("/")[0] if is_gpu else condition.subject
 
 
 def judge_group(group: UnservedGroup, waited: int, has_workers: bool) -> Iterator[Condition]:

@@ -81,7 +81,8 @@ class Survey:
         unconfirmed = [
             each
             for each in listed
-            if each.kind in rules.REPORTED_KINDS and each.subject not in self.reports
+            if each.kind in rules.REPORTED_KINDS
+            and rules.reporting_worker(each) not in self.reports
         ]
         if not unconfirmed:
             return []
@@ -91,7 +92,11 @@ class Survey:
             for session, worker in scheduler.workers.items()
             if not worker.silent and loads.get(session) is None
         }
-        return [Unknown(each.kind, each.subject) for each in unconfirmed if each.subject in unheard]
+        return [
+            Unknown(each.kind, each.subject)
+            for each in unconfirmed
+            if rules.reporting_worker(each) in unheard
+        ]
 
     async def _find_unserved(
         self, scheduler: Scheduler, listed: Sequence[Condition]
