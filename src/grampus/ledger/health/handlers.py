@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Notice, opening_notice
-from grampus.ledger.alerts.commands import AddAlertRule
+from grampus.ledger.alerts.commands import RUN_CHANNEL, AddAlertRule
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.alerts.subjects import INCIDENT, RESOLVED
 from grampus.ledger.apply_versions import HEALTH_VERSION
@@ -65,6 +65,8 @@ def tell_new_channel(add_rule: Handler, tx: RunTransaction, command: AddAlertRul
 
 
 def _write(tx: RunTransaction, at: int, channel: str, notice: Notice) -> None:
+    if notice.is_resolved and channel.startswith(RUN_CHANNEL):
+        return  # That workflow is meant to repair something.
     subject = (RESOLVED if notice.is_resolved else INCIDENT) + notice.incident
     write_alert(
         tx, at, channel, "worker", workflow=notice.workflow, text=notice.text, subject=subject
