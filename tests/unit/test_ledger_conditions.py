@@ -10,13 +10,14 @@ from grampus.consensus.members import Members
 from grampus.domain.cluster.member import Member
 from grampus.domain.health.condition import Condition
 from grampus.domain.health.tracker import Notice, Record
-from grampus.ledger.alerts.commands import DropAlerts, MuteAlerts
-from grampus.ledger.alerts.queries import read_notification
+from grampus.ledger.alerts.commands import RUN_CHANNEL, DropAlerts, MuteAlerts
+from grampus.ledger.alerts.queries import list_waiting, read_notification
 from grampus.ledger.bucket.commands import ReportBucket, SetBucket
 from grampus.ledger.elastic.commands import SetWorkerSize
 from grampus.ledger.health import queries
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, OpenWorkerSession
+from grampus.scheduler.core.notifications import NotificationPlanner
 from grampus.scheduler.health.board import HealthBoard
 from grampus.server.alerts.message import compose, to_document
 from grampus.server.alerts.pagerduty import make_events
@@ -67,6 +68,23 @@ def test_the_title_of_several_incidents_tells_problems_from_recoveries(book):
     over = Notice("down/s3", True, "resolved: down", "")
     assert title(over, Notice("disk/s1", False, "full", "")) == "full (and 1 more)"
     assert title(over, over) == "resolved: down (and 1 more)"
+
+
+def test_earlier_incidents_delay_a_new_one_by_a_minute_at_most(book):
+    for number in range(7):
+        notice = Notice(f"down/{number}", False, "down", "")
+        book.do(RecordConditions(50, book.epoch, (), (), (notice,)))
+        channels, _ = list_waiting(book.queries)
+        assert NotificationPlanner(book.epoch, 0).step(0, 50, channels, [], []).wait <= 60_000
+        book.end_try(book.open(), 1, "sent")
+
+
+def test_a_recovery_starts_no_workflow():
+    book = Alerts()
+    book.rule("worker", to=f"{RUN_CHANNEL}w")
+    book.do(RecordConditions(5, book.epoch, (DOWN,), (), (Notice("down/s3", False, "down", ""),)))
+    book.do(RecordConditions(6, book.epoch, (), (), (Notice("down/s3", True, "over", ""),)))
+    assert [text for *_, text in book.waiting()] == ["down"]
 
 
 def test_an_old_leader_and_a_restored_ledger_leave_no_conditions(book):

@@ -127,7 +127,9 @@ def _list_batches(db: Database, channel: str) -> tuple[AlertBatch, ...]:
         reported[workflow, event] = (*reported.get((workflow, event), ()), opened)
     batches: dict[tuple[bool, tuple[int, ...]], AlertBatch] = {}
     for workflow, event, *row in db.query(_WAITING, (channel,)):
-        key = (event == "failed", reported.get((workflow, event), ()))
+        # A health condition alerts only once, so it is always news.
+        earlier = () if event == "worker" else reported.get((workflow, event), ())
+        key = (event == "failed", earlier)
         batch, known = AlertBatch(*key, *row), batches.get(key)
         batches[key] = batch if known is None else _join(known, batch)
     return tuple(batches.values())
