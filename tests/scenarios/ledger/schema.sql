@@ -301,6 +301,13 @@ CREATE TABLE former_author (
 
 CREATE TABLE gateway (url TEXT PRIMARY KEY) WITHOUT ROWID;
 
+CREATE TABLE health_condition (
+    kind TEXT NOT NULL, subject TEXT NOT NULL, cause TEXT NOT NULL, remedy TEXT NOT NULL,
+    severity TEXT NOT NULL, since INTEGER NOT NULL, present INTEGER NOT NULL,
+    incident TEXT NOT NULL, incidents INTEGER NOT NULL,
+    PRIMARY KEY (kind, subject)
+) WITHOUT ROWID;
+
 CREATE TABLE heartbeat_failure (
     connection TEXT PRIMARY KEY, since INTEGER NOT NULL, error TEXT NOT NULL
 ) WITHOUT ROWID;
