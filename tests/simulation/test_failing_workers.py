@@ -1,11 +1,14 @@
 """Where attempts go when they fail on some workers, and which workers are blamed."""
 
 import random
+import re
 
 import pytest
 from msgspec.structs import replace
 
+from grampus.domain.access.visible import Visible
 from grampus.domain.flow.elements import element_number
+from grampus.domain.health.audience import visible_conditions
 from grampus.domain.workflow import Resources, Retry
 from grampus.ledger.alerts.commands import AddAlertRule, OpenNotification
 from grampus.ledger.alerts.queries import read_notification
@@ -292,7 +295,9 @@ def test_a_failure_names_its_worker(is_map):
 
 def test_the_remedy_leads_to_a_failed_attempt():
     (found,) = judge_failing(blamed().scheduler.avoidance, ())
-    assert "(grampus run logs w TASK.0)" in found.remedy
+    assert re.search(rf"\(grampus run logs w {task().name}\.[1-9]\d*\)", found.remedy)
+    (for_others,) = visible_conditions([found], Visible(patterns=()))
+    assert "read an error, and check" in for_others.remedy
 
 
 @pytest.mark.parametrize("workers", [2, 3])

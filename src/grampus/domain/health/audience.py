@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 from msgspec.structs import replace
@@ -18,7 +19,7 @@ def named_workflow(condition: Condition) -> str:
 
 def visible_conditions(conditions: Iterable[Condition], visible: Visible) -> list[Condition]:
     return [
-        each if visible.is_all else _without_bucket_address(each)
+        each if visible.is_all else _without_details(each)
         for each in conditions
         if not named_workflow(each) or visible.has(named_workflow(each))
     ]
@@ -38,7 +39,8 @@ def _as_alarm(condition: Condition) -> str:
     return condition.cause
 
 
-def _without_bucket_address(condition: Condition) -> Condition:
-    if condition.kind != "bucket":
-        return condition
-    return replace(condition, cause=condition.cause.partition(": ")[0])
+def _without_details(condition: Condition) -> Condition:
+    """Leaves out the bucket's address, and the task that may be another team's."""
+    if condition.kind == "bucket":
+        return replace(condition, cause=condition.cause.partition(": ")[0])
+    return replace(condition, remedy=re.sub(r" \(grampus run logs [^)]*\)", "", condition.remedy))

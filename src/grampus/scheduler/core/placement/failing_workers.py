@@ -28,7 +28,7 @@ def judge_failing(
             KIND,
             name,
             f"tasks keep failing on worker {name} but succeed on others, so they avoid it",
-            f"read an error ({_log_command(*streak.first)}), and check the machine's"
+            f"read an error ({_log_command(*streak.latest)}), and check the machine's"
             " mounts, packages and network. Only tasks with retries left still try it, and one"
             " success clears this. To clear it yourself after the repair:"
             f" grampus worker drain {name}; grampus worker undrain {name}",
@@ -38,7 +38,6 @@ def judge_failing(
         yield from (Unknown(KIND, name) for name in others if name in unclear - blamed.keys())
 
 
-def _log_command(run: str, index: int) -> str:
-    """It has a placeholder for the task, whose name not every reader may know."""
+def _log_command(run: str, index: int, task: str) -> str:
     number = element_number(index)
-    return f"grampus run logs {run}" + ("" if number is None else f" TASK.{number}")
+    return f"grampus run logs {run} {task}" + ("" if number is None else f".{number}")

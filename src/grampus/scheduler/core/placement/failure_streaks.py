@@ -65,10 +65,10 @@ class _Failure(NamedTuple):
 class Streak:
     """The failures of one worker in one scope since its last success there."""
 
-    def __init__(self, tally: Tally, first: tuple[str, int], now: int) -> None:
+    def __init__(self, tally: Tally, now: int) -> None:
         self._tally = tally
-        #: Run and index of the first failure, for whoever looks for the cause.
-        self.first = first
+        #: Run, index and task name of the latest failure, for whoever looks for the cause.
+        self.latest = ("", 0, "")
         #: By task run. Among all tasks of an owner, each task counts only once.
         self.failures: dict[tuple[str, int] | Scope, _Failure] = {}
         self.failed_at = self.suspected_at = self._probed_at = now
@@ -132,8 +132,10 @@ class FailureStreaks:
     ) -> None:
         """Counts the first failure of the task run `key`."""
         for each, name in ((scope, key), (scope.wider, scope)):
-            tally = self.tallies[each] = self.tallies.pop(each, None) or Tally()
-            streak = tally.streaks.setdefault(worker, Streak(tally, key, now))
+            tally = self.tallies.pop(each) if each in self.tallies else Tally()
+            self.tallies[each] = tally
+            streak = tally.streaks.setdefault(worker, Streak(tally, now))
+            streak.latest = (*key, scope.task)
             streak.add(name, self.tallies[scope], now)
             if len(streak.failures) >= SUSPECT_AFTER and worker not in tally.suspects:
                 tally.suspects[worker] = streak
