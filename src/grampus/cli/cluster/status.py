@@ -86,4 +86,5 @@ def _print_members(found: ClusterInfo) -> None:
         rows.append(
             (each.name, each.role, each.state, behind, cpu, free, each.address, each.complaint)
         )
-    print_table(("NAME", "ROLE", "STATE", "BEHIND", "CPU", "FREE", "ADDRESS", "PROBLEM"), rows)
+    head = ("NAME", "ROLE", "STATE", "BEHIND", "CPU", "FREE MEMORY", "ADDRESS", "PROBLEM")
+    print_table(head, rows)

@@ -6,6 +6,7 @@ waits until a restart or an election would be over.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
@@ -147,6 +148,7 @@ def _why_down(row: MemberStatus, health: MemberHealth, has_leader: bool) -> tupl
         )
         if has_leader:
             remedy += f"; if its folder is lost: {replace}"
+        why = re.sub(r"no server responds at \S+: ", "", why)
         return f"server {name} does not respond at {row.address}{why}", remedy
     if stop.kind == PLANNED:
         remove = f"; if you no longer need it: grampus cluster remove {name}" if has_leader else ""

@@ -120,8 +120,9 @@ def judge_schedules(schedules: Sequence[SkippingSchedule]) -> Iterator[Condition
                 "skipped_ticks",
                 each.name,
                 f"the schedule of {each.name} keeps skipping ticks ({each.reason})",
-                "cancel the run if it hangs, and give the workflow a timeout. To see what was"
-                f" skipped: grampus schedule ticks {each.name}",
+                "see what that run is doing with grampus run logs. If it hangs, fix the cause,"
+                " cancel it with grampus run cancel, and give the workflow a timeout. To see what"
+                f" was skipped: grampus schedule ticks {each.name}",
                 "warning",
                 each.since,
             )
