@@ -83,6 +83,7 @@ def main() -> None:
             with faults.ground.client(60) as client:
                 client.connections.put("pager", pager.url, kind="webhook")
                 client.alerts.add("worker", to="pager")
+            faults.work.add_failure()
             if options.healthy:
                 play_load(faults, pager, 60 * options.healthy)
             else:
