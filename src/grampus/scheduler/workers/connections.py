@@ -81,6 +81,7 @@ from grampus.scheduler.core.inputs import (
     WorkerSynced,
     WorkerTroubled,
 )
+from grampus.scheduler.core.scheduler import Scheduler
 from grampus.scheduler.core.stall_detector import StallDetector
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.scheduler.workers.departures import Departures
@@ -105,6 +106,8 @@ class LeadershipInterface(Protocol):
 
     @property
     def is_open(self) -> bool: ...
+    @property
+    def scheduler(self) -> Scheduler | None: ...
     async def wait_open(self) -> bool: ...
     async def confirm_leadership(self) -> bool: ...
     def add_inputs(self, inputs: Iterable[SchedulerInput]) -> None: ...
