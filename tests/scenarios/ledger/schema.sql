@@ -307,6 +307,7 @@ CREATE TABLE health_condition (
     incident TEXT NOT NULL, incidents INTEGER NOT NULL,
     PRIMARY KEY (kind, subject)
 ) WITHOUT ROWID;
+CREATE INDEX health_condition_incident ON health_condition (incident);
 
 CREATE TABLE heartbeat_failure (
     connection TEXT PRIMARY KEY, since INTEGER NOT NULL, error TEXT NOT NULL

@@ -54,7 +54,7 @@ def tell_new_channel(add_rule: Handler, tx: RunTransaction, command: AddAlertRul
     incidents: dict[str, list[Condition]] = {}
     for row in tx.db.query(
         "SELECT incident, kind, subject, cause, remedy FROM health_condition"
-        " WHERE incident <> '' ORDER BY since, kind, subject"
+        " WHERE incident > '' ORDER BY incident, since, kind, subject"
     ):
         incidents.setdefault(row[0], []).append(Condition(*row[1:]))
     for incident, conditions in incidents.items():

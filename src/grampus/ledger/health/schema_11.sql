@@ -5,3 +5,4 @@ CREATE TABLE health_condition (
     incident TEXT NOT NULL, incidents INTEGER NOT NULL,
     PRIMARY KEY (kind, subject)
 ) WITHOUT ROWID;
+CREATE INDEX health_condition_incident ON health_condition (incident);
