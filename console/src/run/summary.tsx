@@ -58,6 +58,7 @@ export function Summary({ run, isDeleted, tasks, onSelect, now }: SummaryProps) 
                 (run.cleaning.length > 0 ? "; cleanup is running" : "; the run continues")}
             </h2>
             <p className="summary-error">{failure.error}</p>
+            {failure.worker && <p>It failed on worker {failure.worker}.</p>}
           </>
         ) : shown === "RUNNING" || isFinal(shown) ? (
           <Progress run={run} tasks={tasks} now={now} />
