@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from three_servers import OneServer, Three, play
 
 from grampus.consensus.members import Members
@@ -93,7 +94,7 @@ async def two_sinks() -> AsyncIterator[tuple[Peers, Sink, Sink]]:
         await sink.start()
     async with asyncio.TaskGroup() as group:
         hello = Hello(PROTOCOL_VERSION, "control", "server", "s1", "c1", "", "h1", 1)
-        peers = Peers(1, lambda lane: hello, lambda results: [], group)
+        peers = Peers(1, lambda lane: replace(hello, lane=lane), lambda results: [], group)
         peers.set_members(Members(conf=([1, 2, 3], [], [], [], False), servers=tuple(members)))
         await until(lambda: all(peers._links[n].bulk and peers.is_connected(n) for n in (2, 3)))
         try:
