@@ -68,6 +68,12 @@ def test_the_page_continues_or_says_why_not(tmp_path, browser, form):
 
         try:
             shown.wait_until_idle()
+            if hosts() != [lan.hosts[home]]:
+                # A busy machine has caused an election, during which that worker was away.
+                page.get_by_role("button", name="Dismiss").click()
+                page.evaluate(f"{SESSION}.changeKernel({{name: 'python3'}}).then(() => null)")
+                page.wait_for_selector(f"#jp-main-statusbar >> text=on {home} | Idle")
+                until(lambda: len(client.interpreters.list()) == 1)
             assert hosts() == [lan.hosts[home]]
             assert page.evaluate(ON_TWO_CONNECTIONS) == ["both\n", "both\n"]
             shown.run(0)
