@@ -387,6 +387,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _task("connections", "connections in notebooks", lambda task: bool(task.connections), 8),
     Feature(8, "Endpoint.prefers", "preferred workers", _prefers_worker),
     Feature(11, "Endpoint.leans_to", "workers that break a tie", _leans_to_worker),
+    Feature(11, "Workflow.is_job", "jobs with datasets", lambda workflow: workflow.is_job),
     _task("strict", "strict conditions", _has_strict_conditions, 8),
     _task("strict=cleanup", "partial outputs", lambda t: t.strict and reads_cleaned(t), 8),
     _schedule("Schedule.strict", "strict conditions", lambda schedule: schedule.strict, 8),

@@ -80,6 +80,8 @@ TASK_OPTIONS = {
     "airflow":      Option(9,   True,  "no",   False,  False, False,  "warns"),
     "model":        Option(10,  True,  "no",   False,  False, False,  "warns"),
     "task_group":   Option(10,  False, "no",   True,   False, False,  "cluster"),
+    "reads":        Option(11,  True,  "no",   False,  True,  False,  "applies"),
+    "writes":       Option(11,  True,  "no",   False,  True,  False,  "checks"),
     "description":  Option(1,   True,  "no",   True,   False, False,  "cluster"),
 }  # fmt: skip
 

@@ -483,6 +483,10 @@ class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     #: The group of tasks that it belongs to, with dots between nested groups. It changes nothing
     #: about how the task runs.
     task_group: str = ""
+    #: Datasets by name, each with the folder in the working directory at which the task sees it.
+    #: Its success adds a version to those that it writes.
+    reads: dict[str, str] = field(default_factory=dict)
+    writes: dict[str, str] = field(default_factory=dict)
 
     @property
     def served(self) -> Serve | None:
@@ -640,6 +644,9 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: The version of Airflow whose scheduler's rules it follows. DAGs that an earlier release has
     #: deployed have 0, like all other workflows.
     airflow_rules: Literal[0, 2, 3] = 0
+    #: Set by `grampus submit` for a job with datasets. It is unpublished, like a trial, but it
+    #: writes the real data.
+    is_job: bool = False
 
     def content(self) -> bytes:
         """Returns the canonical bytes, which `read_workflow` reads. Fields and the names of

@@ -13,6 +13,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from grampus.domain.cache.entries import CacheOffer, CacheUse
+from grampus.domain.datasets.versions import MAX_TASK_DATASETS, Change, GivenDataset
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import WarningTexts
 from grampus.domain.scalars.integers import Count, Int64, Time
@@ -119,6 +120,8 @@ class Invocation(Struct, frozen=True, array_like=True):
     checkpoint_origin: str = ""
     #: Whether the large files that it keeps become blobs of their own, and its summary is larger.
     splits_files: bool = False
+    #: One for each name in the task's `reads` and `writes`.
+    datasets: tuple[GivenDataset, ...] = ()
 
     def __repr__(self) -> str:
         return f"Invocation({self.run}/{self.task}.{self.attempt})"  # Logs must not show secrets.
@@ -218,6 +221,8 @@ class Report(Struct, frozen=True, array_like=True, tag="report"):
     cold_reason: Annotated[str, Meta(max_length=1_000)] = ""
     #: The blobs that the archive of `files` needs, as 32 bytes each.
     parts: Annotated[bytes, Meta(max_length=32 * MAX_ARCHIVE_PARTS)] = b""
+    #: For a success: one for each name in the task's `writes`.
+    datasets: Annotated[tuple[Change, ...], Meta(max_length=MAX_TASK_DATASETS)] = ()
 
 
 class Reports(Struct, frozen=True, array_like=True, tag="reports"):

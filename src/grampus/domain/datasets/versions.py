@@ -1,0 +1,78 @@
+"""The versions of a dataset, as workers, clients and the ledger exchange them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from grampus.domain.run import INLINE_LIMIT
+from grampus.domain.scalars.integers import Count
+
+#: The limits of one version.
+MAX_BYTES, MAX_FILES = 64 * 1024**3, 100_000
+#: How many datasets one task can read and write together.
+MAX_TASK_DATASETS = 8
+#: How many blobs a version can need. The versions of one attempt share this limit, because they
+#: have to fit into one report.
+MAX_BLOBS = 3_500
+_HASH_BYTES = 32
+#: Begins the error of an attempt whose version is not whole.
+DAMAGED = "missing or damaged data in "
+
+
+class Content(Struct, frozen=True, array_like=True):
+    """The files of a version."""
+
+    #: The hash of its root index. A copy is known by this, never by a version's number.
+    hash: Annotated[str, Meta(max_length=64)]
+    #: The root index, or None if it is the blob `hash`.
+    data: Annotated[bytes, Meta(max_length=INLINE_LIMIT)] | None
+    #: The total size of the files in bytes, and their number.
+    size: Count
+    files: Count
+    #: The absolute path at which a task saw the folder; "" if no task wrote it.
+    path: Annotated[str, Meta(max_length=1_000)] = ""
+
+
+class Change(Struct, frozen=True, array_like=True):
+    """What a writer has made of a dataset."""
+
+    dataset: Annotated[str, Meta(max_length=64)]
+    #: None if nothing has changed.
+    content: Content | None
+    #: All blobs that `content` needs, old and new, as 32 bytes each. They are stored already.
+    blobs: Annotated[bytes, Meta(max_length=_HASH_BYTES * MAX_BLOBS)] = b""
+    #: How many bytes were new.
+    added: Count = 0
+
+
+class GivenDataset(Struct, frozen=True, array_like=True):
+    """The version that an attempt gets. The task's `reads` or `writes` says where."""
+
+    dataset: str
+    #: 0 if a writer creates the dataset. Only then is `content` None.
+    version: int
+    content: Content | None
+    #: The trial whose private versions the attempt uses, or "" for the real ones.
+    trial: str = ""
+
+
+def pack_hashes(hashes: Iterable[str]) -> bytes:
+    """Returns the form of `Change.blobs`."""
+    return b"".join(bytes.fromhex(hash) for hash in sorted(set(hashes)))
+
+
+def unpack_hashes(packed: bytes) -> list[str]:
+    return [packed[at : at + _HASH_BYTES].hex() for at in range(0, len(packed), _HASH_BYTES)]
+
+
+def describe_damage(dataset: str, version: int, cause: str) -> str:
+    """Returns the error of an attempt whose version lacks a blob. The leader recognizes it, and
+    adds the last whole version."""
+    return f"{DAMAGED}{version_name(dataset, version)}: {cause}"
+
+
+def version_name(dataset: str, version: int) -> str:
+    return f"{dataset}@{version}"
