@@ -18,8 +18,6 @@ MAX_TASK_DATASETS = 8
 #: have to fit into one report.
 MAX_BLOBS = 3_500
 _HASH_BYTES = 32
-#: Begins the error of an attempt whose version is not whole.
-DAMAGED = "missing or damaged data in "
 
 
 class Content(Struct, frozen=True, array_like=True):
@@ -66,12 +64,6 @@ def pack_hashes(hashes: Iterable[str]) -> bytes:
 
 def unpack_hashes(packed: bytes) -> list[str]:
     return [packed[at : at + _HASH_BYTES].hex() for at in range(0, len(packed), _HASH_BYTES)]
-
-
-def describe_damage(dataset: str, version: int, cause: str) -> str:
-    """Returns the error of an attempt whose version lacks a blob. The leader recognizes it, and
-    adds the last whole version."""
-    return f"{DAMAGED}{version_name(dataset, version)}: {cause}"
 
 
 def version_name(dataset: str, version: int) -> str:
