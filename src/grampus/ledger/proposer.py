@@ -16,6 +16,7 @@ from grampus.ledger.backfills.commands import BackfillCommand
 from grampus.ledger.bookings.commands import BookingCommand
 from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
+from grampus.ledger.datasets.commands import DatasetCommand
 from grampus.ledger.deadlines.commands import DeadlineCommand
 from grampus.ledger.dependents.commands import WithDependents
 from grampus.ledger.deployments.commands import DeploymentCommand
@@ -60,6 +61,7 @@ AnyCommand = (
     | WithDependents
     | BookingCommand
     | BucketCommand
+    | DatasetCommand
     | DeadlineCommand
     | DeploymentCommand
     | ExperimentCommand

@@ -31,6 +31,7 @@ from grampus.ledger.backfills.observe import SUCCEEDED_TICKS
 from grampus.ledger.bookings import handlers as bookings
 from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
+from grampus.ledger.datasets.handlers import DATASETS
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS
 from grampus.ledger.deployments import handlers as deployments
@@ -90,6 +91,7 @@ SUBJECTS: tuple[Subject, ...] = (
     packages.PACKAGES,
     LINEAGE,
     RESTORES,
+    DATASETS,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -196,6 +198,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
     11: (
         ("grampus.ledger.keys", "schema_11.sql"),
         ("grampus.ledger.health", "schema_11.sql"),
+        ("grampus.ledger.datasets", "schema_11.sql"),
     ),
 }
 

@@ -14,6 +14,7 @@ from grampus.ledger.notes.commands import FreeNoteSpace
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.rows import NoteRow
 from grampus.ledger.notes.versions_kept import obsolete_program_versions, obsolete_versions
+from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.transaction import RunTransaction
 
 #: Maximum number of deleted notes and folders that can still be restored.
@@ -94,11 +95,6 @@ def total_size(tx: RunTransaction) -> int:
     """Returns the bytes of all notes with their versions."""
     size: int = tx.db.value("SELECT size FROM note_state")
     return size
-
-
-def release(tx: RunTransaction, at: int, hash: str) -> None:
-    """Lets the servers remove a blob soon, unless something refers to it by then."""
-    tx.db.execute("INSERT OR REPLACE INTO note_released (hash, at) VALUES (?, ?)", (hash, at))
 
 
 def trim_released(tx: RunTransaction, at: int) -> None:

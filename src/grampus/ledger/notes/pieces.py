@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from grampus.ledger.notes import history
 from grampus.ledger.notes.commands import FIRST_PIECE, LAST_PIECE, AddNotePiece
+from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 
@@ -42,7 +43,7 @@ def add_piece(tx: RunTransaction, command: AddNotePiece) -> list[tuple[str, int]
     pieces = [(hash, size) for _, hash, size in (*known, piece)]
     if command.number == LAST_PIECE:
         for hash, _ in pieces:
-            history.release(tx, at, hash)
+            release(tx, at, hash)
     history.trim_released(tx, at)
     return pieces
 
@@ -63,5 +64,5 @@ def _drop(tx: RunTransaction, at: int, upload: str) -> None:
     found = tx.db.query("SELECT number, hash FROM note_piece WHERE upload = ?", (upload,))
     if all(number != LAST_PIECE for number, _ in found):
         for _, hash in found:
-            history.release(tx, at, hash)
+            release(tx, at, hash)
     tx.db.execute("DELETE FROM note_piece WHERE upload = ?", (upload,))

@@ -10,6 +10,7 @@ from grampus.ledger.notes import history, rows
 from grampus.ledger.notes.commands import MISSING, ChangeNotes, NoteEdit
 from grampus.ledger.notes.events import NoteChanged
 from grampus.ledger.notes.rows import FOLDER, NoteRow
+from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 
@@ -51,7 +52,7 @@ class _Editor:
             return self._make_folder(edit, note)
         result = self._save(edit, note)
         if result.outcome != "done" and not history.is_stored(self._tx, edit.hash):
-            history.release(self._tx, self._command.at, edit.hash)
+            release(self._tx, self._command.at, edit.hash)
         return result
 
     def _save(self, edit: NoteEdit, note: NoteRow | None) -> _Result:

@@ -16,7 +16,7 @@ from grampus.domain.values.layout import refusing_pickle
 from grampus.domain.values.trailer import Description, encode_trailer
 from grampus.ledger.alerts.raising import find_channels, write_alert
 from grampus.ledger.apply_versions import LARGE_VALUE_VERSION
-from grampus.ledger.notes.history import release, trim_released
+from grampus.ledger.notes.history import trim_released
 from grampus.ledger.outputs.commands import (
     MAX_HASHES,
     KeepListed,
@@ -25,6 +25,7 @@ from grampus.ledger.outputs.commands import (
     ReportFullDisk,
 )
 from grampus.ledger.outputs.queries import UNUSED_LISTS
+from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.rows.run_rows import read_run
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.subject import Subject

@@ -199,6 +199,8 @@ class TaskReady(Event, frozen=True, tag="task.ready", kw_only=True):
     needs: Needs | UnsetType = UNSET
     #: Only for the driver of a dynamic run: its level of nesting, from 1.
     depth: int | UnsetType = UNSET
+    #: Only for a task that reads or writes datasets: their names.
+    datasets: tuple[str, ...] | UnsetType = UNSET
 
 
 class TaskWork(Event, frozen=True, tag="task.work", kw_only=True):
@@ -295,6 +297,8 @@ class AttemptStarted(Event, frozen=True, tag="attempt.started", kw_only=True):
     needs: Needs | UnsetType = UNSET
     #: Only for the driver of a dynamic run: its level of nesting, from 1.
     depth: int | UnsetType = UNSET
+    #: Only for a task that reads or writes datasets: their names.
+    datasets: tuple[str, ...] | UnsetType = UNSET
 
 
 class CallsChanged(Event, frozen=True, tag="calls.changed", kw_only=True):

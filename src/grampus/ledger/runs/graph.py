@@ -42,6 +42,8 @@ from grampus.ledger.runs.events import EndpointNeeds
 _PARTIAL_DEFINITIONS = 8
 #: Earlier workers fail to import a module in which any task has `keep` or `cache`.
 _DATA_DEFINITIONS = 9
+#: The same for `reads` and `writes`.
+_DATASET_DEFINITIONS = 11
 
 
 class Graph:
@@ -72,6 +74,7 @@ class Graph:
         )
         self.is_airflow = any(task.airflow for task in workflow.tasks)
         self.is_dynamic = any(task.dynamic for task in workflow.tasks)
+        self.has_datasets = any(task.reads or task.writes for task in workflow.tasks)
         #: Indexes of the tasks that only `StartBooked` starts, and of those with several members.
         self.booked = frozenset(i for i, task in enumerate(workflow.tasks) if is_booked(task))
         self.gangs = frozenset(i for i in self.booked if workflow.tasks[i].nodes > 1)
@@ -215,6 +218,12 @@ class Graph:
             return own
         return (run_claim(run, limit), *own)
 
+    def datasets_of(self, index: int) -> tuple[str, ...]:
+        """Returns the datasets that a task reads or writes."""
+        if not self.has_datasets:
+            return ()
+        return tuple(sorted({*self.task(index).reads, *self.task(index).writes}))
+
     def group_downstream(self, index: int) -> list[int]:
         """Returns the tasks that directly follow a task in its mapped group."""
         inside = self.group_upstream
@@ -268,6 +277,8 @@ class Graph:
                 known = max(known, _PARTIAL_DEFINITIONS)
             if self._has_data_options and isinstance(task.action, Python):
                 known = max(known, _DATA_DEFINITIONS)
+            if self.has_datasets and isinstance(task.action, Python):
+                known = max(known, _DATASET_DEFINITIONS)
             self._definitions[index] = known
         return known
 

@@ -20,6 +20,7 @@ from grampus.ledger.runs.apply import endpoints
 from grampus.ledger.runs.apply.booked.ends import BookedEnd, end_booking, grow_memory, was_preempted
 from grampus.ledger.runs.apply.booked.gangs import end_member
 from grampus.ledger.runs.apply.calls.suspension import is_suspension, suspend
+from grampus.ledger.runs.apply.datasets import attempts as datasets
 from grampus.ledger.runs.apply.flow import may_start
 from grampus.ledger.runs.apply.late_success import take_late_success, why_again
 from grampus.ledger.runs.apply.leases import NO_LEADER, has_growing_lease, is_lost_without_leader
@@ -39,6 +40,7 @@ from grampus.ledger.runs.apply.task_control import take_cancel
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.warden_losses import FREE_LOSS, is_free_loss
 from grampus.ledger.runs.commands import Refusal, ReportAttempt, StartAttempts
+from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import AttemptFinished, AttemptRunning, AttemptStarted
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.retries import longest_wait, may_retry, retry_delay
@@ -107,6 +109,10 @@ def start_attempts(tx: RunTransaction, command: StartAttempts) -> list[int] | Re
         return room
     if graph.booked and any(task_index(index) in graph.booked for index, _ in command.tasks):
         return Refusal("not-due", f"{command.run}: a booked task needs a booking")
+    if graph.has_datasets and (
+        refusal := datasets.check_writers(tx, row.id, graph, (index for index, _ in command.tasks))
+    ):
+        return refusal
     claims = [claim for index, _ in command.tasks for claim in graph.task(index).claims]
     if claims and (refusal := take_places(tx, claims)):
         return refusal
@@ -220,6 +226,9 @@ def start_attempt(
             " started = coalesce(started, ?) WHERE run = ? AND idx = ?",
             (attempt, command.at, command.run, index),
         )
+    if graph.has_datasets:
+        datasets.give_versions(tx, command.at, command.run, graph, index, (command.session, n))
+    claims = task.pools + scheduler_claims(tx.db, graph, command.run, index)
     event = tx.emit(
         AttemptStarted, at=command.at, keep=_is_stored(graph, index), run=command.run,
         task=graph.label(index), index=index,
@@ -227,7 +236,8 @@ def start_attempt(
         endpoint=graph.endpoints.get(index, UNSET), needs=graph.needs_of(index) or UNSET,
         cleanup=(graph.is_ruled and task_index(index) in graph.rules.cleaners) or UNSET,
         pool=UNSET if is_member else task.pool or UNSET,
-        pools=UNSET if is_member else task.pools + graph.run_claims(command.run, index) or UNSET,
+        pools=UNSET if is_member else claims or UNSET,
+        datasets=graph.datasets_of(index) or UNSET,
         booking=booking,
         grows=(tx.version >= LEASE_VERSION and lease != KEEP and has_growing_lease(task)) or UNSET,
         depth=driver_depth(tx.db, graph, command.run, index) or UNSET,
@@ -282,6 +292,8 @@ def report_attempt(tx: RunTransaction, command: ReportAttempt, cause: str = "") 
         command = replace(command, error=command.error + NO_LEADER)
     elif is_free_loss(tx, command, graph, run, index):
         command = replace(command, error=command.error + FREE_LOSS)
+    if graph.has_datasets:
+        command = datasets.check_report(tx, command, run, graph, index)
     # A report can arrive late, and clocks can be wrong. So the time is limited to the range from
     # the start of the attempt to now.
     when = max(started, min(command.when, command.at))
@@ -346,6 +358,8 @@ def _finish(
             store_partial(tx, row.id, index, value)
     for claim in graph.claims_of(index):
         release_places(tx, claim)
+    if graph.has_datasets:
+        datasets.release_datasets(tx, command.session, command.n)
     if suspends:
         suspend(tx, at, row, graph)
         return
@@ -386,7 +400,9 @@ def _succeed(
     attempt: int,
     ended_at: int,
 ) -> None:
-    """Stores the output of the task, and makes the tasks downstream of it ready."""
+    """Stores the output and the datasets of the task, and makes the tasks after it ready."""
+    if graph.has_datasets:
+        datasets.commit_changes(tx, command, row.id, graph, index, attempt)
     value = command.output
     if value is not None:
         tx.db.execute(

@@ -1,13 +1,14 @@
 """Decides what a success means that arrives after the ledger has given its attempt up.
 
-Slots and places in pools were released with the loss, so nothing is released here. An attempt that
-was fenced never reports a success: its warden has ended it.
+Slots, places in pools and datasets were released with the loss, so nothing is released here. An
+attempt that was fenced never reports a success: its warden has ended it.
 """
 
 from __future__ import annotations
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
 from grampus.domain.run import AttemptState, TaskState
+from grampus.ledger.runs.apply.datasets.attempts import why_no_commit
 from grampus.ledger.runs.apply.rows.run_rows import RunRow, table_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import ReportAttempt
@@ -40,6 +41,9 @@ def take_late_success(
     # Each later decision changes one of the three: a start, a failure, a retry by a user.
     counts = task == (TaskState.READY, attempt, why_again(attempt, AttemptState(state), error))
     counts = counts and graph.task(index).nodes == 1  # The other members have not succeeded.
+    counts = counts and not (
+        graph.has_datasets and why_no_commit(tx, command, row.id, graph, index)
+    )
     tx.emit(
         AttemptSucceededLate, at=command.at, keep=index < FIRST_ELEMENT, run=row.id,
         task=graph.label(index), index=index, attempt=attempt, worker=worker, counts=counts,

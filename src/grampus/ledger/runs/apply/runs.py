@@ -17,6 +17,7 @@ from grampus.ids import next_run_id
 from grampus.ledger.apply_versions import (
     AIRFLOW_VERSION,
     BOUND_CALL_VERSION,
+    DATASET_VERSION,
     DYNAMIC_VERSION,
     FLOW_VERSION,
     FREE_ID_VERSION,
@@ -27,6 +28,7 @@ from grampus.ledger.apply_versions import (
     WINDOW_VERSION,
 )
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
+from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
@@ -156,6 +158,11 @@ def create_run(
         passed = tx.db.value("SELECT passed FROM called_run WHERE run = ?", (command.run,)) or ""
         for text in within_limits(warnings_for(graph.workflow, passed.split())):
             add_warning(tx, command.run, text)
+    if tx.version >= DATASET_VERSION:
+        record_trial(
+            tx, command.run, graph, is_unpublished=trial, parent=owner[0] if owner else "",
+            event=event[0] if event else None, source=part.source if part else "",
+        )  # fmt: skip
     tick = command.tick if planned and not by_user else None
     mark_new_run(tx, command.run, schedule, tick, None if event is None else event[0], backfill)
     if part is not None:
@@ -337,6 +344,8 @@ def _erase(tx: RunTransaction, at: int, run: str) -> None:
         newer = (*newer, "airflow_ending", "airflow_skip")
     if tx.version >= BOUND_CALL_VERSION:
         newer = (*newer, "run_callee", "called_run")
+    if tx.version >= DATASET_VERSION:
+        forget_run(tx, at, run)
     for table in ("attempt", "output", "task_run", "event", *newer):
         tx.db.execute(f"DELETE FROM {table} WHERE run = ?", (run,))
     tx.db.execute("DELETE FROM run WHERE id = ?", (run,))

@@ -8,7 +8,14 @@ from grampus.domain.run import EXPIRED_FILES
 from grampus.storage.sqlite import Database
 
 #: Tables with a column `hash` that refers to blobs, and the apply versions that introduced them.
-BLOB_TABLES = {"note_version": 3, "run_note": 3, "model_blob": 4, "outcome": 8, "blob_ref": 9}
+BLOB_TABLES = {
+    "note_version": 3,
+    "run_note": 3,
+    "model_blob": 4,
+    "outcome": 8,
+    "blob_ref": 9,
+    "dataset_blob": 11,
+}
 
 
 def read_referenced_blobs(db: Database, tables: Sequence[str], hashes: list[str]) -> list[str]:

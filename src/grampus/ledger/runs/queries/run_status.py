@@ -21,6 +21,7 @@ from grampus.domain.run import FINAL_RUN, FINAL_TASK, AttemptState, RunState, Ta
 from grampus.domain.training.gangs import declared_lease
 from grampus.domain.workflow import Approve, Wait
 from grampus.ledger.runs.airflow_rows import read_element
+from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.graph_cache import GraphCache
 from grampus.ledger.runs.large_inputs import definitions_for
@@ -149,7 +150,8 @@ def _with_waiting_elements(
     for row in rows:
         yield row
         index, task = row[0], graph.task(row[0])
-        may_wait = task.claims or graph.run_claims(run, index) or task.poll or graph.needs_of(index)
+        claims = task.claims + scheduler_claims(db, graph, run, index)
+        may_wait = claims or task.poll or graph.needs_of(index)
         is_grouped = index in graph.group_upstream
         if index in graph.maps and (
             may_wait or is_grouped or isinstance(task.action, Wait) or _is_idle(db, run, index)
@@ -240,7 +242,7 @@ def _read_task(
         waits_for=waits_for,
         approve=task.action if isinstance(task.action, Approve) else None,
         flow=read_flow_status(db, graph, view, index, TaskState(state)),
-        claims=task.claims + graph.run_claims(view.id, index),
+        claims=task.claims + scheduler_claims(db, graph, view.id, index),
         call=_describe_call(db, view.id, index) if graph.is_dynamic else "",
         parking=read_parking(db, view.id) if graph.is_dynamic and index == DRIVER else None,
         is_uncalled=graph.is_dynamic and index in graph.maps and state == TaskState.WAITING,
@@ -291,7 +293,7 @@ def _occupants(db: Database, graphs: GraphCache) -> tuple[Occupant, ...]:
     ):
         graph = graphs.get(db, workflow, version)
         assert graph is not None
-        claims = graph.claims_of(index) + graph.run_claims(run, index)
+        claims = graph.claims_of(index) + scheduler_claims(db, graph, run, index)
         pools = tuple(claim.pool for claim in claims)
         label, operator = graph.label(index), operator_of(graph.task(index))
         found.append(Occupant(session, n, run, label, attempt, slots, started, pools, operator))

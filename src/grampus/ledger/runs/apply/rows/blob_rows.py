@@ -24,3 +24,8 @@ def drop_blob_refs(tx: RunTransaction, run: str, name: str) -> None:
 def drop_blob_refs_of_run(tx: RunTransaction, run: str) -> None:
     # "0" is the character after the slash.
     tx.db.execute("DELETE FROM blob_ref WHERE owner >= ? AND owner < ?", (f"{run}/", f"{run}0"))
+
+
+def release(tx: RunTransaction, at: int, hash: str) -> None:
+    """Lets the servers remove a blob soon, unless something refers to it by then."""
+    tx.db.execute("INSERT OR REPLACE INTO note_released (hash, at) VALUES (?, ?)", (hash, at))

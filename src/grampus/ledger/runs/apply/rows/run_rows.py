@@ -19,6 +19,7 @@ from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
 from grampus.ledger.runs.apply.rows.look_rows import close_looks, open_look
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import TaskBegun, TaskFinished, TaskReady
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.large_inputs import definitions_for
@@ -187,7 +188,9 @@ def emit_ready(
         or UNSET,
         needs=graph.needs_of(index) or UNSET,
         because=because, looking=graph.is_looking(index) or UNSET, not_yet=not_yet or UNSET,
-        pool=task.pool or UNSET, pools=task.pools + graph.run_claims(row.id, index) or UNSET,
+        pool=task.pool or UNSET,
+        pools=task.pools + scheduler_claims(tx.db, graph, row.id, index) or UNSET,
+        datasets=graph.datasets_of(index) or UNSET,
         restart=restart or UNSET,
         depth=driver_depth(tx.db, graph, row.id, index) or UNSET,
     )  # fmt: skip

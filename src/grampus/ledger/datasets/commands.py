@@ -1,0 +1,90 @@
+"""Commands that change datasets. They belong to apply version 11.
+
+`sender` is the run whose task has sent the request, or "". If that run belongs to a trial, the
+command applies to the trial's private versions.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from grampus.domain.datasets.versions import Change
+
+
+class OfferChange(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="offer-change"
+):
+    """Records what an attempt has made of a dataset. It precedes the report of its success, which
+    alone adds the version."""
+
+    at: int
+    session: int
+    n: int
+    change: Change
+
+
+class PutDataset(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="put-dataset"
+):
+    """Adds a version, unless the latest one has this content. Refused while a task writes the
+    dataset. Answer: the number of the version, and whether it is new."""
+
+    at: int
+    name: str
+    change: Change
+    by: str
+    #: A repetition of this request gets the same answer.
+    request: str
+    sender: str = ""
+
+
+class RestoreDataset(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="restore-dataset"
+):
+    """Like `PutDataset`, with the content of an earlier version."""
+
+    at: int
+    name: str
+    version: int
+    by: str
+    request: str
+    sender: str = ""
+
+
+class DeleteDataset(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="delete-dataset"
+):
+    """Deletes all versions. Refused while a run uses the dataset, and for a trial. Answer: the
+    number of deleted versions."""
+
+    at: int
+    name: str
+    sender: str = ""
+
+
+class RecordDatasetRead(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-dataset-read"
+):
+    """Notes that a task of `run` has read a version through the API. The version then stays for as
+    long as the run is unfinished. `trial` is that of the version."""
+
+    at: int
+    run: str
+    name: str
+    trial: str
+    version: int
+
+
+class ExpireVersions(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="expire-versions"
+):
+    """Deletes some expired versions of a dataset. The leader repeats it."""
+
+    at: int
+    name: str
+    trial: str
+
+
+DatasetCommand = (
+    OfferChange | PutDataset | RestoreDataset | DeleteDataset | RecordDatasetRead | ExpireVersions
+)

@@ -1,0 +1,57 @@
+"""Finds the versions that have expired. The leader asks first, and `apply` asks again."""
+
+from __future__ import annotations
+
+from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.datasets.commands import ExpireVersions
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.storage.sqlite import Database
+
+#: A writer needs its base only until it has added a version. Otherwise a `map` of writers would
+#: keep one version for each element.
+_OF_UNFINISHED_RUNS = """
+SELECT v.version FROM dataset_version v WHERE v.name = ?1 AND v.trial = ?2 AND EXISTS (
+    SELECT 1 FROM dataset_use u JOIN run r ON r.id = u.run WHERE u.name = ?1 AND u.trial = ?2
+    AND u.version = v.version AND u.wrote IS NULL AND r.ended IS NULL
+)
+"""
+#: Names such as shop@41, in the lineage of models that have an alias or are being served.
+_OF_MODELS = """
+SELECT DISTINCT CAST(substr(used.value, length(?1) + 2) AS INTEGER)
+FROM (
+    SELECT model, version FROM model_alias UNION SELECT model, version FROM served
+    WHERE ended IS NULL
+) m JOIN lineage_run l ON l.model = m.model AND l.version = m.version,
+    json_each(CAST(l.data AS TEXT), '$.datasets') used
+WHERE used.value = ?1 || '@' || CAST(substr(used.value, length(?1) + 2) AS INTEGER)
+"""
+
+
+def read_expired(db: Database, name: str, trial: str, now: int) -> list[int]:
+    """Returns the versions of a dataset that can be deleted, the oldest first."""
+    rows = db.query(
+        "SELECT version, at, keep FROM dataset_version WHERE name = ? AND trial = ?"
+        " ORDER BY version",
+        (name, trial),
+    )
+    versions = [Dated(*row) for row in rows]
+    if not find_expired(versions, (), now):
+        return []
+    in_use = {version for (version,) in db.query(_OF_UNFINISHED_RUNS, (name, trial))}
+    if not trial:
+        in_use.update(version for (version,) in db.query(_OF_MODELS, (name,)))
+    return find_expired(versions, in_use, now)
+
+
+def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions]:
+    """Returns a command for each dataset that has expired versions."""
+    if not queries.has_version(DATASET_VERSION):
+        return []
+    db = queries.database
+    sql = "SELECT name, trial FROM dataset_version GROUP BY name, trial HAVING count(*) > ?"
+    return [
+        ExpireVersions(now, name, trial)
+        for name, trial in db.query(sql, (KEPT_VERSIONS,))
+        if read_expired(db, name, trial, now)
+    ]

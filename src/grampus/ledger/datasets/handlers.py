@@ -1,0 +1,165 @@
+"""Handlers for the commands of datasets."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from grampus.domain.datasets.versions import Content, unpack_hashes, version_name
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.datasets.commands import (
+    DeleteDataset,
+    ExpireVersions,
+    OfferChange,
+    PutDataset,
+    RecordDatasetRead,
+    RestoreDataset,
+)
+from grampus.ledger.datasets.expiry import read_expired
+from grampus.ledger.notes.history import trim_released
+from grampus.ledger.runs.apply.datasets.versions import (
+    Source,
+    add_version,
+    delete_all_versions,
+    delete_versions,
+)
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.runs.dataset_rows import (
+    THROUGH_API,
+    VersionKey,
+    find_key,
+    has_version,
+    latest_key,
+    read_blobs,
+    read_content,
+    read_writer,
+    trial_of,
+)
+from grampus.ledger.subject import Subject
+
+#: `put` creates no further dataset when there are so many.
+MAX_DATASETS = 10_000
+#: The first reads of a run through the API that are recorded.
+MAX_READS = 200
+#: How many versions one command deletes.
+MAX_EXPIRED = 200
+
+
+def offer_change(tx: RunTransaction, command: OfferChange) -> None:
+    """Does nothing if the task has had another attempt since, or if this one has succeeded."""
+    key = command.session, command.n
+    attempt = tx.db.one(
+        "SELECT run, task FROM attempt WHERE session = ? AND n = ? AND state != 'SUCCEEDED'", key
+    )
+    if attempt is not None:
+        tx.db.execute(
+            "UPDATE dataset_use SET change = ? WHERE run = ? AND idx = ? AND name = ?"
+            " AND session = ? AND n = ?",
+            (msgspec.msgpack.encode(command.change), *attempt, command.change.dataset, *key),
+        )
+
+
+def put_dataset(tx: RunTransaction, command: PutDataset) -> tuple[int, bool] | Refusal:
+    change = command.change
+    if change.content is None:
+        return Refusal("conflict", "a version needs content")
+    if not latest_key(tx.db, command.name, "").version:
+        sql = "SELECT count(DISTINCT name) FROM dataset_version WHERE trial = ''"
+        if tx.db.value(sql) >= MAX_DATASETS:
+            text = f"there are {MAX_DATASETS:,} datasets, which is the limit: delete some"
+            return Refusal("too-many", text)
+    source = Source(command.at, added=change.added, author=command.by, request=command.request)
+    return _put(tx, command, change.content, unpack_hashes(change.blobs), source)
+
+
+def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
+    key = find_key(tx.db, command.name, trial_of(tx.db, command.sender), command.version)
+    content = None if key is None else read_content(tx.db, key)
+    if key is None or content is None:
+        text = f"there is no version {version_name(command.name, command.version)}. To list those"
+        return Refusal("not-found", f"{text} that are kept: grampus dataset show {command.name}")
+    source = Source(command.at, author=command.by, request=command.request, restored=key.version)
+    return _put(tx, command, content, read_blobs(tx.db, key), source)
+
+
+def _put(
+    tx: RunTransaction,
+    command: PutDataset | RestoreDataset,
+    content: Content,
+    blobs: Collection[str],
+    source: Source,
+) -> tuple[int, bool] | Refusal:
+    db, name, trial = tx.db, command.name, trial_of(tx.db, command.sender)
+    sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? AND request = ?"
+    if command.request and (known := db.value(sql, (name, trial, command.request))):
+        return known, True
+    if refusal := _refuse_while_written(tx, name, trial, command.sender):
+        return refusal
+    version = add_version(tx, name, trial, content, blobs, source)
+    return (latest_key(db, name, trial).version, False) if version is None else (version, True)
+
+
+def _refuse_while_written(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
+    if (writer := read_writer(tx.db, name, trial)) is None:
+        return None
+    if writer.run == sender:
+        text = f"a task of this run is writing dataset {name}. Change the files in its folder"
+        return Refusal("conflict", f"{text} instead: its success stores them")
+    text = f"run {writer.run} is writing dataset {name}. Try again when its task has ended, or"
+    return Refusal("conflict", f"{text} cancel it: grampus run cancel {writer.run}")
+
+
+def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
+    db, name = tx.db, command.name
+    if trial_of(db, command.sender):
+        text = f"a trial never changes the real data, so it can't delete dataset {name}"
+        return Refusal("conflict", text)
+    if refusal := _refuse_while_written(tx, name, "", command.sender):
+        return refusal
+    if not latest_key(db, name, "").version:
+        return Refusal("not-found", f"there is no dataset {name}")
+    user = db.value(
+        "SELECT u.run FROM dataset_use u JOIN run r ON r.id = u.run"
+        " JOIN dataset_version v USING (name, trial) WHERE u.name = ? AND u.trial = ''"
+        " AND v.version = u.version AND r.ended IS NULL AND (u.run != ? OR u.idx != ?)"
+        " ORDER BY u.run LIMIT 1",
+        (name, command.sender, THROUGH_API),
+    )
+    if user is not None:
+        text = f"run {user} uses dataset {name}. Try again when it has ended, or cancel it:"
+        return Refusal("conflict", f"{text} grampus run cancel {user}")
+    deleted = delete_all_versions(tx, command.at, name, "")
+    trim_released(tx, command.at)
+    return deleted
+
+
+def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
+    key = VersionKey(command.name, command.trial, command.version)
+    if has_version(tx.db, key):
+        tx.db.execute(
+            "INSERT OR IGNORE INTO dataset_use SELECT id, ?2, ?3, ?4, ?5, round, ?6, 0, 0, 0,"
+            " NULL, NULL FROM run WHERE id = ?1"
+            " AND (SELECT count(*) FROM dataset_use WHERE run = ?1 AND idx = ?2) < ?7",
+            (command.run, THROUGH_API, *key, command.at, MAX_READS),
+        )
+
+
+def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:
+    expired = read_expired(tx.db, command.name, command.trial, command.at)
+    delete_versions(tx, command.at, command.name, command.trial, expired[:MAX_EXPIRED])
+    trim_released(tx, command.at)
+
+
+DATASETS = Subject(
+    DATASET_VERSION,
+    commands={
+        OfferChange: offer_change,
+        PutDataset: put_dataset,
+        RestoreDataset: restore_dataset,
+        DeleteDataset: delete_dataset,
+        RecordDatasetRead: record_read,
+        ExpireVersions: expire_versions,
+    },
+)

@@ -1,0 +1,224 @@
+"""Queries about datasets, for `RunReaders.query`. They find nothing before apply version 11.
+
+`sender` is a run, or "". If it belongs to a trial, the query sees what that trial sees.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.datasets.versions import Content
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.runs.dataset_rows import (
+    THROUGH_API,
+    VersionKey,
+    find_key,
+    latest_key,
+    read_blobs,
+    read_content,
+    read_writer,
+    trial_of,
+)
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: How many versions of a dataset are listed, how many readers of a version, and uses of a run.
+MAX_VERSIONS, MAX_READERS, MAX_USES = 500, 20, 1_000
+
+
+class TaskName(Struct, frozen=True):
+    run: str
+    workflow: str
+    #: "" if some task of the run has read it through the API.
+    task: str
+    #: When it got the dataset.
+    at: int
+
+
+class VersionView(Struct, frozen=True):
+    """The table `dataset_version` describes the fields. `run`, `workflow` and `task` are empty if
+    the caller may not see that workflow."""
+
+    name: str
+    trial: str
+    version: int
+    base: int
+    at: int
+    size: int
+    files: int
+    added: int
+    run: str
+    workflow: str
+    task: str
+    attempt: int
+    worker: str
+    author: str
+    restored: int
+    #: The newest first. Only `read_versions` fills them in.
+    readers: tuple[TaskName, ...] = ()
+
+
+class DatasetView(Struct, frozen=True):
+    name: str
+    latest: VersionView
+    #: How many versions are kept.
+    versions: int
+    #: The task that holds it now, if the caller may see it.
+    writer: TaskName | None
+
+
+class StoredVersion(Struct, frozen=True):
+    """What it takes to read a version."""
+
+    view: VersionView
+    content: Content
+    blobs: tuple[str, ...]
+
+
+class UseView(Struct, frozen=True):
+    """A version that a task of a run has got."""
+
+    #: A task or an element; "" if some task has read it through the API.
+    task: str
+    name: str
+    #: The trial whose private version it got, or "".
+    trial: str
+    #: 0 if a writer began with an empty folder.
+    version: int
+    writes: bool
+    #: The version that its success added, if any. In a trial, that is a private one.
+    wrote: int | None
+
+
+def read_trial(queries: RunQueries, run: str) -> str:
+    """Returns the trial whose private versions a run uses, or ""."""
+    return trial_of(queries.database, run) if queries.has_version(DATASET_VERSION) else ""
+
+
+def list_datasets(
+    queries: RunQueries, visible: Visible = ALL_NAMES, sender: str = ""
+) -> list[DatasetView]:
+    """Returns the visible datasets by name."""
+    if not queries.has_version(DATASET_VERSION):
+        return []
+    db = queries.database
+    with db.transaction():
+        sql = "SELECT DISTINCT name FROM dataset WHERE trial IN ('', ?) ORDER BY name"
+        trial = trial_of(db, sender)
+        names = [name for (name,) in db.query(sql, (trial,)) if visible.has(name)]
+        return [view for name in names if (view := _dataset(queries, name, trial, visible))]
+
+
+def read_versions(
+    queries: RunQueries, name: str, visible: Visible = ALL_NAMES, sender: str = ""
+) -> tuple[DatasetView, list[VersionView]] | None:
+    """Returns a dataset with its versions, the newest first. A trial that has written it sees only
+    its own versions."""
+    if not queries.has_version(DATASET_VERSION):
+        return None
+    db = queries.database
+    with db.transaction():
+        if (dataset := _dataset(queries, name, trial_of(db, sender), visible)) is None:
+            return None
+        rows = db.query(
+            "SELECT name, trial, version FROM dataset_version WHERE name = ? AND trial = ?"
+            " ORDER BY version DESC LIMIT ?",
+            (name, dataset.latest.trial, MAX_VERSIONS),
+        )
+        keys = [VersionKey(*row) for row in rows]
+        return dataset, [_view(queries, k, visible, _readers(queries, k, visible)) for k in keys]
+
+
+def read_version(
+    queries: RunQueries,
+    name: str,
+    version: int | None,
+    visible: Visible = ALL_NAMES,
+    sender: str = "",
+) -> StoredVersion | None:
+    """Returns a version, or the latest one for None."""
+    if not queries.has_version(DATASET_VERSION):
+        return None
+    db = queries.database
+    with db.transaction():
+        trial = trial_of(db, sender)
+        key = latest_key(db, name, trial) if version is None else find_key(db, name, trial, version)
+        if key is None or (content := read_content(db, key)) is None:
+            return None
+        view = _view(queries, key, visible, _readers(queries, key, visible))
+        return StoredVersion(view, content, tuple(read_blobs(db, key)))
+
+
+def find_own_blobs(queries: RunQueries, name: str, hashes: list[str], sender: str = "") -> set[str]:
+    """Returns those of the blobs that some version of a dataset needs."""
+    if not queries.has_version(DATASET_VERSION):
+        return set()
+    db = queries.database
+    sql = "SELECT 1 FROM dataset_blob WHERE hash = ? AND name = ? AND trial IN ('', ?)"
+    trial = trial_of(db, sender)
+    return {hash for hash in hashes if db.one(sql, (hash, name, trial))}
+
+
+def read_uses(queries: RunQueries, run: str) -> list[UseView]:
+    """Returns the versions that the tasks of a run have got, in that order."""
+    if not queries.has_version(DATASET_VERSION):
+        return []
+    rows = queries.database.query(
+        "SELECT r.workflow, r.version, u.idx, u.name, u.trial, u.version, u.writes, u.wrote"
+        " FROM dataset_use u JOIN run r ON r.id = u.run WHERE u.run = ?"
+        " ORDER BY u.at, u.idx, u.name LIMIT ?",
+        (run, MAX_USES),
+    )
+    return [
+        UseView(_label(queries, workflow, number, index), name, trial, version, bool(writes), wrote)
+        for workflow, number, index, name, trial, version, writes, wrote in rows
+    ]
+
+
+def _label(queries: RunQueries, workflow: str, version: int, index: int) -> str:
+    graph = queries.graph(workflow, version)
+    return "" if graph is None or index == THROUGH_API else graph.label(index)
+
+
+def _dataset(queries: RunQueries, name: str, trial: str, visible: Visible) -> DatasetView | None:
+    db = queries.database
+    key = latest_key(db, name, trial)
+    if not key.version:
+        return None
+    count = db.value("SELECT count(*) FROM dataset_version WHERE name = ? AND trial = ?", key[:2])
+    writer = None
+    if (held := read_writer(db, name, trial)) and visible.has(held.workflow):
+        task = _label(queries, held.workflow, held.workflow_version, held.idx)
+        writer = TaskName(held.run, held.workflow, task, held.started)
+    return DatasetView(name, _view(queries, key, visible), count, writer)
+
+
+def _view(
+    queries: RunQueries, key: VersionKey, visible: Visible, readers: tuple[TaskName, ...] = ()
+) -> VersionView:
+    base, at, size, files, added, run, workflow, task, *rest = queries.database.one(
+        "SELECT base, at, size, files, added, run, workflow, task, attempt, worker, author,"
+        " restored FROM dataset_version WHERE name = ? AND trial = ? AND version = ?",
+        key,
+    )
+    if workflow and not visible.has(workflow):
+        run = workflow = task = ""
+    attempt, worker, author, restored = rest
+    return VersionView(
+        *key, base, at, size, files, added, run, workflow, task, attempt, worker, author, restored,
+        readers,
+    )  # fmt: skip
+
+
+def _readers(queries: RunQueries, key: VersionKey, visible: Visible) -> tuple[TaskName, ...]:
+    rows = queries.database.query(
+        "SELECT u.run, r.workflow, r.version, u.idx, u.at FROM dataset_use u"
+        " JOIN run r ON r.id = u.run WHERE u.name = ? AND u.trial = ? AND u.version = ?"
+        " AND NOT u.writes ORDER BY u.at DESC LIMIT ?",
+        (*key, MAX_READERS),
+    )
+    return tuple(
+        TaskName(run, workflow, _label(queries, workflow, version, index), at)
+        for run, workflow, version, index, at in rows
+        if visible.has(workflow)
+    )

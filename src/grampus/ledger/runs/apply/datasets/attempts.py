@@ -1,0 +1,177 @@
+"""Gives attempts their versions when they start, and adds a writer's version with its success."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+from msgspec.structs import replace
+
+from grampus.domain.datasets.damage import advise, find_damage
+from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
+from grampus.domain.flow.elements import element_index
+from grampus.domain.run import AttemptState
+from grampus.ledger.runs.apply.datasets.versions import Source, add_version
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal, ReportAttempt
+from grampus.ledger.runs.dataset_rows import (
+    VersionKey,
+    has_version,
+    latest_key,
+    read_given,
+    read_writer,
+    reader_index,
+    trial_of,
+)
+from grampus.ledger.runs.graph import Graph
+
+_CHANGE = msgspec.msgpack.Decoder(Change)
+#: The row of the version that a task has now. Rows of earlier rounds stay if they have written.
+_CURRENT = "run = ? AND idx = ? AND name = ? AND wrote IS NULL"
+
+
+def check_writers(
+    tx: RunTransaction, run: str, graph: Graph, indexes: Iterable[int]
+) -> Refusal | None:
+    """Refuses attempts that start together, unless each would be the only writer."""
+    names = [name for index in indexes for name in sorted(graph.task(index).writes)]
+    trial = trial_of(tx.db, run) if names else ""
+    for name in names:
+        if names.count(name) > 1 or read_writer(tx.db, name, trial) is not None:
+            return Refusal("no-place", f"dataset {name} has another writer")
+    return None
+
+
+def give_versions(
+    tx: RunTransaction, at: int, run: str, graph: Graph, index: int, attempt: tuple[int, int]
+) -> None:
+    """Records the versions of an attempt that starts. `attempt` is its session and its `n`."""
+    db, task = tx.db, graph.task(index)
+    if not (task.reads or task.writes):
+        return
+    trial = trial_of(db, run)
+    round = db.value("SELECT round FROM run WHERE id = ?", (run,))
+    for name in sorted(task.writes):
+        db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
+        _record_use(tx, run, index, latest_key(db, name, trial), (round, at, 1, *attempt))
+    reader = reader_index(graph, index)
+    for name in sorted(task.reads):
+        if _keeps_version(tx, run, graph, reader, name, round):
+            continue
+        db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, reader, name))
+        if (key := latest_key(db, name, trial)).version:
+            _record_use(tx, run, reader, key, (round, at, 0, 0, 0))
+
+
+def _record_use(
+    tx: RunTransaction, run: str, index: int, key: VersionKey, rest: tuple[int, ...]
+) -> None:
+    tx.db.execute(f"DELETE FROM dataset_use WHERE {_CURRENT}", (run, index, key.name))
+    tx.db.execute(
+        "INSERT OR REPLACE INTO dataset_use VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, NULL, NULL)",
+        (run, index, *key, *rest),
+    )
+
+
+def _keeps_version(
+    tx: RunTransaction, run: str, graph: Graph, reader: int, name: str, round: int
+) -> bool:
+    """Returns True if a reader has a version already. A new round of the run begins with the latest
+    one, unless it only completes a `map`, whose elements must all see the same."""
+    db = tx.db
+    if (key := read_given(db, run, reader, name)) is None:
+        return False
+    if db.value(f"SELECT round FROM dataset_use WHERE {_CURRENT}", (run, reader, name)) == round:
+        return True
+    has_results = reader in graph.maps and db.one(
+        "SELECT 1 FROM element WHERE run = ? AND idx >= ? AND idx < ? AND state = 'SUCCEEDED'",
+        (run, element_index(reader, 0), element_index(reader + 1, 0)),
+    )
+    if has_results and has_version(db, key):
+        db.execute(f"UPDATE dataset_use SET round = ? WHERE {_CURRENT}", (round, run, reader, name))
+        return True
+    if has_results:
+        text = (
+            f"its other elements have read {version_name(name, key.version)}, which is no longer"
+            " kept, so the repeated ones read the latest version"
+        )
+        add_warning(tx, run, text, index=reader)
+    return False
+
+
+def release_datasets(tx: RunTransaction, session: int, n: int) -> None:
+    """Lets other writers have the datasets of an attempt that has ended."""
+    tx.db.execute("DELETE FROM dataset_writer WHERE session = ? AND n = ?", (session, n))
+
+
+def why_no_commit(
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, index: int
+) -> str:
+    """Returns why the changes of an attempt that has succeeded can't become versions, or "".
+
+    A live attempt holds its datasets. But a lost one has released them, so that another writer may
+    have come in between."""
+    db, trial = tx.db, trial_of(tx.db, run)
+    for name in sorted(graph.task(index).writes):
+        use = db.one(
+            f"SELECT trial, version FROM dataset_use WHERE {_CURRENT}"
+            " AND session = ? AND n = ? AND change NOT NULL",
+            (run, index, name, report.session, report.n),
+        )
+        if use is None:
+            return f"its worker did not report what it has written to dataset {name}"
+        sql = "SELECT session, n FROM dataset_writer WHERE name = ? AND trial = ?"
+        holder = db.one(sql, (name, trial))
+        if holder == (report.session, report.n):
+            continue
+        if holder is not None or latest_key(db, name, trial) != VersionKey(name, *use):
+            return f"dataset {name} has had another writer since"
+    return ""
+
+
+def check_report(
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, index: int
+) -> ReportAttempt:
+    """Returns the report of a live attempt as it counts: a success without its changes is a
+    failure, and a damaged version gets advice."""
+    if report.state == AttemptState.SUCCEEDED:
+        if why := why_no_commit(tx, report, run, graph, index):
+            return replace(report, state=AttemptState.FAILED, error=why, output=None)
+    elif damage := find_damage(report.error):
+        name, blob = damage
+        task = graph.task(index)
+        if name in task.reads or name in task.writes:
+            return replace(report, error=report.error + advise(name, _last_without(tx, name, blob)))
+    return report
+
+
+def _last_without(tx: RunTransaction, name: str, blob: str) -> int | None:
+    found: int | None = tx.db.value(
+        "SELECT max(version) FROM dataset_version v WHERE name = ?1 AND trial = '' AND NOT EXISTS"
+        " (SELECT 1 FROM dataset_blob WHERE name = ?1 AND trial = '' AND hash = ?2"
+        " AND v.version BETWEEN first AND coalesce(last, v.version))",
+        (name, blob),
+    )
+    return found
+
+
+def commit_changes(
+    tx: RunTransaction, report: ReportAttempt, run: str, graph: Graph, index: int, attempt: int
+) -> None:
+    """Adds the versions of an attempt whose success counts. `why_no_commit` has checked them."""
+    db, task = tx.db, graph.task(index)
+    for name in sorted(task.writes):
+        key = run, index, name
+        change = _CHANGE.decode(db.value(f"SELECT change FROM dataset_use WHERE {_CURRENT}", key))
+        wrote = None
+        if change.content is not None:
+            worker = db.value("SELECT name FROM session WHERE id = ?", (report.session,))
+            source = Source(
+                report.at, task.keep, change.added, run, graph.workflow.name, graph.label(index),
+                attempt, worker,
+            )  # fmt: skip
+            blobs = unpack_hashes(change.blobs)
+            wrote = add_version(tx, name, trial_of(db, run), change.content, blobs, source)
+        sql = f"UPDATE dataset_use SET wrote = ?, change = NULL WHERE {_CURRENT}"
+        db.execute(sql, (wrote, *key))

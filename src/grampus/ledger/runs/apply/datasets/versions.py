@@ -1,0 +1,101 @@
+"""Adds and deletes the versions of datasets, together with the references to their blobs."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from grampus.domain.datasets.versions import Content
+from grampus.ledger.runs.apply.rows.blob_rows import release
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_rows import latest_key, read_content
+
+
+class Source(NamedTuple):
+    """Where a version comes from. The table `dataset_version` describes the fields."""
+
+    at: int
+    keep: int | None = None
+    added: int = 0
+    run: str = ""
+    workflow: str = ""
+    task: str = ""
+    attempt: int = 0
+    worker: str = ""
+    author: str = ""
+    request: str = ""
+    restored: int = 0
+
+
+def add_version(
+    tx: RunTransaction,
+    name: str,
+    trial: str,
+    content: Content,
+    blobs: Collection[str],
+    source: Source,
+) -> int | None:
+    """Adds a version on top of the latest one, and returns its number. Returns None if the latest
+    one has this content already."""
+    base = latest_key(tx.db, name, trial)
+    before = read_content(tx.db, base)
+    if before is not None and before.hash == content.hash:
+        return None
+    version: int = tx.db.value(
+        "INSERT INTO dataset VALUES (?1, ?2, ?3 + 1)"
+        " ON CONFLICT DO UPDATE SET numbered = max(numbered, ?3) + 1 RETURNING numbered",
+        (name, trial, base.version),
+    )
+    row = (
+        name, trial, version, base.version, *source,
+        content.hash, content.size, content.files, content.path, content.data,
+    )  # fmt: skip
+    tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
+    _refer(tx, name, trial, version, set(blobs))
+    return version
+
+
+def _refer(tx: RunTransaction, name: str, trial: str, version: int, blobs: set[str]) -> None:
+    """Records that the new latest version needs exactly these blobs."""
+    sql = "SELECT hash FROM dataset_blob WHERE name = ? AND trial = ? AND last IS NULL"
+    before = {hash for (hash,) in tx.db.query(sql, (name, trial))}
+    tx.db.executemany(
+        "UPDATE dataset_blob SET last = ? WHERE name = ? AND trial = ? AND hash = ?"
+        " AND last IS NULL",
+        [(version - 1, name, trial, hash) for hash in sorted(before - blobs)],
+    )
+    tx.db.executemany(
+        "INSERT INTO dataset_blob VALUES (?, ?, ?, ?, NULL)",
+        [(name, trial, hash, version) for hash in sorted(blobs - before)],
+    )
+
+
+def delete_versions(
+    tx: RunTransaction, at: int, name: str, trial: str, versions: Collection[int]
+) -> None:
+    """Deletes versions, and releases the blobs that only they needed. The latest version can only
+    be deleted together with all others."""
+    tx.db.executemany(
+        "DELETE FROM dataset_version WHERE name = ? AND trial = ? AND version = ?",
+        [(name, trial, version) for version in versions],
+    )
+    unused = tx.db.query(
+        "SELECT hash, first FROM dataset_blob b WHERE name = ?1 AND trial = ?2 AND NOT EXISTS"
+        " (SELECT 1 FROM dataset_version WHERE name = ?1 AND trial = ?2"
+        " AND version BETWEEN b.first AND coalesce(b.last, 1 << 62)) ORDER BY hash, first",
+        (name, trial),
+    )
+    for hash, first in unused:
+        tx.db.execute(
+            "DELETE FROM dataset_blob WHERE name = ? AND trial = ? AND hash = ? AND first = ?",
+            (name, trial, hash, first),
+        )
+        release(tx, at, hash)
+
+
+def delete_all_versions(tx: RunTransaction, at: int, name: str, trial: str) -> int:
+    """Returns their number."""
+    sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? ORDER BY version"
+    versions = [version for (version,) in tx.db.query(sql, (name, trial))]
+    delete_versions(tx, at, name, trial, versions)
+    return len(versions)

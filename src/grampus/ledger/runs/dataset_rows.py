@@ -1,0 +1,113 @@
+"""Reads the rows of datasets, for `apply`, the scheduler and queries. Needs apply version 11."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from grampus.domain.datasets.claims import writer_claims
+from grampus.domain.datasets.versions import Content
+from grampus.domain.flow.elements import task_index
+from grampus.domain.workflow import PoolClaim
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+#: In place of a task's index: some task of the run has read the version through the API.
+THROUGH_API = -1
+
+
+class VersionKey(NamedTuple):
+    name: str
+    #: The trial whose private version it is, or "".
+    trial: str
+    #: 0 stands for a dataset that doesn't exist yet.
+    version: int
+
+
+class Writer(NamedTuple):
+    """The attempt that holds a dataset."""
+
+    run: str
+    idx: int
+    workflow: str
+    workflow_version: int
+    worker: str
+    started: int
+    token: int
+
+
+def trial_of(db: Database, run: str) -> str:
+    """Returns the trial whose private versions a run uses, or "" if it uses the real ones."""
+    return db.value("SELECT trial FROM trial_run WHERE run = ?", (run,)) or ""
+
+
+def latest_key(db: Database, name: str, trial: str) -> VersionKey:
+    """A trial sees the real dataset until it has written a version of its own."""
+    sql = "SELECT max(version) FROM dataset_version WHERE name = ? AND trial = ?"
+    if trial and (own := db.value(sql, (name, trial))):
+        return VersionKey(name, trial, own)
+    return VersionKey(name, "", db.value(sql, (name, "")) or 0)
+
+
+def find_key(db: Database, name: str, trial: str, version: int) -> VersionKey | None:
+    """Returns the version that a number means to a trial, or to others if `trial` is ""."""
+    keys = VersionKey(name, trial, version), VersionKey(name, "", version)
+    return next((key for key in keys if has_version(db, key)), None)
+
+
+def has_version(db: Database, key: VersionKey) -> bool:
+    sql = "SELECT 1 FROM dataset_version WHERE name = ? AND trial = ? AND version = ?"
+    return db.one(sql, key) is not None
+
+
+def read_content(db: Database, key: VersionKey) -> Content | None:
+    row = db.one(
+        "SELECT hash, data, size, files, path FROM dataset_version"
+        " WHERE name = ? AND trial = ? AND version = ?",
+        key,
+    )
+    return None if row is None else Content(*row)
+
+
+def read_blobs(db: Database, key: VersionKey) -> list[str]:
+    """Returns all blobs that an existing version needs."""
+    rows = db.query(
+        "SELECT hash FROM dataset_blob WHERE name = ?1 AND trial = ?2 AND first <= ?3"
+        " AND (last IS NULL OR last >= ?3) ORDER BY hash",
+        key,
+    )
+    return [hash for (hash,) in rows]
+
+
+def read_writer(db: Database, name: str, trial: str) -> Writer | None:
+    row = db.one(
+        "SELECT a.run, a.task, r.workflow, r.version, s.name, a.started, a.token"
+        " FROM dataset_writer w JOIN attempt a ON a.session = w.session AND a.n = w.n"
+        " JOIN run r ON r.id = a.run JOIN session s ON s.id = a.session"
+        " WHERE w.name = ? AND w.trial = ?",
+        (name, trial),
+    )
+    return None if row is None else Writer(*row)
+
+
+def reader_index(graph: Graph, index: int) -> int:
+    """Returns the index under which a reader's versions are fixed. The elements of a `map` share
+    them, whereas each call of a dynamic run is a task of its own."""
+    return index if graph.is_dynamic else task_index(index)
+
+
+def read_given(db: Database, run: str, index: int, name: str) -> VersionKey | None:
+    """Returns the version that a task has got at its last start."""
+    row = db.one(
+        "SELECT name, trial, version FROM dataset_use"
+        " WHERE run = ? AND idx = ? AND name = ? AND wrote IS NULL",
+        (run, index, name),
+    )
+    return None if row is None else VersionKey(*row)
+
+
+def scheduler_claims(db: Database, graph: Graph, run: str, index: int) -> tuple[PoolClaim, ...]:
+    """Returns what an attempt holds besides its places in pools, and what the scheduler counts like
+    them: the limits of an Airflow DAG, and the datasets that it writes."""
+    if graph.has_datasets and (task := graph.task(index)).writes:
+        return writer_claims(task, trial_of(db, run))
+    return graph.run_claims(run, index)
