@@ -187,8 +187,8 @@ def test_the_scheduler_learns_which_worker_has_the_large_input_of_a_task(tmp_pat
         )
         await stage.leadership.propose_reports(command)
         holders = stage.leadership.scheduler.queue.inputs.holders
-        assert holders(ReadyTask(RUN, 1, 1, 0, "default", 1, 0)) == [session]
-        assert holders(ReadyTask(RUN, 2, 1, 0, "default", 1, 0)) == []
+        assert holders(ReadyTask(RUN, 1, 1, 0, "default", 1, 0)).sessions == [session]
+        assert not holders(ReadyTask(RUN, 2, 1, 0, "default", 1, 0)).sessions
 
     play(tmp_path, scenario)
 

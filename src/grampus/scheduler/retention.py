@@ -1,4 +1,4 @@
-"""Deletes old runs, notes and audit rows, and blobs that the ledger does not reference any more.
+"""Deletes old runs, notes, versions of datasets and audit rows, and blobs without a reference.
 
 Deletion cannot be undone, so nothing is deleted during the first day of a doubt about the clock
 (see `trusted_clock`).
@@ -17,6 +17,7 @@ from itertools import accumulate
 from grampus.errors import GrampusError
 from grampus.ledger.access.commands import ForgetAccess
 from grampus.ledger.access.queries import has_forgettable
+from grampus.ledger.datasets.expiry import next_expiries
 from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.notes.commands import ForgetNotes
 from grampus.ledger.notes.queries import has_notes_deleted_before
@@ -91,6 +92,9 @@ class Retention:
         if leads:
             while release := await self._reads.query_with_retries(next_release, now):
                 await self._proposer.propose(release)
+            while expiries := await self._reads.query_with_retries(next_expiries, now):
+                for expiry in expiries:
+                    await self._proposer.propose(expiry)
             await self._forget_notes(now - KEEP_DELETED_NOTES_MS)
             while await self._reads.query_with_retries(has_forgettable, now):
                 await self._proposer.propose(ForgetAccess(now))

@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.flow.rules import starts_attempt
-from grampus.ledger.apply_versions import DYNAMIC_VERSION, LEASE_VERSION
+from grampus.ledger.apply_versions import DATASET_VERSION, DYNAMIC_VERSION, LEASE_VERSION
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
 from grampus.ledger.runs.apply.rows.driver_rows import driver_depth
+from grampus.ledger.runs.dataset_rows import scheduler_claims
 from grampus.ledger.runs.events import RunRetried, RunStarted
 from grampus.ledger.runs.flow_commands import Decision
 from grampus.ledger.runs.graph import Graph
@@ -40,6 +41,12 @@ SELECT t.run, t.idx, t.attempt + 1, t.due, t.state = 'RETRYING', r.workflow, r.v
     r.priority, r.state = 'PAUSED'
 FROM run r JOIN {table} t ON t.run = r.id
 WHERE r.state IN ('RUNNING', 'PAUSED', 'CANCELLING') AND t.state IN ('READY', 'RETRYING')
+"""
+#: Each dataset with the live session of the worker that wrote its latest version.
+_COPIES = """
+SELECT d.name, s.id FROM dataset d
+JOIN dataset_version v ON v.name = d.name AND v.trial = '' AND v.version = d.numbered
+JOIN session s ON s.name = v.worker AND s.ended IS NULL WHERE d.trial = '' ORDER BY d.name
 """
 _LIVE = """
 SELECT a.session, a.n, a.run, a.task, a.attempt, a.slots, a.token, a.lease, r.workflow, r.version,
@@ -128,6 +135,7 @@ class StateLoader:
                 pools=self._pools(),
                 plans=self._plans(),
                 failures=self._failures(ready, live),
+                copies=self._copies(),
             )
 
     def complete(self, inputs: list[SchedulerInput]) -> list[SchedulerInput]:
@@ -144,6 +152,11 @@ class StateLoader:
                 self._loaded_revision = each.revision
             result.append(each)
         return result
+
+    def _copies(self) -> tuple[tuple[str, int], ...]:
+        if self._version() < DATASET_VERSION:
+            return ()
+        return tuple(self._db.query(_COPIES))
 
     def _plans(self) -> tuple[RunPlan, ...]:
         rows = self._db.query(
@@ -328,7 +341,8 @@ class StateLoader:
             cleanup = graph.is_ruled and task_index(index) in graph.rules.cleaners
             attempt = LiveAttempt(
                 session, n, run, index, number, slots, token, lease, needs, cleanup,
-                bool(cancelled), graph.claims_of(index) + graph.run_claims(run, index),
+                bool(cancelled),
+                graph.claims_of(index) + scheduler_claims(self._db, graph, run, index),
                 started if may_grow and has_growing_lease(graph.task(index)) else None,
                 needs=graph.needs_of(index), name=graph.label(index), started=started,
             )  # fmt: skip
@@ -386,6 +400,6 @@ def _ready_task(
         longest_wait(task), graph.endpoints.get(index), task.spark or "",
         task_index(index) in graph.notebooks, graph.environment_of(index, run),
         bool(graph.secrets_of(index).names), definitions_for(db, graph, run, index),
-        graph.is_looking(index), task.claims + graph.run_claims(run, index),
-        needs=graph.needs_of(index), name=graph.label(index),
+        graph.is_looking(index), task.claims + scheduler_claims(db, graph, run, index),
+        needs=graph.needs_of(index), name=graph.label(index), datasets=graph.datasets_of(index),
     )  # fmt: skip

@@ -198,6 +198,8 @@ class ReadyTask(Struct, frozen=True):
     #: Set once it has passed up a worker because of failures there. It then has a line of its own,
     #: with the tasks that did so for the same reason.
     detour: tuple[object, ...] = ()
+    #: The datasets that it reads or writes.
+    datasets: tuple[str, ...] = ()
 
     @property
     def books(self) -> bool:
@@ -317,6 +319,8 @@ class StateLoaded(Struct, frozen=True):
     plans: tuple[RunPlan, ...] = ()
     #: Where the tasks of `ready` and `live` have failed: run, index and worker.
     failures: tuple[tuple[str, int, str], ...] = ()
+    #: Datasets, each with a session that has a copy.
+    copies: tuple[tuple[str, int], ...] = ()
 
 
 class RunLoaded(Struct, frozen=True):

@@ -217,7 +217,7 @@ class Scheduler:
                         event.spark or "", event.notebook is True, event.environment or "",
                         event.secrets is True, event.definitions or 0, event.looking is True,
                         claims_of(event), event.restart or None, event.needs or None, event.task,
-                        depth=event.depth or 0,
+                        depth=event.depth or 0, datasets=event.datasets or (),
                     ),
                 )  # fmt: skip
             case AttemptStarted():
@@ -345,6 +345,8 @@ class Scheduler:
     def _load_state(self, now: int, loaded: StateLoaded) -> None:
         self.revision = loaded.revision
         self.pools.load(loaded.pools)
+        for dataset, holder in loaded.copies:
+            self.queue.inputs.on_datasets([dataset], holder)
         self.avoidance.load(loaded, self._uptime)
         for session in loaded.sessions:
             self._add_worker(now, session)
@@ -433,6 +435,8 @@ class Scheduler:
             self._next_sync.set(event.session, self._uptime + SYNC_INTERVAL_MS)
         if not event.endpoint and not event.depth:
             worker.on_attempt_started(event.n, event.at)
+        if event.datasets:
+            self.queue.inputs.on_datasets(event.datasets, event.session)
         self._add_live(
             LiveAttempt(
                 event.session, event.n, event.run, event.index, event.attempt, event.slots,

@@ -16,6 +16,7 @@ from typing import NamedTuple, Protocol
 import msgspec
 from msgspec.structs import replace
 
+from grampus.domain.datasets.versions import GivenDataset
 from grampus.domain.flow.calls import input_name
 from grampus.domain.flow.elements import FIRST_ELEMENT, ITEM_INPUT, task_index
 from grampus.domain.graph import read_by_servers, read_by_tasks, references_of, unsure_upstream
@@ -61,6 +62,7 @@ from grampus.scheduler.core.decisions import RequestEnvironment, SendAssign
 from grampus.scheduler.leader_threads import run_on_thread
 from grampus.scheduler.workers.cache_offers import make_offer
 from grampus.scheduler.workers.endpoint_contexts import EndpointContexts
+from grampus.scheduler.workers.given_datasets import read_datasets
 from grampus.scheduler.workers.later_uses import LaterUses, may_lose_changes
 from grampus.scheduler.workers.package_pins import read_scope
 
@@ -219,6 +221,12 @@ class AssignmentBuilder:
             files |= file_archives(self._queries, run.graph, order.run, name, MAX_ARCHIVES + 1)
         if sum(map(bool, files.values())) > MAX_ARCHIVES:
             files, refusal = {}, f"it would get the files of more than {MAX_ARCHIVES:,} elements"
+        datasets: tuple[GivenDataset, ...] = ()
+        if run.graph.has_datasets:
+            datasets, unknown = read_datasets(
+                self._queries.database, run.graph, order.run, order.index, self._new_blobs
+            )
+            refusal = refusal or unknown
         api = None
         if isinstance(task.action, (Shell, Python, Notebook)):
             if self._has_users is None:
@@ -253,6 +261,7 @@ class AssignmentBuilder:
                 splits_files=splits_files(task) and self._queries.has_version(SPLIT_VERSION),
                 holds_leftovers=run.is_trial,
                 later_uses=later_uses,
+                datasets=datasets,
                 passes_exception=run.is_called and passes_exception(run.graph, order.index),
             ),
         )  # fmt: skip

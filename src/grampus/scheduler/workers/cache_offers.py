@@ -84,6 +84,8 @@ def _given(task: Task, invocation: Invocation) -> dict[str, object]:
                 given["its item" if name == ITEM_INPUT else f"the result of {name}"] = value
     given |= {f"the files of {name}": hash for name, hash in invocation.files.items()}
     given |= {f"the state of {name}": state for name, state in invocation.states.items()}
+    for each in invocation.datasets:
+        given[f"the dataset {each.dataset}"] = each.content and each.content.hash
     given |= invocation.secrets
     if invocation.outlined:
         given["the use of its result in `when` or `map`"] = True

@@ -17,6 +17,7 @@ from grampus.domain.run import FINAL_ATTEMPT, AttemptState
 from grampus.domain.run_warnings import within_limits
 from grampus.errors import GrampusError
 from grampus.ledger.bookings.commands import ReportAttempt2
+from grampus.ledger.datasets.commands import OfferChange
 from grampus.ledger.outputs.commands import KeepListed
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.run_warnings.commands import AnnotateAttempt
@@ -79,9 +80,11 @@ class ReportWriter:
                 self._wake.clear()
             annotations = [each for _, report, _ in batch if (each := self._annotation(report))]
             kept = [parts for _, report, _ in batch if (parts := self._keep_parts(report))]
+            offers = [offer for _, report, _ in batch for offer in self._offers(report)]
+            before = (*kept, *annotations, *offers)
             try:
                 answers = await self.propose(
-                    *kept, *annotations, *(self._command(report, when) for _, report, when in batch)
+                    *before, *(self._command(report, when) for _, report, when in batch)
                 )
             except GrampusError as error:
                 log.warning(
@@ -93,7 +96,7 @@ class ReportWriter:
                 continue
             self._acknowledge(
                 [(peer, report) for peer, report, _ in batch],
-                answers[len(kept) + len(annotations) :],
+                answers[len(before) :],
             )
 
     def _keep_parts(self, report: Report | ReportHealth) -> KeepListed | None:
@@ -102,6 +105,12 @@ class ReportWriter:
             return None
         hashes = tuple(report.parts[at : at + 32].hex() for at in range(0, len(report.parts), 32))
         return KeepListed(self._clock.now(), "", 0, report.files.blob or "", hashes)
+
+    def _offers(self, report: Report | ReportHealth) -> list[OfferChange]:
+        if isinstance(report, ReportHealth) or report.state != AttemptState.SUCCEEDED:
+            return []
+        now = self._clock.now() if report.datasets else 0
+        return [OfferChange(now, report.session, report.n, each) for each in report.datasets]
 
     def _annotation(self, report: Report | ReportHealth) -> AnnotateAttempt | None:
         if isinstance(report, ReportHealth):

@@ -7,6 +7,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Collection, Mapping, Sequence
 
+from grampus.scheduler.core.input_locations import NO_HOLDERS, Holders
 from grampus.scheduler.core.inputs import PartialLine, ReadyTask
 from grampus.scheduler.core.placement.avoidance import Avoidance, Preference
 from grampus.scheduler.core.placement.placement import WorkerCapacity, able_workers
@@ -99,7 +100,7 @@ class Candidates:
         return self._able[slots]
 
     def pick_preferred(
-        self, preference: Preference, slots: int, now: int, holders: Sequence[int] = ()
+        self, preference: Preference, slots: int, now: int, holders: Holders = NO_HOLDERS
     ) -> WorkerCapacity | None:
         """As `pick`, for a task that keeps away from some workers."""
         for worker in preference.probes:
@@ -113,12 +114,13 @@ class Candidates:
         self,
         slots: int,
         now: int,
-        holders: Sequence[int] = (),
+        holders: Holders = NO_HOLDERS,
         unwanted: Collection[WorkerCapacity] = (),
     ) -> WorkerCapacity | None:
         """Returns the worker with `slots` free slots that uses the smallest share of its slots; of
-        several, the first of the sessions in `holders`, or else the first one. Tasks without a slot
-        go to the worker that has the fewest."""
+        several, the first of the sessions in `holders`, or else the first one. Firm holders with
+        idle slots come before all others. Tasks without a slot go to the worker that has the
+        fewest."""
         if not slots:
             free = (each for each in self.workers if each.waiters < each.max_waiters)
             wanted = (each for each in free if each not in unwanted)
@@ -127,11 +129,13 @@ class Candidates:
             self._by_slots[slots] = _ByLoad(self.workers, slots)
         by_load = self._by_slots[slots]
         best = by_load.first_except(now, unwanted) if unwanted else by_load.first(now)
-        for session in holders:
+        for session in holders.sessions:
             holder = self._by_session.get(session)
             if holder in unwanted:
                 continue
-            if best and holder and holder.idle_slots >= slots and _is_as_free(holder, best):
+            if not (best and holder and holder.idle_slots >= slots):
+                continue
+            if holders.is_firm or _is_as_free(holder, best):
                 return holder
         return best
 

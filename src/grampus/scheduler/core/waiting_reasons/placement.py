@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from grampus.domain.airflow.tasks import run_limit_of
+from grampus.domain.datasets.claims import dataset_of
 from grampus.domain.flow.calls import DRIVERS_PER_DEPTH
 from grampus.domain.run import TaskState
 from grampus.ledger.runs.reason_codes import Reason
@@ -271,6 +272,8 @@ def _behind_others(task: TaskStatus, entry: ReadyTask, ahead: int, higher: int) 
         parts.append(f"{ahead - higher} that came before it")
     named = [claim.pool for claim in task.claims if not run_limit_of(claim.pool)]
     where = " or ".join(f"pool {name}" for name in named) or f"group {task.group}"
+    if written := [name for claim in task.claims if (name := dataset_of(claim.pool))]:
+        where = f"the line for dataset {' or '.join(written)}"
     text = (
         f"behind {plural(ahead, 'other')} in {where}, {' and '.join(parts)} "
         f"(its own priority is {entry.priority})"

@@ -1,8 +1,9 @@
-"""Explains why a task waits for a place in a pool."""
+"""Explains why a task waits for a place in a pool, or for a dataset."""
 
 from __future__ import annotations
 
 from grampus.domain.airflow.tasks import describe_limit, run_limit_of
+from grampus.domain.datasets.claims import dataset_of
 from grampus.domain.workflow import PoolClaim
 from grampus.ledger.runs.reason_codes import Reason
 from grampus.ledger.runs.run_status import RunStatus, TaskStatus
@@ -37,8 +38,9 @@ def _kept_for_others(
     others.discard(claim.pool)
     if not others or pools.has_room(claim, places):
         return None
+    kept_text = "{} is kept" if dataset_of(claim.pool) else "the free places of {} are kept"
     text = (
-        f"the free places of {_name(claim.pool)} are kept for a task of run {listed(list(runs))},"
+        f"{kept_text.format(_name(claim.pool))} for a task of run {listed(list(runs))},"
         f" which comes first and also waits for {listed(sorted(map(_name, others)))}"
     )
     return Reason(code="pool-full", text=text, names=tuple(runs)[:MAX_NAMES])
@@ -52,13 +54,24 @@ def _at_limit(status: RunStatus, pool: str) -> Reason:
     return Reason(code="pool-full", text=f"{setting}: {limit} of {limit} active in {where}")
 
 
+def _held_by_writer(status: RunStatus, pool: str) -> Reason:
+    holders = [f"{o.run}/{o.task}" for o in status.occupants if pool in o.pools]
+    by = holders[0] if holders else "another task"  # Its start may not be committed yet.
+    text = f"dataset {dataset_of(pool)} has one writer at a time, and {by} is writing it"
+    return Reason(code="pool-full", text=text, names=tuple(holders))
+
+
 def _name(pool: str) -> str:
+    if dataset := dataset_of(pool):
+        return f"dataset {dataset}"
     return describe_limit(pool)[0] if run_limit_of(pool) else f"pool {pool}"
 
 
 def _lacks_places(pools: Pools, status: RunStatus, claim: PoolClaim) -> Reason | None:
     """Returns the reason, or None if the places that a task needs are free."""
     name = claim.pool
+    if dataset_of(name):
+        return None if pools.has_room(claim) else _held_by_writer(status, name)
     if run_limit_of(name):
         return None if pools.has_room(claim) else _at_limit(status, name)
     places, used = pools.places.get(name), pools.used[name]

@@ -1,0 +1,39 @@
+"""Reads the versions that the ledger has given to an attempt, for its assignment."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from grampus.domain.datasets.versions import GivenDataset
+from grampus.ledger.runs.dataset_rows import read_content, read_given, reader_index, trial_of
+from grampus.ledger.runs.graph import Graph
+from grampus.storage.sqlite import Database
+
+#: The root indexes in one assignment have at most so many bytes. Further ones are sent as blobs.
+MAX_INLINE_BYTES = 32 * 1024
+
+
+def read_datasets(
+    db: Database, graph: Graph, run: str, index: int, new_blobs: dict[str, bytes]
+) -> tuple[tuple[GivenDataset, ...], str]:
+    """Returns the versions, or why the attempt has to fail. Adds the blobs that have to be stored
+    first to `new_blobs`."""
+    task, trial, room = graph.task(index), trial_of(db, run), MAX_INLINE_BYTES
+    found = []
+    for name in graph.datasets_of(index):
+        owner = index if name in task.writes else reader_index(graph, index)
+        key = read_given(db, run, owner, name)
+        content = None if key is None else read_content(db, key)
+        if key is None or (key.version and content is None):
+            return (), (
+                f"there is no dataset {name}. To create it, run a task that writes it first, or"
+                f" upload a folder: grampus dataset put {name} FOLDER"
+            )
+        if content is not None and content.data is not None:
+            if len(content.data) <= room:
+                room -= len(content.data)
+            else:
+                new_blobs[content.hash] = content.data
+                content = replace(content, data=None)
+        found.append(GivenDataset(name, key.version, content, trial))
+    return tuple(found), ""

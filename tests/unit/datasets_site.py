@@ -1,0 +1,111 @@
+"""A ledger and a scheduler whose tests play the workers of tasks with datasets."""
+
+from __future__ import annotations
+
+from grampus.domain.datasets.versions import Change, Content, pack_hashes
+from grampus.domain.run import AttemptState
+from grampus.domain.workflow import Shell, Task, Workflow
+from grampus.ids import content_hash
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.datasets.commands import OfferChange, PutDataset
+from grampus.ledger.datasets.queries import read_version, read_versions
+from grampus.ledger.runs.commands import (
+    ApplyWorkflow2,
+    ReportAttempt,
+    SubmitRun,
+    SubmitTrial,
+    pack_definition,
+)
+from grampus.ledger.versions import newest
+from grampus.scheduler.workers.given_datasets import read_datasets
+from tests.world import World
+
+
+def writer(name="load", dataset="shop", **options):
+    return Task(name, Shell("true"), writes={dataset: "data"}, **options)
+
+
+def reader(name="report", dataset="shop", **options):
+    return Task(name, Shell("true"), reads={dataset: "data"}, **options)
+
+
+def blob(word):
+    return content_hash(word.encode())
+
+
+def change(text, dataset="shop"):
+    """Returns a version whose index is `text`, and which needs one blob for each of its words."""
+    content = Content(blob(text), text.encode(), len(text), 1)
+    return Change(dataset, content, pack_hashes(map(blob, text.split())), added=7)
+
+
+class Site(World):
+    def __init__(self, slots=8):
+        super().__init__(slots=slots)
+        self.do(RaiseVersion(self.now, newest()))
+
+    def do(self, *commands):
+        answer = self.propose(*commands)[-1]
+        self.turn()
+        return answer
+
+    def publish(self, name, *tasks, **options):
+        packed = pack_definition(Workflow(name, tasks, **options).content())
+        assert self.do(ApplyWorkflow2(self.now, name, newest(), packed))[1]
+
+    def submit(self, run, workflow):
+        command = SubmitRun(self.now, run, workflow, 1, b"{}", run, 0, self.now)
+        assert self.do(command) == "created"
+
+    def trial(self, run, *tasks, name="tried", **options):
+        packed = pack_definition(Workflow(name, tasks, **options).content())
+        command = SubmitTrial(self.now, run, name, newest(), packed, b"{}", run, 0, self.now)
+        assert self.do(command) == "created"
+
+    def put(self, text, dataset="shop", request=None, sender=""):
+        request = request or f"put {len(self.log)}"
+        return self.do(PutDataset(self.now, dataset, change(text, dataset), "ann", request, sender))
+
+    def running(self):
+        return [order.run for order in self.attempts.values()]
+
+    def attempt_of(self, run):
+        return next(key for key, order in self.attempts.items() if order.run == run)
+
+    def given(self, run):
+        """Returns the texts that the attempt of a run gets, or why it has to fail."""
+        queries = self.queries()
+        workflow, version, *_ = queries.run_inputs(run)
+        index = self.attempts[self.attempt_of(run)].index
+        graph = queries.graph(workflow, version)
+        found, refusal = read_datasets(queries.database, graph, run, index, {})
+        return refusal or [each.content and each.content.data.decode() for each in found]
+
+    def end(self, run, *changes, state=AttemptState.SUCCEEDED, error=""):
+        key = self.attempt_of(run)
+        del self.attempts[key]
+        return self.report_on(key, *changes, state=state, error=error)
+
+    def report_on(self, key, *changes, state=AttemptState.SUCCEEDED, error=""):
+        offers = [OfferChange(self.now, *key, each) for each in changes]
+        report = ReportAttempt(self.now, *key, state, self.now, 0, error, (), None, 0, 0)
+        return self.do(*offers, report)
+
+    def latest(self, dataset="shop", sender=""):
+        found = read_version(self.queries(), dataset, None, sender=sender)
+        return found and (found.view.version, found.content.data.decode())
+
+    def versions(self, dataset="shop"):
+        return [each.version for each in reversed(read_versions(self.queries(), dataset)[1])]
+
+    def state(self, run):
+        return self.queries().run(run).state
+
+    def warnings(self, run):
+        sql = "SELECT text FROM run_warning WHERE run = ?"
+        return [text for (text,) in self.ledger.database.query(sql, (run,))]
+
+    def kept(self, *words):
+        """Returns those of the words whose blobs the ledger refers to."""
+        named = self.queries().referenced_blobs([blob(word) for word in words])
+        return [word for word in words if blob(word) in named]
