@@ -1,0 +1,156 @@
+"""Makes a version of a folder."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import closing
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from grampus.datasets import packing
+from grampus.datasets.blobs import Store
+from grampus.datasets.chunk_table import ChunkTable
+from grampus.datasets.entries import Entry
+from grampus.datasets.index import Index, fits_inline, write_index
+from grampus.datasets.listing import Found, changed, list_folder
+from grampus.datasets.progress import Meter, Progress
+from grampus.datasets.reading import Secrets, check_names, hash_file
+from grampus.datasets.repacking import pack_bytes
+from grampus.datasets.scans import Scan
+from grampus.domain.datasets.versions import MAX_BLOBS, Change, Content, pack_hashes
+from grampus.domain.run import INLINE_LIMIT
+from grampus.errors import TooLarge
+from grampus.ids import content_hash
+
+
+class Committed(NamedTuple):
+    change: Change
+    #: The record to pass to the next `commit` or `restore` of this folder.
+    scan: bytes
+
+
+def commit(
+    dataset: str,
+    folder: str | os.PathLike[str],
+    base: Index | None,
+    store: Store,
+    *,
+    scan: bytes = b"",
+    path: str = "",
+    leave_out: Iterable[str] = (),
+    lost: Collection[str] = (),
+    secrets: Secrets | None = None,
+    progress: Progress | None = None,
+) -> Committed:
+    """Stores the blobs that `base` lacks, one at a time, and never changes the folder. Without a
+    base, the change always has content.
+
+    If a dataset can't hold the folder, it raises UsageError or TooLarge with a path relative to the
+    folder. It then has stored nothing, unless a file changed meanwhile.
+
+    Args:
+        scan: The folder's last record. It is only valid if no process had a file mapped then.
+        path: Becomes `Content.path`.
+        leave_out: Relative paths to treat as absent. A new folder that is named here, or that
+            has such a path in it, is left out too if nothing else is in it.
+        lost: Blobs of `base` that are missing or damaged. Their chunks are stored again.
+        secrets: Searches the new bytes and names.
+    """
+    top, skipped = os.fsencode(folder), frozenset(map(os.fsencode, leave_out))
+    before = base.entries if base else {}
+    listing = list_folder(top, before, skipped, Meter(progress, "listing"))
+    scanned = Scan(top, scan)
+    entries = _hash_files(top, listing, before, scanned, secrets, progress)
+    if base is not None and base.blobs.isdisjoint(lost) and _is_same(entries, before):
+        change = Change(dataset, None)
+    else:
+        content, blobs, added = _store_version(top, listing, entries, base, lost, store, progress)
+        change = Change(dataset, replace(content, path=path), pack_hashes(blobs), added)
+    # A database and its log must be from the same moment, so check the folder as a whole.
+    again = list_folder(top, before, skipped, Meter(None, "listing"))
+    if again != listing:
+        raise changed(min(found.entry.path for found in set(again) ^ set(listing)))
+    return Committed(change, scanned.record())
+
+
+def _hash_files(
+    top: bytes,
+    listing: Sequence[Found],
+    before: Mapping[bytes, Entry],
+    scan: Scan,
+    secrets: Secrets | None,
+    progress: Progress | None,
+) -> list[Entry]:
+    """Returns the entries with their digests."""
+    scan.settle(found.stamp for found in listing if found.stamp)
+    meter = Meter(progress, "reading", sum(found.entry.size for found in listing))
+    entries = []
+    for found in listing:
+        entry, old = found.entry, before.get(found.entry.path)
+        if secrets is not None:
+            check_names(entry, old, secrets)
+        if found.stamp is not None:
+            if old is not None and scan.knows(found.stamp, old.digests):
+                entry = replace(entry, digests=old.digests)
+                meter.add(entry.size)
+            else:
+                entry = replace(entry, digests=hash_file(top, found, old, secrets, meter))
+            scan.add(found.stamp, entry.digests)
+        entries.append(entry)
+    return entries
+
+
+def _is_same(entries: Sequence[Entry], before: Mapping[bytes, Entry]) -> bool:
+    return len(entries) == len(before) and all(
+        replace(new, mtime_ns=old.mtime_ns, places=old.places) == old
+        for new, old in zip(entries, before.values(), strict=True)
+    )
+
+
+def _store_version(
+    top: bytes,
+    listing: Sequence[Found],
+    entries: Sequence[Entry],
+    base: Index | None,
+    lost: Collection[str],
+    store: Store,
+    progress: Progress | None,
+) -> tuple[Content, set[str], int]:
+    """Returns the content, all blobs that it needs, and how many of its bytes are new."""
+    # A root that `base` came with as a blob may be one only while an attempt runs.
+    stored = base.blobs.difference(lost, [base.content.hash]) if base else frozenset[str]()
+
+    def store_new(data: bytes) -> str:
+        if (hash := content_hash(data)) not in stored:
+            store(hash, data)
+        return hash
+
+    size, is_small = sum(entry.size for entry in entries), fits_inline(entries)
+    packs = {} if base is None or is_small else dict(base.packs)
+    packs = {number: pack for number, pack in packs.items() if pack.hash in stored}
+    table = ChunkTable(entries)
+    added = packing.reuse_packs(table, base, packs)
+    packs = {number: packs[number] for number in packs.keys() & table.pack}
+
+    meter, inline = Meter(progress, "storing", packing.unstored_bytes(table)), b""
+    with closing(packing.read_unstored(top, listing, table, meter)) as chunks:
+        if is_small:
+            inline = packing.fill_inline_pack(table, chunks)
+        else:
+            packs |= packing.fill_packs(table, chunks, pack_bytes(size), store_new)
+
+    placed = (replace(e, places=p) for e, p in zip(entries, table.places(), strict=True))
+    root, pieces = write_index(placed, packs, inline)
+    blobs = {pack.hash for pack in packs.values()}
+    for piece in pieces.values():
+        blobs.add(store_new(piece))
+        meter.add(0)
+    is_inline = len(root) <= INLINE_LIMIT
+    if not is_inline:
+        blobs.add(store_new(root))
+    if len(blobs) > MAX_BLOBS:
+        raise TooLarge(f"the folder needs more than {MAX_BLOBS:,} blobs. Use several datasets")
+    files = sum(entry.kind != "folder" for entry in entries)
+    return Content(content_hash(root), root if is_inline else None, size, files), blobs, added

@@ -1,0 +1,212 @@
+"""Makes a folder equal to a version, and reads single files of one."""
+
+from __future__ import annotations
+
+import io
+import os
+import shutil
+import stat
+from array import array
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from itertools import groupby
+from typing import IO
+
+from grampus.datasets.blobs import DAMAGED, Damaged, Fetch, open_blob
+from grampus.datasets.clearing import clear_strays, grant, unlink
+from grampus.datasets.entries import CHUNK_BYTES, PLACE, Entry, digest_of, fits_windows
+from grampus.datasets.index import INLINE_PACK, Index, Pack
+from grampus.datasets.progress import Meter, Progress
+from grampus.datasets.scans import Scan, Stamp
+from grampus.errors import UsageError
+from grampus.system.portable import BINARY, IS_WINDOWS, NO_FOLLOW
+
+_ZEROS = digest_of(bytes(CHUNK_BYTES))
+_READ_WRITE = stat.S_IRUSR | stat.S_IWUSR
+
+
+def restore(
+    folder: str | os.PathLike[str],
+    index: Index | None,
+    fetch: Fetch,
+    *,
+    scan: bytes = b"",
+    announce: Callable[[list[Pack]], object] | None = None,
+    progress: Progress | None = None,
+) -> bytes:
+    """Makes the folder equal to the version, whatever is in it, and **deletes everything else**.
+    Without an index, it empties the folder. Returns the record to pass as `scan` the next time.
+
+    Nothing else may use the folder meanwhile. After Damaged, OSError or any other exception, the
+    folder is in no defined state until a later call succeeds. Nothing is synced to the disk.
+
+    Args:
+        announce: Is told which packs will be fetched, in their order, before the first one is.
+            Each is opened once, and closed before the next.
+    """
+    top, entries = os.fsencode(folder), index.entries if index else {}
+    if IS_WINDOWS and (unfit := next((e for e in entries.values() if not fits_windows(e)), None)):
+        raise UsageError(f"Windows doesn't allow the name {unfit.name}. Use Linux, macOS or WSL")
+    os.makedirs(top, exist_ok=True)
+    kept = clear_strays(top, entries, Meter(progress, "listing"))
+    if index is None:
+        return b""
+
+    for entry in entries.values():
+        if entry.kind == "folder" and entry.path not in kept:
+            _create(top, entry)
+    scanned, files = Scan(top, scan), [entry for entry in entries.values() if entry.kind == "file"]
+    # For each pack: pairs of a position in `files` and a chunk of that file.
+    wanted = defaultdict[int, "array[int]"](lambda: array("I"))
+    meter, missing = Meter(progress, "reading", index.content.size), 0
+    for at, entry in enumerate(files):
+        for chunk in _prepare_file(top, entry, kept.pop(entry.path, None), scanned, meter):
+            wanted[_place(entry, chunk)[0]].extend((at, chunk))
+            missing += entry.length(chunk)
+
+    if announce is not None:
+        announce([index.packs[number] for number in wanted if number != INLINE_PACK])
+    meter = Meter(progress, "fetching", missing)
+    for number, pairs in wanted.items():
+        with _open_pack(index, number, fetch) as pack:
+            _patch(top, index, files, pairs, pack, meter)
+
+    # Links come last, so nothing is written through one, even where two names mean the same file.
+    for entry in entries.values():
+        if entry.kind == "link" and entry.path not in kept:
+            _create(top, entry)
+    stamps = [_finish_file(top, entry) for entry in files]
+    for entry in reversed(list(entries.values())):
+        if entry.kind == "folder":
+            _set_mode(full := os.path.join(top, entry.path), os.lstat(full), entry.mode)
+    scanned.settle(stamps)
+    for entry, stamp in zip(files, stamps, strict=True):
+        scanned.add(stamp, entry.digests)
+    return scanned.record()
+
+
+def read_file(index: Index, entry: Entry, fetch: Fetch) -> Iterator[bytes]:
+    """Yields the checked chunks of one file. It opens a pack again each time the file returns to
+    it, so `fetch` should keep what it has downloaded."""
+    for number, chunks in groupby(range(entry.chunks), key=lambda chunk: _place(entry, chunk)[0]):
+        with _open_pack(index, number, fetch) as pack:
+            for chunk in chunks:
+                yield _read_chunk(index, entry, chunk, pack)
+
+
+def _create(top: bytes, entry: Entry) -> None:
+    full = os.path.join(top, entry.path)
+    try:
+        if entry.kind == "folder":
+            os.mkdir(full, 0o700)
+        elif entry.kind == "link":
+            os.symlink(entry.target.replace(b"/", os.sep.encode()), full)
+        else:
+            os.close(os.open(full, os.O_WRONLY | os.O_CREAT | os.O_EXCL, _READ_WRITE))
+    except FileExistsError:
+        raise UsageError(
+            f"this disk can't tell {entry.name} from another name in the dataset."
+            " Use a disk that distinguishes upper and lower case"
+        ) from None
+
+
+def _prepare_file(
+    top: bytes, entry: Entry, status: os.stat_result | None, scan: Scan, meter: Meter
+) -> Iterator[int]:
+    """Gives the file its size and an inode of its own, and yields the chunks that are wrong."""
+    full = os.path.join(top, entry.path)
+    if status is None:
+        _create(top, entry)
+    elif status.st_nlink > 1:
+        _separate(full, status)
+    elif scan.knows(Stamp.of(status), entry.digests):
+        meter.add(entry.size)
+        return
+    else:
+        grant(full, status, stat.S_IRUSR)
+    size = 0 if status is None else status.st_size
+    is_writable = False
+    if size != entry.size:
+        grant(full, os.lstat(full), _READ_WRITE)
+        os.truncate(full, entry.size)
+        is_writable = True
+    with _open(full, os.O_RDONLY, "rb") as file:
+        for chunk in range(entry.chunks):
+            is_hole = chunk * CHUNK_BYTES >= size
+            if entry.digest(chunk) != (_ZEROS if is_hole else digest_of(file.read(CHUNK_BYTES))):
+                if not is_writable:
+                    grant(full, os.lstat(full), _READ_WRITE)
+                    is_writable = True
+                yield chunk
+            meter.add(entry.length(chunk))
+
+
+def _separate(full: bytes, status: os.stat_result) -> None:
+    """Replaces a hard link with a copy, so that a patch changes no other file."""
+    if IS_WINDOWS or not os.access(full, os.R_OK):
+        unlink(full, status)
+        with open(full, "xb") as empty:
+            empty.truncate(status.st_size)
+        return
+    with _open(full, os.O_RDONLY, "rb") as shared:
+        os.unlink(full)
+        with open(full, "xb") as copy:
+            shutil.copyfileobj(shared, copy)
+
+
+def _patch(
+    top: bytes,
+    index: Index,
+    files: Sequence[Entry],
+    pairs: array[int],
+    pack: IO[bytes],
+    meter: Meter,
+) -> None:
+    for at, group in groupby(zip(pairs[::2], pairs[1::2], strict=True), key=lambda pair: pair[0]):
+        with _open(os.path.join(top, files[at].path), os.O_WRONLY, "wb") as file:
+            for _, chunk in group:
+                data = _read_chunk(index, files[at], chunk, pack)
+                file.seek(chunk * CHUNK_BYTES)
+                file.write(data)
+                meter.add(len(data))
+
+
+def _finish_file(top: bytes, entry: Entry) -> Stamp:
+    full = os.path.join(top, entry.path)
+    status = os.lstat(full)
+    if status.st_mtime_ns == entry.mtime_ns and stat.S_IMODE(status.st_mode) == entry.mode:
+        return Stamp.of(status)
+    os.utime(full, ns=(status.st_atime_ns, entry.mtime_ns))
+    _set_mode(full, status, entry.mode)
+    return Stamp.of(os.lstat(full))
+
+
+def _set_mode(full: bytes, status: os.stat_result, mode: int) -> None:
+    if stat.S_IMODE(status.st_mode) != mode:
+        os.chmod(full, mode)
+
+
+def _open(full: bytes, flags: int, mode: str) -> IO[bytes]:
+    return open(os.open(full, flags | BINARY | NO_FOLLOW), mode)
+
+
+def _place(entry: Entry, chunk: int) -> tuple[int, int]:
+    pack, offset = PLACE.unpack_from(entry.places, chunk * PLACE.size)
+    return pack, offset
+
+
+def _open_pack(index: Index, number: int, fetch: Fetch) -> AbstractContextManager[IO[bytes]]:
+    if number == INLINE_PACK:
+        return io.BytesIO(index.inline_pack)
+    return open_blob(fetch, index.packs[number].hash)
+
+
+def _read_chunk(index: Index, entry: Entry, chunk: int, pack: IO[bytes]) -> bytes:
+    number, offset = _place(entry, chunk)
+    pack.seek(offset)
+    data = pack.read(entry.length(chunk))
+    if len(data) != entry.length(chunk) or digest_of(data) != entry.digest(chunk):
+        blob = index.content.hash if number == INLINE_PACK else index.packs[number].hash
+        raise Damaged(blob, DAMAGED)
+    return data
