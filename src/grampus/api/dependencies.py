@@ -29,6 +29,7 @@ from grampus.auth.login import LoginChecker
 from grampus.auth.node_token import NodeToken
 from grampus.domain.access.caller import Caller
 from grampus.domain.access.visible import Visible
+from grampus.ledger.datasets.wait_cycles import Waiter
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +47,8 @@ class AppState:
     sso: SingleSignOn = field(default_factory=SingleSignOn)
     #: One object per request that waits for a lock.
     waiting: set[object] = field(default_factory=set)
+    #: The runs for which the requests of tasks are waiting.
+    awaited_runs: dict[Waiter, list[str]] = field(default_factory=dict)
     #: The deliveries that wait for a read barrier before they are refused.
     doubted: set[int] = field(default_factory=set)
     refusals: RefusedDeliveries = field(default_factory=RefusedDeliveries)

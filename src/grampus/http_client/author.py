@@ -13,6 +13,8 @@ from grampus.system.portable import IS_WINDOWS
 
 #: Header with the run whose task sends a request, and its value for all other senders.
 RUN_HEADER, NO_RUN = "Grampus-Run", "none"
+#: Header with the name of that task.
+TASK_HEADER = "Grampus-Task"
 #: Headers that are added to each request of the present context. With them, a notebook server sends
 #: the ticket of its visitor through clients that all visitors share.
 MORE_HEADERS: ContextVar[Mapping[str, str]] = ContextVar("more_headers")
@@ -34,6 +36,9 @@ def author_header() -> dict[str, str]:
 
 
 def run_header() -> dict[str, str]:
-    """Returns the header by which a server tells the requests of tasks from those of users."""
+    """Returns the headers by which a server tells the requests of tasks from those of users."""
     run = quote(os.environ.get("GRAMPUS_RUN") or NO_RUN, errors="replace")
-    return {RUN_HEADER: run, **MORE_HEADERS.get({})}
+    headers = {RUN_HEADER: run, **MORE_HEADERS.get({})}
+    if run != NO_RUN and (task := os.environ.get("GRAMPUS_TASK")):
+        headers[TASK_HEADER] = quote(task, errors="replace")
+    return headers

@@ -19,6 +19,7 @@ from grampus.api.requests import paging, preferences
 from grampus.api.requests.author import author_name
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.requests.run_filter import PARAM_DOC, TheFilter
+from grampus.api.requests.task_waits import TheTaskWait
 from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
@@ -130,21 +131,25 @@ async def list_runs(
     operation_id="getRun",
     summary="Show a run",
     description=f"With `Prefer: wait=SECONDS` (at most {preferences.MAX_WAIT_S}), the server"
-    " responds when the run has ended or after this time.",
+    " responds when the run has ended or after this time. A task gets a conflict instead if the run"
+    " waits for a dataset which that task is writing.",
     response_model=RunDetails,
-    responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id")},
+    responses={**NOT_MODIFIED, **responses("not-found", "ambiguous-id", "conflict")},
 )
 async def get_run(
     shared: TheState,
     rights: TheRights,
     tag: TheTag,
     run: TheRun,
+    task_wait: TheTaskWait,
     prefer: Annotated[
         str | None, Header(description="`wait=SECONDS` waits for the end of the run, see above.")
     ] = None,
 ) -> Response:
     if seconds := preferences.wait_seconds(prefer):
-        await preferences.wait_for_end(shared, run, seconds)
+        await task_wait.refuse_cycle(run)
+        with task_wait.waiting_for(run):
+            await preferences.wait_for_end(shared, run, seconds)
         tag.check()
     view, has_models = await shared.backend.reads.query(_read_run, run, rights.visible)
     if view is None:

@@ -7,7 +7,8 @@ repeats an event. Both streams end when the run, or the selected task, has ended
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
 from typing import Annotated
 
 import msgspec
@@ -19,6 +20,7 @@ from grampus.api.logs.cursor import Selection, Stream
 from grampus.api.logs.reader import Signal, followed_log, stored_log
 from grampus.api.problems import responses
 from grampus.api.requests import preferences
+from grampus.api.requests.task_waits import TaskWait, TheTaskWait
 from grampus.api.routes.runs.runs import TheRun
 from grampus.api.run_notifier import (
     HEARTBEAT_INTERVAL_S,
@@ -81,13 +83,14 @@ def _doc(media: str, component: str) -> dict[str, object]:
     responses={
         200: {"content": _doc(SSE, EventAnswer.__name__), "description": "The events."},
         204: {"description": "The run has ended, and all its events were sent."},
-        **responses("not-found", "ambiguous-id"),
+        **responses("not-found", "ambiguous-id", "conflict"),
     },
 )
 async def stream_events(
     shared: TheState,
     run: TheRun,
     stale: Stale,
+    task_wait: TheTaskWait,
     after: Revision = 0,
     last_event_id: Annotated[
         str | None,
@@ -108,7 +111,22 @@ async def stream_events(
     barrier = None if stale else shared.backend.barrier
     minimal = preferences.is_minimal(prefer)
     events = run_events(shared.backend.reads, shared.notifier, run, after, barrier, minimal)
+    if task_wait.waiter is not None:
+        await task_wait.refuse_cycle(run)
+        events = _until_cycle(events, task_wait, run)
     return StreamingResponse(events, media_type=SSE)
+
+
+async def _until_cycle(
+    events: AsyncGenerator[bytes], task_wait: TaskWait, run: str
+) -> AsyncGenerator[bytes]:
+    """Ends the stream of a task that would wait forever. It reconnects, and then gets the error."""
+    with task_wait.waiting_for(run):
+        async with aclosing(events):
+            async for piece in events:
+                yield piece
+                if piece == SSE_COMMENT and await task_wait.find_cycle(run):
+                    return
 
 
 async def _is_complete(reads: RunReaders, run: str, after: int) -> bool:
@@ -257,7 +275,7 @@ async def run_events(
     after: int,
     barrier: Barrier,
     minimal: bool = False,
-) -> AsyncIterator[bytes]:
+) -> AsyncGenerator[bytes]:
     """Yields the events of a run after the revision `after`, until the run has ended or this server
     has lost the majority.
 

@@ -1,0 +1,87 @@
+"""Finds a writer that waits, through the API, for a run that waits for its own dataset."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from grampus.domain.access.visible import Visible
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.runs.dataset_rows import read_writer, trial_of
+from grampus.ledger.runs.queries.queries import RunQueries
+
+#: A run and its sub-runs, as far as they are unfinished.
+_FAMILY = """
+WITH RECURSIVE family (id) AS (
+    SELECT ?1 UNION SELECT o.run FROM family CROSS JOIN origin o ON o.owner = id AND o.owner != ''
+)
+SELECT r.id, r.workflow, r.version FROM family f CROSS JOIN run r ON r.id = f.id
+WHERE r.ended IS NULL
+"""
+_READY = """
+SELECT idx FROM task_run WHERE run = ?1 AND state IN ('READY', 'RETRYING')
+UNION ALL SELECT idx FROM element WHERE run = ?1 AND state IN ('READY', 'RETRYING')
+"""
+
+
+class Waiter(NamedTuple):
+    run: str
+    #: The name of a task or element.
+    task: str
+
+
+def find_cycle(
+    queries: RunQueries, waiter: Waiter, awaited: Mapping[Waiter, list[str]], visible: Visible
+) -> str:
+    """Returns the description of a cycle that ends at a dataset of `waiter`, or "". `awaited` has
+    the runs for which tasks are waiting, including that one."""
+    if not queries.has_version(DATASET_VERSION):
+        return ""
+    with queries.database.transaction():
+        if not queries.database.one("SELECT 1 FROM dataset_writer LIMIT 1"):
+            return ""
+        paths = {waiter: f"{waiter.run}/{waiter.task}"}
+        todo = [waiter]
+        while todo:
+            current = todo.pop()
+            for following, step, dataset in _blockers(queries, current, awaited, visible):
+                path = f"{paths[current]} {step}"
+                if following == waiter and dataset:
+                    return f"{path} this task holds"
+                if following not in paths:
+                    paths[following] = f"{path} another task holds, which" if dataset else path
+                    todo.append(following)
+    return ""
+
+
+def _blockers(
+    queries: RunQueries, waiter: Waiter, awaited: Mapping[Waiter, list[str]], visible: Visible
+) -> Iterator[tuple[Waiter, str, str]]:
+    """Yields the tasks that have to end before `waiter` can, each with the words that lead to it,
+    and with the dataset if it is in the way as its writer."""
+    db = queries.database
+    for top in awaited.get(waiter, ()):
+        for run, workflow, version in db.query(_FAMILY, (top,)):
+            graph, is_visible = queries.graph(workflow, version), visible.has(workflow)
+            assert graph is not None
+            whose = f"waits for run {run} of {workflow}" if is_visible else "waits for a run"
+            for other in awaited:
+                if other.run == run:
+                    task = f"whose task {other.task}" if is_visible else "which"
+                    yield other, f"{whose}, {task}", ""
+            if not graph.has_datasets:
+                continue
+            trial = trial_of(db, run)
+            ready = {
+                name: graph.label(index)
+                for (index,) in db.query(_READY, (run,))
+                for name in graph.task(index).writes
+            }
+            for name, label in ready.items():
+                if (held := read_writer(db, name, trial)) is None:
+                    continue
+                holding = queries.graph(held.workflow, held.workflow_version)
+                assert holding is not None
+                task = f"whose task {label} waits" if is_visible else "which waits"
+                step = f"{whose}, {task} to write dataset {name}, which"
+                yield Waiter(held.run, holding.label(held.idx)), step, name
