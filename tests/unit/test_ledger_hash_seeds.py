@@ -19,6 +19,7 @@ TESTS = Path(__file__).parents[1]
 UNRELEASED = [
     "unit/test_ledger_catch_up.py",
     "unit/test_ledger_conditions.py",
+    "unit/test_ledger_dataset_runs.py",
     "unit/test_ledger_datasets.py",
     "unit/test_ledger_lock_keys.py",
     "unit/test_ledger_run_warnings.py",

@@ -12,6 +12,7 @@ import contextlib
 from collections.abc import Sequence
 
 import msgspec
+from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from grampus.api.backend import Backend
@@ -24,9 +25,11 @@ from grampus.api.stale_header import MAX_SILENCE_MS
 from grampus.domain.access.caller import Caller, CallerKind
 from grampus.domain.access.roles import includes_all
 from grampus.errors import Forbidden, GrampusError
+from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ledger.access.acting import ACTING, Propose
 from grampus.ledger.actor import NO_STAMP, STALE_RIGHTS, As
 from grampus.ledger.commands import Refusal
+from grampus.ledger.datasets.queries import read_trial
 
 #: How often a request is decided again because the rights of its caller keep changing.
 MAX_ROUNDS = 3
@@ -174,8 +177,9 @@ class _Request:
             return await propose(encoded)
         answers: list[object] = [None] * len(encoded)
         todo = list(range(len(encoded)))
+        tried = await self._run_of_trial()
         for _ in range(MAX_ROUNDS):
-            wrapped = [self._wrap(encoded[n], commands and commands[n]) for n in todo]
+            wrapped = [self._wrap(encoded[n], commands and commands[n], tried) for n in todo]
             for n, answer in zip(todo, await propose(wrapped), strict=True):
                 answers[n] = answer
             stale = [n for n in todo if _is_stale(answers[n])]
@@ -200,7 +204,16 @@ class _Request:
             raise Forbidden(_CHANGED)
         self.caller = present
 
-    def _wrap(self, data: bytes, command: object) -> bytes:
+    async def _run_of_trial(self) -> str:
+        """Returns the run of a trial's task that uses somebody's token instead of its own
+        credential, or "". What it starts or puts must not change the real datasets either."""
+        run = Headers(scope=self._scope).get(RUN_HEADER, NO_RUN)
+        if self.caller.run or run == NO_RUN:
+            return ""
+        await self._parts.backend.barrier()
+        return run if await self._parts.backend.reads.query(read_trial, run) else ""
+
+    def _wrap(self, data: bytes, command: object, tried: str) -> bytes:
         caller, scope = self.caller, self._scope
         target, at = "keys", self._parts.backend.clock.now()
         if isinstance(command, As):  # from `recording.record`
@@ -215,7 +228,7 @@ class _Request:
         if is_task:
             who = f"task:{caller.workflow}" if caller.workflow else "task"
         stamp = caller.stamp if is_person else NO_STAMP
-        run = caller.run if is_task or caller.user else ""
+        run = tried or (caller.run if is_task or caller.user else "")
         operation = scope["route"].operation_id
         return _ENCODER.encode(
             As(at, who, caller.user, caller.token, stamp, run, operation, target, data)

@@ -75,7 +75,7 @@ def put_dataset(tx: RunTransaction, command: PutDataset) -> tuple[int, bool] | R
 
 
 def restore_dataset(tx: RunTransaction, command: RestoreDataset) -> tuple[int, bool] | Refusal:
-    key = find_key(tx.db, command.name, trial_of(tx.db, command.sender), command.version)
+    key = find_key(tx.db, command.name, _trial_of_sender(tx, command.sender), command.version)
     content = None if key is None else read_content(tx.db, key)
     if key is None or content is None:
         text = f"there is no version {version_name(command.name, command.version)}. To list those"
@@ -91,7 +91,7 @@ def _put(
     blobs: Collection[str],
     source: Source,
 ) -> tuple[int, bool] | Refusal:
-    db, name, trial = tx.db, command.name, trial_of(tx.db, command.sender)
+    db, name, trial = tx.db, command.name, _trial_of_sender(tx, command.sender)
     sql = "SELECT version FROM dataset_version WHERE name = ? AND trial = ? AND request = ?"
     if command.request and (known := db.value(sql, (name, trial, command.request))):
         return known, True
@@ -99,6 +99,10 @@ def _put(
         return refusal
     version = add_version(tx, name, trial, content, blobs, source)
     return (latest_key(db, name, trial).version, False) if version is None else (version, True)
+
+
+def _trial_of_sender(tx: RunTransaction, sender: str) -> str:
+    return trial_of(tx.db, sender or (tx.actor.run if tx.actor is not None else ""))
 
 
 def _refuse_while_written(tx: RunTransaction, name: str, trial: str, sender: str) -> Refusal | None:
@@ -113,7 +117,7 @@ def _refuse_while_written(tx: RunTransaction, name: str, trial: str, sender: str
 
 def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     db, name = tx.db, command.name
-    if trial_of(db, command.sender):
+    if _trial_of_sender(tx, command.sender):
         text = f"a trial never changes the real data, so it can't delete dataset {name}"
         return Refusal("conflict", text)
     if refusal := _refuse_while_written(tx, name, "", command.sender):

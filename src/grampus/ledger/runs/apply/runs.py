@@ -28,6 +28,7 @@ from grampus.ledger.apply_versions import (
     WINDOW_VERSION,
 )
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
+from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
 from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
@@ -166,6 +167,8 @@ def create_run(
     tick = command.tick if planned and not by_user else None
     mark_new_run(tx, command.run, schedule, tick, None if event is None else event[0], backfill)
     if part is not None:
+        if graph.has_datasets:
+            inherit_versions(tx, command.at, command.run, graph, part.source)
         part.take_over()
     if not reason:
         row = read_run(tx, command.run)

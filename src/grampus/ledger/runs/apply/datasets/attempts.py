@@ -100,6 +100,20 @@ def _keeps_version(
     return False
 
 
+def inherit_versions(tx: RunTransaction, at: int, run: str, graph: Graph, source: str) -> None:
+    """Gives the maps of a new run the versions that they had in the run that it continues. As in a
+    new round, a map keeps them only if it reuses finished elements."""
+    definition = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (source,))
+    if definition is None or graph.is_dynamic:
+        return
+    before = tx.graph(*definition)
+    for index in graph.maps:
+        task = graph.tasks[index]
+        for name in sorted(task.reads) if task.name in before.index else ():
+            if key := read_given(tx.db, source, before.index[task.name], name):
+                _record_use(tx, run, index, key, (0, at, 0, 0, 0))
+
+
 def release_datasets(tx: RunTransaction, session: int, n: int) -> None:
     """Lets other writers have the datasets of an attempt that has ended."""
     tx.db.execute("DELETE FROM dataset_writer WHERE session = ? AND n = ?", (session, n))

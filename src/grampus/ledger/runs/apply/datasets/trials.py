@@ -40,12 +40,13 @@ def record_trial(
     db.execute("INSERT OR REPLACE INTO trial_run VALUES (?, ?)", (run, trial))
     if trial == run and earlier:
         _copy_latest(tx, earlier, trial)
-    written = sorted({name for task in graph.tasks for name in task.writes})
-    if written and not (is_trial or parent):
-        # Nothing else sets this run apart from those that change the real data.
+    private = {name for task in graph.tasks for name in task.writes}
+    private |= {n for task in graph.tasks for n in task.reads if latest_key(db, n, trial).trial}
+    if private and not (is_trial or parent):
+        # Nothing else sets this run apart from those that use the real data.
         text = (
-            f"it comes from the trial {trial}, so it writes a private copy of {listed(written)},"
-            " and the real data doesn't change"
+            f"it comes from the trial {trial}, so it uses a private copy of"
+            f" {listed(sorted(private))}, and the real data doesn't change"
         )
         add_warning(tx, run, text)
 

@@ -1,0 +1,254 @@
+"""Datasets together with trials, sub-runs, maps, explanations, placement and waits."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from grampus.domain.access.visible import ALL_NAMES
+from grampus.domain.flow.elements import element_index
+from grampus.domain.reruns.selection import UNFINISHED
+from grampus.domain.run import AttemptState
+from grampus.domain.workbench import INTERPRETER
+from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
+from grampus.ledger.actor import NO_STAMP, As
+from grampus.ledger.datasets.commands import DeleteDataset, RestoreDataset
+from grampus.ledger.datasets.queries import list_datasets
+from grampus.ledger.datasets.wait_cycles import Waiter, find_cycle
+from grampus.ledger.runs.commands import (
+    DeleteRun,
+    OpenWorkerSession,
+    RetryRun,
+    SubmitRun,
+    SubmitTrialPart,
+    pack_definition,
+)
+from grampus.ledger.runs.flow_commands import (
+    AddItems,
+    DecideTasks,
+    Decision,
+    FillMap,
+    NewRun,
+    SubmitPart,
+)
+from grampus.ledger.runs.queries.work.open_work import open_work
+from grampus.ledger.topics.commands import FireEvent, PublishEvent
+from grampus.ledger.versions import newest
+from grampus.scheduler.core.inputs import WorkerConnected
+from grampus.scheduler.core.waiting_reasons.explain import explain
+from tests.unit.datasets_site import Site, change, reader, writer
+from tests.unit.runs_book import refused
+
+PLAIN = Task("plain", Shell("true"))
+
+
+@pytest.fixture
+def site():
+    site = Site()
+    site.publish("load", writer())
+    site.put("real")
+    return site
+
+
+def from_task(site, run, command):
+    data = msgspec.msgpack.encode(command)
+    return site.do(As(site.now, "task:w", "", "", NO_STAMP, run, "op", "", data))
+
+
+def decide(site, **fields):
+    ((run, index, opened),) = open_work(site.queries(), 9)
+    epoch = site.scheduler.epoch
+    if total := fields.get("total"):
+        items = ((total, msgspec.json.encode(list(range(total)))),)
+        site.do(AddItems(site.now, epoch, run, index, opened, 0, items))
+    site.do(DecideTasks(site.now, epoch, (Decision(run, index, opened, "go", **fields),)))
+    if total:
+        fill(site)
+
+
+def fill(site):
+    for key in open_work(site.queries(), 9):
+        site.do(FillMap(site.now, site.scheduler.epoch, *key))
+
+
+def test_a_trial_writes_private_versions_and_does_not_hold_up_the_real_writer(site):
+    site.trial("t", writer(), reader(after=("load",)))
+    site.submit("a", "load")
+    assert (site.given("t"), site.given("a")) == (["real"], ["real"])
+    site.end("t", change("real tried"))
+    assert site.given("t") == ["real tried"]
+    site.end("a", change("real more"))
+    assert (site.latest(), site.latest(sender="t")) == ((2, "real more"), (2, "real tried"))
+    assert [each.latest.trial for each in list_datasets(site.queries(), sender="t")] == ["t"]
+    site.end("t")
+    assert site.warnings("t") == []
+    site.do(DeleteRun(site.now, "t"))
+    assert site.kept("real", "tried", "more") == ["real", "more"]
+    assert site.ledger.database.value("SELECT count(*) FROM dataset WHERE trial != ''") == 0
+
+
+@pytest.mark.parametrize("options", [{"is_job": True}, {"name": INTERPRETER}])
+def test_jobs_and_notebooks_use_the_real_data(site, options):
+    site.trial("j", writer(), **options)
+    site.end("j", change("of the job"))
+    assert site.latest() == (2, "of the job")
+
+
+def start_sub_run(site):
+    site.trial("t", Task("sub", StartWorkflow("load")))
+    decide(site, start=NewRun(1, b"{}"))
+
+
+def start_through_the_api(site):
+    site.trial("t", PLAIN)
+    from_task(site, "t", SubmitRun(site.now, "started", "load", 1, b"{}", "x", 0, site.now))
+    site.end("t")
+    site.do(DeleteRun(site.now, "t"))
+
+
+def start_with_an_event(site):
+    site.publish("on_event", writer(), schedule=Schedule(event="orders"))
+    site.trial("t", PLAIN)
+    event, _ = from_task(site, "t", PublishEvent(site.now, "orders", "", b"{}"))
+    site.end("t")
+    epoch = site.scheduler.epoch
+    site.do(FireEvent(site.now, epoch, "on_event", 1, event, "started", b"{}", "run", ""))
+
+
+@pytest.mark.parametrize("start", [start_sub_run, start_through_the_api, start_with_an_event])
+def test_whatever_a_trial_starts_leaves_the_real_data_alone(site, start):
+    start(site)
+    (run,) = site.running()
+    site.end(run, change("tried"))
+    assert (site.latest(), site.latest(sender=run)) == ((1, "real"), (2, "tried"))
+    warned = [text for text in site.warnings(run) if "the real data doesn't change" in text]
+    assert len(warned) == (start is not start_sub_run)
+
+
+def test_what_a_real_run_starts_writes_the_real_data(site):
+    site.publish("outer", PLAIN)
+    site.submit("o", "outer")
+    from_task(site, "o", SubmitRun(site.now, "started", "load", 1, b"{}", "x", 0, site.now))
+    site.end("started", change("new"))
+    assert (site.latest(), site.warnings("started")) == ((2, "new"), [])
+
+
+def test_the_client_of_a_trial_leaves_the_real_data_alone(site):
+    site.trial("t", PLAIN)
+    assert site.put("tried", sender="t") == (2, True)
+    assert from_task(site, "t", RestoreDataset(site.now, "shop", 1, "x", "r")) == (3, True)
+    assert "a trial never" in refused(site.do(DeleteDataset(site.now, "shop", "t")), "conflict")
+    assert (site.versions(), site.latest(sender="t")) == ([1], (3, "real"))
+
+
+def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):
+    tasks = writer(), reader(after=("load",))
+    site.trial("t", *tasks)
+    site.end("t", change("tried"))
+    site.end("t")
+    packed = pack_definition(Workflow("tried", tasks).content())
+    again = SubmitTrialPart(
+        site.now, "u", "tried", newest(), packed, b"{}", "u", 0, site.now, "t", "report"
+    )
+    assert site.do(again) == "created"
+    site.do(DeleteRun(site.now, "t"))
+    assert (site.given("u"), site.kept("tried")) == (["tried"], ["tried"])
+
+
+def test_the_elements_of_a_writer_take_turns_and_each_commits(site):
+    site.publish("many", writer(map=[0, 1, 2]))
+    site.submit("a", "many")
+    decide(site, total=3)
+    for number in range(3):
+        assert site.running() == ["a"]
+        assert site.given("a") == [site.latest()[1]]
+        site.end("a", change(f"element {number}"))
+    assert site.latest() == (4, "element 2")
+
+
+@pytest.mark.parametrize("rerun", ["a", "b"])
+def test_the_elements_of_a_reader_share_one_version_also_in_a_rerun(site, rerun):
+    site.publish("many", reader(map=[0, 1], max_parallel=1))
+    site.submit("a", "many")
+    decide(site, total=2)
+    site.put("newer")
+    site.end("a")
+    fill(site)
+    assert site.given("a") == ["real"]
+    site.end("a", state=AttemptState.FAILED)
+    fill(site)
+    assert site.state("a") == "FAILED"
+    if rerun == "a":
+        site.do(RetryRun(site.now, "a", "", "ann"))
+    else:
+        site.do(SubmitPart(site.now, "b", "many", 1, b"{}", "b", 0, site.now, "a", UNFINISHED))
+    decide(site, total=2)
+    assert site.attempts[site.attempt_of(rerun)].index == element_index(0, 1)
+    assert site.given(rerun) == ["real"]
+
+
+def reasons(site, run):
+    found = explain(site.scheduler, site.queries().run_status(run, None), site.now)
+    return " ".join(reason.text for task in found.tasks for reason in task.reasons)
+
+
+def test_explain_names_the_holder(site):
+    site.submit("a", "load")
+    site.submit("b", "load")
+    assert "dataset shop has one writer at a time, and a/load is writing it" in reasons(site, "b")
+
+
+def test_an_older_worker_gets_no_task_with_datasets(site):
+    site.pending.append(WorkerConnected(site.session, definitions=10))
+    site.submit("a", "load")
+    assert site.running() == []
+    assert "w1" in reasons(site, "a")
+
+
+def test_a_task_goes_to_the_worker_with_the_copy_even_if_that_is_busier(site):
+    site.submit("a", "load")
+    site.end("a", change("new"))
+    site.publish("plain", PLAIN)
+    site.submit("p", "plain")
+    (other,) = site.propose(
+        OpenWorkerSession(site.now, "w2", "j", "m2", "b", True, "default", 8, leased=True)
+    )
+    site.pending.append(WorkerConnected(other, definitions=newest()))
+    site.submit("b", "load")
+    site.submit("q", "plain")
+    assert (site.attempt_of("b")[0], site.attempt_of("q")[0]) == (site.session, other)
+    assert site.loader.load_state().copies == (("shop", site.session),)
+
+
+def cycle(site, waiter, awaited):
+    waits = {Waiter(*name.split("/")): [run] for name, run in awaited.items()}
+    return find_cycle(site.queries(), Waiter(*waiter.split("/")), waits, ALL_NAMES)
+
+
+def test_a_writer_that_waits_for_its_own_dataset_is_a_cycle(site):
+    site.publish("both", writer(), PLAIN)
+    site.publish("outer", Task("sub", StartWorkflow("load")))
+    site.submit("a", "both")
+    site.submit("b", "load")
+    assert cycle(site, "a/load", {"a/load": "b"}) == (
+        "a/load waits for run b of load, whose task load waits to write dataset shop, which this"
+        " task holds"
+    )
+    assert cycle(site, "a/plain", {"a/plain": "b"}) == ""
+    site.submit("c", "outer")
+    decide(site, start=NewRun(1, b"{}"))
+    assert "waits to write dataset shop" in cycle(site, "a/load", {"a/load": "c"})
+
+
+def test_a_cycle_can_lead_through_other_tasks_and_datasets(site):
+    site.publish("crawl", writer(dataset="crawl"))
+    site.publish("plain", PLAIN)
+    for run, workflow in (("a", "load"), ("b", "load"), ("c", "crawl"), ("d", "crawl")):
+        site.submit(run, workflow)
+    site.submit("p", "plain")
+    assert cycle(site, "a/load", {"a/load": "d"}) == ""
+    assert cycle(site, "a/load", {"a/load": "p", "p/plain": "d", "c/load": "b"}) == (
+        "a/load waits for run p of plain, whose task plain waits for run d of crawl, whose task"
+        " load waits to write dataset crawl, which another task holds, which waits for run b of"
+        " load, whose task load waits to write dataset shop, which this task holds"
+    )
