@@ -5,6 +5,7 @@ import type { ScheduleAnswer } from "../api/types"
 import { Dialog, DialogButtons } from "../parts/dialog"
 import { ProblemText } from "../parts/problem_text"
 import { count } from "../parts/text"
+import { Notes } from "../rerun/plan"
 import type { Param } from "../workflow/definition"
 import { byField, initialText, readTexts, type Texts } from "../workflow/form_values"
 import { Field, withoutFields } from "../workflow/start_form"
@@ -86,6 +87,7 @@ export function BackfillForm({ schedule, params, range, today, onClose }: Backfi
             }`}
           {schedule.workflow_paused && " The workflow is paused, so runs wait until you resume it."}
         </p>
+        {runs > 0 && <Notes notes={preview.data?.notes} />}
         <ProblemText error={problem && withoutFields(problem)} />
         <DialogButtons
           action="Start backfill"

@@ -38,6 +38,17 @@ export function Steps({ steps, omitted = 0 }: { steps: Step[]; omitted?: number 
   )
 }
 
+/** What you should know before it starts. */
+export function Notes({ notes = [] }: { notes: string[] | undefined }) {
+  return (
+    <>
+      {notes.map((text) => (
+        <p key={text}>{text}</p>
+      ))}
+    </>
+  )
+}
+
 interface DependentsProps {
   runs: RerunPlan["dependents"] | undefined
   isChosen: boolean

@@ -2,7 +2,7 @@ import { useState } from "react"
 import { Choice, Input, useBackfill } from "../calendar/backfill_start"
 import { count } from "../parts/text"
 import { localTime } from "../workflow/facts"
-import { PlanDialog, Steps, withoutFlags } from "./plan"
+import { Notes, PlanDialog, Steps, withoutFlags } from "./plan"
 
 const DATES_NAMED = 3
 const WITHOUT_RUN = { skip: "Skip them", run: "Run all their tasks" }
@@ -97,6 +97,7 @@ export function RepairDialog({ workflow, schedules, tasks, ticks, onClose }: Rep
           <Steps steps={group.steps} />
         </div>
       ))}
+      <Notes notes={plan.data?.notes} />
     </PlanDialog>
   )
 }

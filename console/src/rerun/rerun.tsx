@@ -9,7 +9,7 @@ import type { RerunPlan, Run, Workflow } from "../api/types"
 import { Confirm } from "../parts/dialog"
 import { RunAgain } from "../parts/run_again"
 import { go, href, runPath } from "../routes/hash"
-import { PlanDialog, Steps } from "./plan"
+import { Notes, PlanDialog, Steps } from "./plan"
 import { usePlan } from "./use_plan"
 
 /** Returns the version that a new run would use, or undefined while it is being read. */
@@ -101,6 +101,7 @@ export function RerunDialog({ run, tasks = [], onClose }: RerunProps & { onClose
         </label>
       )}
       {plan.data && <Steps steps={plan.data.steps} omitted={plan.data.omitted} />}
+      <Notes notes={plan.data?.notes} />
     </PlanDialog>
   )
 }

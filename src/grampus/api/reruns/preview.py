@@ -46,6 +46,8 @@ class Preview:
     obstacle: Obstacle | None = None
     sub_runs: int = 0
     is_dynamic: bool = False
+    #: The tasks that may run, those of sub-runs included.
+    repeated: list[Task] = field(default_factory=list)
 
     def running(self) -> frozenset[str] | None:
         """Returns the tasks that run again, or None if that isn't known."""
@@ -161,6 +163,8 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
         is_kept = step.action in ("reuse", "continue")
         task = graph.tasks[index] if index is not None and is_kept else None
         preview.lines.append(Line(step._replace(name=path + step.name), task, bundles))
+        if index is not None and step.action in ("run", "continue"):
+            preview.repeated.append(graph.tasks[index])
         if step.action != "continue" or step.earlier is None:
             continue
         for earlier, child in read_children(db, rerun.source, step.earlier).items():
@@ -180,6 +184,7 @@ def _add(preview: Preview, scope: _Scope, rerun: Rerun, version: int, path: str)
                 sub_run = Rerun(child, before, new, inside, in_place=in_place)
                 _add(preview, scope, sub_run, new_version, f"{path}{label}/")
     if graph.is_dynamic and plan.obstacle is None:
+        preview.repeated += graph.tasks  # Nobody knows which calls the function will make.
         for offer in inherited_offers(db, rerun):
             if offer.action == "reuse":
                 step = Step(path + offer.name, "reuse", f"from run {offer.source}")

@@ -22,6 +22,7 @@ from grampus.cli.run.rerun_plan import (
     DryRun,
     name_dependents,
     print_dependents,
+    print_notes,
     selected_tasks,
 )
 from grampus.cli.task_names import workflow_name
@@ -168,6 +169,7 @@ def start(
         note(f"{workflow} has {ticks} {time}: {runs} to start{order}")
         for group in plan.groups:
             print_group(group)
+        print_notes(plan.notes)
         print_dependents(plan.dependents, dependents)
         if dry_run and dependents and plan.runs and not plan.dependents:
             note(NO_DEPENDENTS)

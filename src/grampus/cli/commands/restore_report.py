@@ -48,6 +48,16 @@ def print_repeated_work(work: RepeatedWork, *, hold: bool) -> None:
             "It runs again as soon as you start the copy, with a warning. To decide about it first,"
             " restore into an empty folder with --hold."
         )
+    if work.datasets:
+        note(
+            "These datasets go back to the snapshot, with their cursors. Warehouses and other"
+            " systems don't, so tasks may load the same rows into them again:"
+        )
+        versions = [
+            (each.name, str(each.version), f"{each.written:%Y-%m-%d %H:%M:%SZ}")
+            for each in work.datasets
+        ]
+        print_table(("DATASET", "VERSION", "WRITTEN"), versions)
 
 
 def _describe(state: str, parent: str, hold: bool) -> str:

@@ -4,6 +4,7 @@ run."""
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -26,6 +27,7 @@ from grampus.cli.run.rerun_plan import (
     DryRun,
     name_dependents,
     print_dependents,
+    print_notes,
     print_plan,
     selected_tasks,
     summarize_plan,
@@ -33,7 +35,7 @@ from grampus.cli.run.rerun_plan import (
 from grampus.cli.run.summary import print_retry_advice
 from grampus.cli.task_names import task_name
 from grampus.domain.run import FINAL_TASK
-from grampus.errors import UsageError
+from grampus.errors import GrampusError, UsageError
 
 if TYPE_CHECKING:
     from grampus import Client
@@ -216,10 +218,15 @@ def retry(
 
 
 def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Retried:
+    notes: tuple[str, ...] = ()
+    if task:  # Only then can work that has succeeded be repeated.
+        with suppress(GrampusError):  # During an upgrade, a cluster can retry but not plan.
+            notes = client.plan_rerun(view, task, in_place=True).notes
     retried = client.retry(view.id, task, dependents=dependents)
     named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])
     more = len(retried.tasks) - MAX_TASKS_NAMED
     note(f"rerunning: {named or 'nothing is left to run'}{f' and {more} more' if more > 0 else ''}")
+    print_notes(notes)
     if retried.tasks:
         _name_newer_version(client, view, task)
     if view.parent is not None:

@@ -48,6 +48,7 @@ def print_plan(plan: RerunPlan, output: Format, dependents: bool = False) -> Non
             note(f"and {plan.omitted:,} more")
         if plan.dynamic:
             note("A call is reused if the function makes it again with the same arguments.")
+        print_notes(plan.notes)
         print_dependents(plan.dependents, dependents)
         if dependents and not plan.dependents:
             note(NO_DEPENDENTS)
@@ -65,6 +66,12 @@ def summarize_plan(plan: RerunPlan) -> None:
     remarks = [step for step in plan.steps if step.action == "reuse" and step.reason]
     for step in remarks[:_MAX_NAMED]:
         note(f"  {step.name}: {escape(step.reason)}")
+    print_notes(plan.notes)
+
+
+def print_notes(notes: Sequence[str]) -> None:
+    for text in notes:
+        note(escape(text))
 
 
 def print_dependents(runs: Sequence[DependentRun], are_included: bool) -> None:

@@ -35,6 +35,7 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     `ticks`: number of planned ticks. `runs`: how many of them get a run.
     `first`, `last`: the first and the last tick in the time zone of the schedule.
     `groups`, `obstacle`: with `tasks`, the plan, and why it can't start.
+    `notes`: what you should know before it starts.
     """
 
     workflow: str
@@ -46,6 +47,7 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     groups: tuple[RepairGroup, ...] = ()
     obstacle: str | None = None
     dependents: tuple[DependentRun, ...] = ()
+    notes: tuple[str, ...] = ()
 
 
 class FailedTick(Struct, frozen=True, kw_only=True):

@@ -41,6 +41,7 @@ class RerunPlan(Struct, frozen=True, kw_only=True):
     `omitted`: how many more steps there are.
     `obstacle`: why the rerun can't start, or None if it can.
     `add`: the tasks that you have to select as well, to remove the obstacle.
+    `notes`: what you should know before it starts.
     """
 
     source: str
@@ -52,3 +53,4 @@ class RerunPlan(Struct, frozen=True, kw_only=True):
     obstacle: str | None = None
     add: tuple[str, ...] = ()
     dependents: tuple[DependentRun, ...] = ()
+    notes: tuple[str, ...] = ()

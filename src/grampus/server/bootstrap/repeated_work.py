@@ -12,6 +12,7 @@ from grampus.domain.access.visible import ALL_NAMES
 from grampus.domain.schedules.schedule import is_planned, next_tick, ticks_between
 from grampus.ledger.apply_versions import RESTORE_VERSION
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.restores.commands import MarkRestored
 from grampus.ledger.restores.queries import UnfinishedRun, unfinished_runs
@@ -42,6 +43,14 @@ class UnfinishedBackfill(Struct, frozen=True):
     state: str
 
 
+class RestoredDataset(Struct, frozen=True):
+    """The latest version of a dataset in the snapshot."""
+
+    name: str
+    version: int
+    written: datetime
+
+
 class RepeatedWork(Struct, frozen=True):
     """What the original cluster may have run after the snapshot. States are the snapshot's."""
 
@@ -50,6 +59,8 @@ class RepeatedWork(Struct, frozen=True):
     backfills: list[UnfinishedBackfill]
     #: The schedules with events that haven't started their runs yet.
     events: list[str]
+    #: They go back to the snapshot, unlike the other systems that their writers have loaded.
+    datasets: list[RestoredDataset] = []
 
 
 def upgrade_ledger(path: Path, now: int) -> bool:
@@ -75,6 +86,10 @@ def mark_repeated_work(path: Path, now: int, *, hold: bool) -> RepeatedWork:
             ticks=[due for view in schedules if (due := _due_ticks(view, now))],
             backfills=[UnfinishedBackfill(*row) for row in db.query(sql)],
             events=list(waiting_schedules(RunQueries(db, graphs))),
+            datasets=[
+                RestoredDataset(each.name, each.latest.version, _time(each.latest.at))
+                for each in list_datasets(RunQueries(db, graphs))
+            ],
         )
         _apply(ledger, MarkRestored(now, hold))
         return found

@@ -21,6 +21,7 @@ from grampus.api.requests import paging
 from grampus.api.requests.author import author_name
 from grampus.api.requests.bodies import json_body
 from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.reruns.dataset_notes import backfill_notes, find_written
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
     describe_dependents,
@@ -224,6 +225,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     view, schedule, ticks, given = await _read_request(backend, rights, body)
     results = await backend.reads.query(read_results, body.workflow, ticks[0], ticks[-1])
     runs = sum(is_wanted(body.only, results.get(tick, 0)) for tick in ticks)
+    written = await backend.reads.query(find_written, view.definition.tasks, rights.visible)
     answer = BackfillPreview(
         workflow=view.name,
         version=view.version,
@@ -231,6 +233,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
         runs=runs,
         first=local_text(ticks[0], schedule.tz),
         last=local_text(ticks[-1], schedule.tz),
+        notes=backfill_notes(written) if runs or body.is_repair else [],
     )
     if not body.is_repair:
         return answer

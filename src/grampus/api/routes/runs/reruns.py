@@ -10,6 +10,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
 from grampus.api.requests.version_support import require_version
+from grampus.api.reruns.dataset_notes import find_written, rerun_notes
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
     describe_dependents,
@@ -65,6 +66,7 @@ async def plan_rerun(
         dependents_of_run, source.id, preview.running(), rights.visible
     )
     of_dependents = check_dependents(found, rights) if body.dependents else None
+    written = await backend.reads.query(find_written, preview.repeated, rights.visible)
     return RerunPlanAnswer(
         source=source.id,
         workflow=source.workflow,
@@ -75,6 +77,7 @@ async def plan_rerun(
         obstacle=of_dependents if obstacle is None else obstacle.message(),
         add=[] if obstacle is None else list(obstacle.add),
         dependents=describe_dependents(found, rights),
+        notes=rerun_notes(written),
     )
 
 

@@ -118,6 +118,7 @@ class BackfillPreview(Answer):
     groups: list[RepairGroup] = Field(default=[], description="The plan, with `tasks`.")
     obstacle: str | None = Field(default=None, description="Why the repair can't start.")
     dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
+    notes: list[str] = Field(default=[], description="What you should know before it starts.")
 
 
 class BackfillStarted(Answer):

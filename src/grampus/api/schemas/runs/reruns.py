@@ -54,3 +54,4 @@ class RerunPlanAnswer(Answer):
     obstacle: str | None = Field(description="Why the rerun can't start, or null if it can.")
     add: list[str] = Field(description="Select these too, to remove the obstacle.")
     dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
+    notes: list[str] = Field(default=[], description="What you should know before it starts.")
