@@ -51,10 +51,13 @@ def convert_manifest(
     draft = Draft(Names().add(name or about.project_name, "dbt"))
     draft.comments = ["Written by `grampus import dbt`. Keep your own settings in its --with file."]
     options: dict[str, Any] = {}
-    if about.adapter_type == "duckdb" and "pool" not in base.get("defaults", ()):
+    has_turns = any(option in base.get("defaults", ()) for option in ("pool", "writes"))
+    if about.adapter_type == "duckdb" and not has_turns:
         options["pool"] = pool = Names().add(f"dbt_{about.project_name}", "dbt")
         draft.note(
-            f"DuckDB allows one writer at a time. Before you publish: grampus pool set {pool} 1"
+            "DuckDB's file has to outlive each task, so keep its folder in a dataset: add"
+            " `defaults: {writes: {NAME: FOLDER}}` to the --with file. If the file has an absolute"
+            f" path instead, allow one writer at a time: grampus pool set {pool} 1"
         )
     for node in manifest.nodes.values():
         if node.resource_type == "operation":
