@@ -15,6 +15,7 @@ from grampus.ledger.actor import NO_STAMP, As
 from grampus.ledger.datasets.commands import DeleteDataset, RestoreDataset
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.datasets.wait_cycles import Waiter, find_cycle
+from grampus.ledger.elastic.demand import read_demand
 from grampus.ledger.runs.commands import (
     DeleteRun,
     OpenWorkerSession,
@@ -31,6 +32,7 @@ from grampus.ledger.runs.flow_commands import (
     NewRun,
     SubmitPart,
 )
+from grampus.ledger.runs.queries.measures import read_measures
 from grampus.ledger.runs.queries.work.open_work import open_work
 from grampus.ledger.topics.commands import FireEvent, PublishEvent
 from grampus.ledger.versions import newest
@@ -252,3 +254,10 @@ def test_a_cycle_can_lead_through_other_tasks_and_datasets(site):
         " load waits to write dataset crawl, which another task holds, which waits for run b of"
         " load, whose task load waits to write dataset shop, which this task holds"
     )
+
+
+def test_writers_that_wait_for_a_dataset_ask_for_no_further_workers(site):
+    for run in "abcdefghijklmnop":
+        site.submit(run, "load")
+    assert read_demand(site.queries(), site.now)["default"].workers == 1
+    assert read_measures(site.queries(), site.now).groups["default"].waiting == 0

@@ -16,7 +16,7 @@ from grampus.domain.workflow import Task
 from grampus.ledger.apply_versions import ELASTIC_VERSION, SERVICE_VERSION
 from grampus.ledger.quotas.queries import list_quotas
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.runs.queries.measures import read_pools, read_ready
+from grampus.ledger.runs.queries.measures import read_held_datasets, read_pools, read_ready
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: A replica on a silent or draining worker is left out, because its replacement counts.
@@ -92,16 +92,20 @@ def _read_work(queries: RunQueries, now: int) -> dict[str, list[Work]]:
         quotas.take(workflow, graph.task(index), count)
         works[graph.task(index).group].append(_work(graph, index, count, is_running=True))
     free = {name: pool.places - pool.used for name, pool in read_pools(queries).items()}
+    held = read_held_datasets(queries)
     for workflow, version, index, ready, _ in read_ready(queries, now):
         graph = queries.graph(workflow, version)
         assert graph is not None
         task = graph.task(index)
-        # More workers would not help the tasks for which a pool or a quota has no room.
+        # More workers would not help the tasks for which a pool, dataset or quota has no room.
         count = min([ready, *(free.get(claim.pool, 0) // claim.places for claim in task.claims)])
+        if task.writes:
+            count = min(count, int(held.isdisjoint(task.writes)))
         count = quotas.limit(workflow, task, count)
         if count <= 0 or graph.is_member(index):
             continue
         quotas.take(workflow, task, count * task.nodes)
+        held.update(task.writes)
         for claim in task.claims:
             free[claim.pool] -= count * claim.places
         works[task.group].append(_work(graph, index, count * task.nodes, is_running=False))

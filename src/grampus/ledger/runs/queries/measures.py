@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.ledger.apply_versions import SERVICE_VERSION, TRIAL_VERSION
+from grampus.ledger.apply_versions import DATASET_VERSION, SERVICE_VERSION, TRIAL_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
 
 #: Maximum number of workflows with metrics of their own. Each has up to 18 lines in every answer.
@@ -119,11 +119,20 @@ def read_pools(queries: RunQueries) -> dict[str, PoolMeasures]:
     return {name: PoolMeasures(places, used) for name, places, used in rows}
 
 
+def read_held_datasets(queries: RunQueries) -> set[str]:
+    """Returns the datasets whose real data a task is writing."""
+    if not queries.has_version(DATASET_VERSION):
+        return set()
+    rows = queries.database.query("SELECT name FROM dataset_writer WHERE trial = ''")
+    return {name for (name,) in rows}
+
+
 def _read_groups(
     queries: RunQueries, now: int, pools: dict[str, PoolMeasures]
 ) -> dict[str, GroupMeasures]:
     """Returns the slots and the queue of each group. Tasks that wait for a place in a pool are
-    counted for the pool only, because more slots would not let them start."""
+    counted for the pool only, because more slots would not let them start. Neither would they help
+    those that wait for a dataset."""
     groups: dict[str, GroupMeasures] = {}
     for worker in queries.workers():
         if worker.state != "LIVE":
@@ -134,6 +143,7 @@ def _read_groups(
             group.unavailable += worker.slots - worker.busy
         else:
             group.free += worker.slots - worker.busy
+    held = read_held_datasets(queries)
     for workflow, version, index, count, oldest in read_ready(queries, now):
         graph = queries.graph(workflow, version)
         assert graph is not None
@@ -145,7 +155,7 @@ def _read_groups(
         ]
         for pool in full:
             pool.waiting += count
-        if full:
+        if full or not held.isdisjoint(task.writes):
             continue
         group = groups.setdefault(task.group, GroupMeasures())
         group.waiting += count
