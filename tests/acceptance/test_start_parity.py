@@ -114,6 +114,7 @@ ELSEWHERE = {
         "either failed ended when optional cleanup map max_parallel max_failed pool pools labels"
     ),
     "they never fork (test_worker_staging_launching.py)": "endpoint model nodes image mounts",
+    "they start cold (test_datasets.py)": "reads writes",
     "they only add variables or secrets": "spark connections",
     "they call another function (test_dynamic_workflows.py, test_airflow_*.py)": "dynamic airflow",
 }

@@ -9,6 +9,7 @@ from typing import Any, Literal, TypeVar
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.datasets.options import with_normal_folders
 from grampus.domain.definition.requirements import canonical_lines
 from grampus.domain.templates.references import References, ReferenceSets, TemplateError
 from grampus.domain.templates.template import references_in
@@ -153,7 +154,7 @@ def canonical(workflow: Workflow) -> Workflow:
             # Without a time limit, a cancellation could wait for the cleanup task forever.
             task = msgspec.structs.replace(task, timeout=CLEANUP_TIMEOUT_MS)
         task = msgspec.structs.replace(task, requires=_sorted(task.requires))
-        tasks.append(_use_default_objects(task))
+        tasks.append(_use_default_objects(with_normal_folders(task)))
     params = tuple(_use_default_objects(param) for param in workflow.params)
     tags, owners = (tuple(sorted(set(each))) for each in (workflow.tags, workflow.owners))
     return _use_default_objects(

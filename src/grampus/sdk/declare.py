@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import functools
 import inspect
+import os
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, fields
 from datetime import timedelta
 from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast, overload
 
+from grampus.domain.datasets.options import override
 from grampus.domain.definition.python_calls import STARRED
 from grampus.domain.templates.references import ITEM
 from grampus.domain.workflow import Python
@@ -32,6 +34,8 @@ T = TypeVar("T")
 
 #: Seconds, a timedelta, or text such as "500ms", "90s", "10m" or "1h30m".
 Duration = str | int | float | timedelta
+#: Datasets by name, each with its folder in the task's working directory.
+Folders = Mapping[str, str | os.PathLike[str]]
 
 
 @dataclass(frozen=True)
@@ -93,9 +97,16 @@ class TaskFunction(HasTarget, Generic[P, R]):
         if trace is None:
             if (caller := current_caller()) is not None:
                 return cast("R", caller.call(self._target, (args, kwargs)))
+            self._check_plain_call()
             return self.__wrapped__(*args, **kwargs)
         trace.on_called(self)
         return cast("R", _add(trace, self.__wrapped__, self._options, args, kwargs))
+
+    def _check_plain_call(self) -> None:
+        if self._options.get("reads") or self._options.get("writes"):
+            from grampus.sdk.plain_calls import check_plain_call
+
+            check_plain_call(self.__wrapped__, self._options)
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
         return self if instance is None else functools.partial(self, instance)  # type: ignore[arg-type]
@@ -160,6 +171,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         if trace is None:
             if (caller := current_caller()) is not None:
                 return caller.map(self._target, items, call_with)
+            self._check_plain_call()
             return [function(*given, **named) for given, named in map(call_with, strictly(items))]
         from grampus.sdk.tracing.recorder import needs_expression
 
@@ -210,6 +222,8 @@ class TaskFunction(HasTarget, Generic[P, R]):
         max_failed: int | None = None,
         pool: Mapping[str, int] | Sequence[str] | str | None = None,
         task_group: str | None = None,
+        reads: Folders | None = None,
+        writes: Folders | None = None,
         description: str | None = None,
     ) -> TaskFunction[P, R]:
         """Returns the same task with different options, for a single call.
@@ -228,7 +242,7 @@ class TaskFunction(HasTarget, Generic[P, R]):
         """
         given = {key: value for key, value in locals().items() if key != "self"}
         given = {key: value for key, value in given.items() if value is not None}
-        found = TaskFunction(self.__wrapped__, {**self._options, **given})
+        found = TaskFunction(self.__wrapped__, override(self._options, given))
         trace = current_trace()
         if trace is not None:
             trace.on_called(self)
@@ -279,6 +293,8 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
+    reads: Folders | None = None,
+    writes: Folders | None = None,
     description: str | None = None,
 ) -> Callable[[Callable[P, R]], TaskFunction[P, R]]: ...
 
@@ -319,6 +335,8 @@ def task(
     optional: bool | None = None,
     pool: Mapping[str, int] | Sequence[str] | str | None = None,
     task_group: str | None = None,
+    reads: Folders | None = None,
+    writes: Folders | None = None,
     description: str | None = None,
 ) -> Any:
     """Declares a function as a task.
@@ -386,6 +404,10 @@ def task(
         attempt takes its places in all of them at once. Default: none.
     `task_group`: a name such as "load", or "load.checks" for a group inside another. The console
         folds the tasks of a group into one box, and `--from` selects them all. Default: none.
+    `reads`: datasets to read, each with its folder in the working directory, such as
+        {"shop": "data"}. The task gets a private copy of the latest version. Default: none.
+    `writes`: datasets to change, in the same form. Writers take turns. A success adds a version,
+        and a failed attempt changes nothing in the folder. Default: none.
     `description`: defaults to the first line of the docstring.
     """
     given = {key: value for key, value in locals().items() if key != "function"}

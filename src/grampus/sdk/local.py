@@ -55,6 +55,7 @@ from grampus.sdk.dynamic.local_history import drive_here
 from grampus.sdk.local_run.answers import Answers, answer_of, check_answers
 from grampus.sdk.local_run.command import CommandFailed as CommandFailed
 from grampus.sdk.local_run.command import output_file
+from grampus.sdk.local_run.datasets import own_folders
 from grampus.sdk.local_run.decisions import LocalDecisions
 from grampus.sdk.local_run.differences import Differences
 from grampus.sdk.local_run.flow import LocalFlow
@@ -65,6 +66,7 @@ from grampus.sdk.local_run.results import Inspection, passed_on
 from grampus.sdk.local_run.secrets import Connections, LocalSecrets, local_secrets
 from grampus.sdk.local_run.sub_workflows import SubRun, sub_run_of
 from grampus.sdk.local_run.tracking import LocalTracking, ending_mlflow_runs
+from grampus.sdk.plain_calls import LOCAL_TASK
 from grampus.sdk.tracing.frozen_values.watching import without_publishing
 from grampus.sdk.tracing.param_values import param_json
 from grampus.sdk.tracing.trace import Traced
@@ -360,7 +362,8 @@ class _Worker:
         number, is_function = host.spec.attempt, isinstance(task.action, Python)
         LOCAL.set(self._context(name, number, host.secrets()))
         cwd = Path.cwd()  # A function runs in the caller's folder.
-        if task.files and not is_function:
+        LOCAL_TASK.set(task)
+        if (task.files or task.reads or task.writes) and not is_function:
             cwd = self.folder / render(task.cwd or "", runner.template_scope(host), quote=False)
         with ExitStack() as stack:
             tracked = stack.enter_context(self.tracking.attempt(task, name, number, cwd))
@@ -372,6 +375,7 @@ class _Worker:
             # The times of files come from a coarser clock than Python's.
             started_ns = os.stat(output).st_ctime_ns
             with (
+                own_folders(task, cwd, partial(self.differences.warn, task)),
                 self.differences.watching(task, host, self.functions.get(task.name)),
                 DEFAULT_LOGGING if is_function else nullcontext(),
             ):

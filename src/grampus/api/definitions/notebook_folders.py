@@ -26,6 +26,8 @@ def _with_folder(task: Task) -> Task:
     action = task.action
     if not isinstance(action, Notebook) or action.folder is not None or task.cwd is not None:
         return task
+    if task.reads or task.writes:
+        return task  # Its datasets are in the working directory, so the cells start there.
     if action.file is not None and "/" not in posixpath.normpath(action.file):
         return task  # It starts in its folder anyway, also on workers of earlier releases.
     return replace(task, action=replace(action, folder="read"))

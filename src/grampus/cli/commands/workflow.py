@@ -109,11 +109,15 @@ def validate(
     """Check the workflows of files, without a server.
 
     A folder with a grampus.yaml is read with its subfolders."""
+    from grampus.domain.validation.datasets import mapped_writer_hints
     from grampus.sdk.tracing.strictness import tracing_with
 
     with tracing_with("strict" if strict else "warn"):
         loaded = load_all(files, projects=True, format_2=format == 2)
     _note_outside_modules(loaded)
+    for each in loaded:
+        for hint in mapped_writer_hints(each.workflow):
+            note(f"hint: {each.locate(hint)}")
     if output is Format.json:
         rows = [
             {"source": source_text(x), "name": x.workflow.name, "tasks": len(x.workflow.tasks)}

@@ -135,6 +135,12 @@ def submit(
         Text, _option("DURATION", "How long its worker may be unreachable, or `keep`.")
     ] = None,
     max_lost: Annotated[Count, _option("N", "Restarts after the loss of a worker.")] = None,
+    reads: Annotated[
+        Texts, _option("DATASET=PATH", "Put a copy of a dataset into this folder of the job.")
+    ] = None,
+    writes: Annotated[
+        Texts, _option("DATASET=PATH", "Like --reads, but a success saves the folder as a version.")
+    ] = None,
     files: Annotated[Texts, _option("PATTERN", "Keep only these output files.")] = None,
     max_kept: Annotated[
         Text, _option("SIZE", "Limit for new files and checkpoints that are kept (default: 10G).")
@@ -161,6 +167,7 @@ def submit(
       grampus submit --gpu 1 --requires requirements.txt -- python train.py
       grampus submit --each lr=1e-3,3e-4 -- python train.py --lr {lr}
       grampus submit --nodes 4 --gpu 8 -- torchrun train.py --out {checkpoints}
+      grampus submit --reads shop=data -- python train.py data/shop.duckdb
       grampus submit --resume last
     """
     from grampus.cli.publishing import warn_of_groups
@@ -180,6 +187,8 @@ def submit(
         "checkpoints": checkpoints or None, "timeout": timeout, "stall": stall, "grace": grace,
         "preemptible": True if preemptible in ("0", "true") else preemptible, "lease": lease,
         "max_lost": max_lost, "files": files, "mlflow": mlflow or None,
+        "reads": definition.datasets("--reads", reads or []) or None,
+        "writes": definition.datasets("--writes", writes or []) or None,
     }  # fmt: skip
     earlier = None
     if resume is not None:
@@ -220,7 +229,7 @@ def submit(
                 loaded, priority=default if priority is None else priority
             )
         else:
-            loaded = earlier.with_options(loaded, task)
+            loaded = definition.as_checked_job(earlier.with_options(loaded, task))
             started = earlier.resume(client, loaded, priority)
             note(f"resuming {earlier.run.id}: {escape(' '.join(command))}")
         note(f"run {started.id} of {name}: {sent.summary()}")

@@ -23,11 +23,13 @@ from grampus import ids
 from grampus.cli.submit.job_project import with_checkout
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
+from grampus.domain.datasets.options import has_datasets
 from grampus.domain.scalars.size import parse_size
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
 from grampus.errors import InvalidInput, Problem, UsageError
 from grampus.sdk.client import Client
+from grampus.sdk.loading.dataset_folders import check_dataset_folders
 from grampus.sdk.loading.loaded import Loaded
 from grampus.sdk.loading.note_workflow import allowed_name
 from grampus.sdk.loading.required_files import with_digests
@@ -64,6 +66,19 @@ def labels(pairs: Sequence[str]) -> dict[str, list[str]]:
         if not key or not values:
             raise UsageError(f"--label {pair}: write KEY=VALUE, such as network=ib")
         found.setdefault(key, []).extend(values.split(","))
+    return found
+
+
+def datasets(flag: str, pairs: Sequence[str]) -> dict[str, str]:
+    """Returns the folder of each dataset."""
+    found: dict[str, str] = {}
+    for pair in pairs:
+        name, _, folder = pair.partition("=")
+        if not name or not folder:
+            example = f"{name if ids.is_name(name) else 'shop'}=data"
+            raise UsageError(f"{flag} {pair}: write the dataset and its folder, such as {example}")
+        if found.setdefault(name, folder) != folder:
+            raise UsageError(f"{flag} gives {name} two folders: keep one")
     return found
 
 
@@ -267,7 +282,16 @@ def load_job(
     if bundle is not None:
         tasks = with_digests(workflow.tasks, bundle)
         workflow = msgspec.structs.replace(workflow, bundle=ids.content_hash(bundle), tasks=tasks)
-    return Loaded(workflow, bundle, source, declared[0].notes)
+    return as_checked_job(Loaded(workflow, bundle, source, declared[0].notes))
+
+
+def as_checked_job(loaded: Loaded) -> Loaded:
+    """Marks a job with datasets, so that it uses the real ones instead of a trial's copy. Raises
+    InvalidInput if their folders don't fit its files."""
+    if problems := check_dataset_folders(loaded):
+        raise InvalidInput([_for_flag(problem) for problem in problems])
+    workflow = msgspec.structs.replace(loaded.workflow, is_job=has_datasets(loaded.workflow))
+    return msgspec.structs.replace(loaded, workflow=workflow)
 
 
 def _for_flag(problem: Problem) -> Problem:

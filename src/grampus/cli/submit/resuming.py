@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from grampus.cli.run.jobs import read_job
 from grampus.cli.submit.definition import TASK, item_template
+from grampus.domain.datasets.options import override
 from grampus.domain.definition.project_lines import is_itself
 from grampus.domain.training.checkpoint_paths import RESUMED_VARIABLE
 from grampus.domain.workflow import Task
@@ -70,7 +71,8 @@ class EarlierJob(NamedTuple):
         fields = {name: getattr(new, name) for name in Task.__struct_fields__ if name in given}
         resources = {name: getattr(new.resources, name) for name in given.get("resources", ())}
         fields |= {"action": new.action, "resources": replace(self.task.resources, **resources)}
-        tasks = (replace(self.task, **fields),)
+        inherited = {"reads": self.task.reads, "writes": self.task.writes}
+        tasks = (replace(self.task, **override(inherited, fields)),)
         return replace(loaded, workflow=replace(loaded.workflow, tasks=tasks))
 
     def resume(self, client: Client, loaded: Loaded, priority: int | None) -> Started:

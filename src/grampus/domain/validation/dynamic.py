@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from grampus.domain.datasets.options import DATASET_OPTIONS
 from grampus.domain.task_options import TASK_OPTIONS, is_set
 from grampus.domain.workflow import Python, StartWorkflow, Workflow
 from grampus.errors import Problem
@@ -38,7 +39,10 @@ def check_dynamic(workflow: Workflow) -> Iterator[Problem]:
         yield Problem(text, field="on_failure")
     for option in TASK_OPTIONS:
         if option not in _OF_DRIVERS and is_set(driver, option):
-            yield Problem("a driver can't have this option", field=f"tasks.{driver.name}.{option}")
+            text = "a driver can't have this option"
+            if option in DATASET_OPTIONS:
+                text = "a dynamic workflow's function has no datasets: use them in a task it calls"
+            yield Problem(text, field=f"tasks.{driver.name}.{option}")
     for task in called:
         if task.dynamic != "called" or not isinstance(task.action, Python | StartWorkflow):
             text = "a dynamic workflow can only call Python tasks and workflows"

@@ -96,7 +96,8 @@ def check_resources(task: Task) -> Iterator[Fault]:
 
 def needs_own_process(task: Task) -> bool:
     """Returns True if attempts of `task` cannot share a process."""
-    return is_booked(task) or task.stall is not None or any((task.files, task.mlflow, task.cache))
+    uses_files = any((task.files, task.mlflow, task.cache, task.reads, task.writes))
+    return is_booked(task) or task.stall is not None or uses_files
 
 
 def _check_cache(task: Task) -> Iterator[Fault]:

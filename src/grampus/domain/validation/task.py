@@ -18,6 +18,7 @@ from grampus.domain.templates.brace_checks import Names, check_braces, check_key
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import check_quoting, check_raw, is_template, references_in
 from grampus.domain.validation.approvals import check_approve
+from grampus.domain.validation.datasets import check_datasets
 from grampus.domain.validation.maps import check_map
 from grampus.domain.validation.requests import (
     IDENTIFIER,
@@ -77,6 +78,7 @@ def check_task(task: Task, names: Names) -> Iterator[Problem]:
         check_secret_options(task),
         check_map(task),
         check_resources(task),
+        check_datasets(task),
     )
     for field, message, found, allowed in (problem for part in checks for problem in part):
         yield Problem(message, None, None, f"{prefix}.{field}", found, allowed)

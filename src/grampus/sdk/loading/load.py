@@ -24,6 +24,7 @@ from grampus.errors import MAX_PROBLEMS, InvalidInput, Problem, UsageError
 from grampus.sdk.flow import WorkflowFunction
 from grampus.sdk.loading.bundle import list_files
 from grampus.sdk.loading.dag_files import advice_for
+from grampus.sdk.loading.dataset_folders import check_dataset_folders
 from grampus.sdk.loading.declaring import FILE_LIMIT, SUFFIXES, may_declare_workflow
 from grampus.sdk.loading.left_out import left_out, paths_above
 from grampus.sdk.loading.loaded import Loaded as Loaded  # Others import it from here.
@@ -290,6 +291,7 @@ def finish(loaded: list[Loaded], problems: list[Problem]) -> list[Loaded]:
     """Returns `loaded` if there are no problems, else raises InvalidInput."""
     seen: set[str] = set()
     for each in loaded:
+        problems += check_dataset_folders(each)
         name = each.workflow.name
         if name in seen:
             kind = "workflow" if each.workflow.service is None else "service"

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.workflow import Python, Shell, Task
 from grampus.system.file_reads import watching_opens
 from grampus.tasks.annotations import unwrapped
@@ -47,10 +48,12 @@ class LeftFiles:
         # Tasks with `cwd` do share a folder, and so do those that change to another one.
         folder = os.getcwd() if isinstance(task.action, Python) and task.cwd is None else None
 
+        datasets = tuple(os.path.abspath(use.folder) + os.sep for use in uses_of(task))
+
         def on_open(name: str, is_output: bool) -> None:
             if os.path.isabs(name) or os.getcwd() != folder:
                 return
-            if (path := os.path.abspath(name)) not in opened:
+            if (path := os.path.abspath(name)) not in opened and not path.startswith(datasets):
                 opened[path] = 0 if is_output else _changed_ns(path)
                 if opened[path] and self._is_left(path, opened[path], began):
                     on_read(name)

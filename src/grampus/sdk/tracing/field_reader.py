@@ -32,7 +32,15 @@ from grampus.domain.workflow import (
 )
 from grampus.errors import MAX_PROBLEMS, Problem
 from grampus.sdk.tracing.foreign_names import our_name
-from grampus.sdk.tracing.resource_fields import gpus, labels, memory, notice, paths, processors
+from grampus.sdk.tracing.resource_fields import (
+    dataset_folders,
+    gpus,
+    labels,
+    memory,
+    notice,
+    paths,
+    processors,
+)
 
 #: Converts a value of a user. Raises ValueError with a text that says what is allowed.
 Convert = Callable[[Any], Any]
@@ -282,7 +290,9 @@ def texts(value: Any) -> dict[str, str]:
 
 
 #: Converters that need the original text of a YAML file: they reject numbers, or format them again.
-_TEXT_CONVERTERS: frozenset[Convert] = frozenset({text, condition, upper, names, texts, labels})
+_TEXT_CONVERTERS: frozenset[Convert] = frozenset(
+    {text, condition, upper, names, texts, labels, dataset_folders}
+)
 
 
 def json_object(value: Any) -> dict[str, Any]:
@@ -373,6 +383,8 @@ OPTIONS: dict[str, Convert] = {
     "max_parallel": integer,
     "max_failed": integer,
     "task_group": text,
+    "reads": dataset_folders,
+    "writes": dataset_folders,
     "description": text,
 }
 DEADLINE: dict[str, Convert] = {"by": text, "after": duration, "tz": text}

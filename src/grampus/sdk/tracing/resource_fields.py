@@ -72,3 +72,13 @@ def paths(value: Any) -> tuple[str, ...]:
     if not all(isinstance(each, str | os.PathLike) for each in values):
         raise ValueError("a path, or a list of paths")
     return tuple(dict.fromkeys(map(os.fsdecode, values)))
+
+
+def dataset_folders(value: Any) -> dict[str, str]:
+    """Returns the folder of each dataset."""
+    if not isinstance(value, Mapping) or not all(
+        isinstance(each, str | os.PathLike) for each in value.values()
+    ):
+        name = value if isinstance(value, str) and value.isidentifier() else "shop"
+        raise ValueError(f'each dataset with its folder, such as {{"{name}": "data"}}')
+    return {str(name): os.fsdecode(path).replace(os.sep, "/") for name, path in value.items()}

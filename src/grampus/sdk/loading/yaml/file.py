@@ -12,9 +12,11 @@ from typing import Any
 import msgspec
 from msgspec import Struct
 
+from grampus.domain.datasets.options import DATASET_OPTIONS, override
 from grampus.domain.scalars.lookalikes import lookalike
 from grampus.domain.scalars.suggestions import few_suggestions
 from grampus.domain.task_options import TASK_OPTIONS
+from grampus.domain.validation.datasets import KINDS_WITH_DATASETS
 from grampus.domain.validation.locations import with_location
 from grampus.domain.validation.resources import KINDS_WITH, needs_own_process
 from grampus.domain.validation.size import json_size, too_large
@@ -383,7 +385,9 @@ def _task(
     for option, kinds_with in KINDS_WITH.items():
         if not isinstance(action, kinds_with):
             options.pop(option, None)
-    options |= {key: item for key, item in done.items() if key in OPTIONS}
+    if not isinstance(action, KINDS_WITH_DATASETS):
+        options = {key: item for key, item in options.items() if key not in DATASET_OPTIONS}
+    options = override(options, {key: item for key, item in done.items() if key in OPTIONS})
     if "env" in defaults:
         options["env"] = {**defaults["env"], **done.get("env", {})}
     if isinstance(action, Python):

@@ -22,6 +22,7 @@ from grampus.sdk.tracing.field_reader import DEADLINE, RESOURCES, RETRY, Convert
 _SCALAR = ("string", "number", "boolean")
 _TYPES: dict[Convert, tuple[str, ...]] = {
     field_reader.text: _SCALAR,
+    resource_fields.dataset_folders: ("object",),
     field_reader.upper: ("string",),
     field_reader.condition: ("string",),
     field_reader.integer: ("integer",),

@@ -1,0 +1,158 @@
+"""Checks the datasets that a task reads and writes."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Container, Iterator
+from itertools import combinations
+from pathlib import PurePosixPath
+
+from grampus.domain.datasets.options import DATASET_OPTIONS, DatasetUse, bundle_path, uses_of
+from grampus.domain.datasets.versions import MAX_TASK_DATASETS
+from grampus.domain.task_options import is_set
+from grampus.domain.templates.template import is_template
+from grampus.domain.validation.requests import Fault
+from grampus.domain.workflow import (
+    Approve,
+    Notebook,
+    Python,
+    Shell,
+    Sql,
+    StartWorkflow,
+    Task,
+    Workflow,
+)
+from grampus.errors import Problem
+from grampus.ids import is_name
+
+#: The kinds of tasks that have a working directory.
+KINDS_WITH_DATASETS = (Shell, Python, Notebook, Sql)
+_MAX_PATH = 200
+_DATABASES = (".db", ".db3", ".ddb", ".duckdb", ".sqlite", ".sqlite3")
+_OTHER_FILES = (".json", ".pickle", ".pkl", ".toml", ".txt", ".yaml", ".yml")
+#: The options that contradict `writes`, each with the cause and the fix.
+_NOT_WITH_WRITES = {
+    "poll": "is called again and again: wait in one task, and write in the next",
+    "nodes": "runs on several machines, and a dataset has one writer: write in a later task",
+    "cache": "may be skipped, and would then write nothing: remove `cache`",
+}
+
+
+def check_datasets(task: Task) -> Iterator[Fault]:
+    given = [option for option in DATASET_OPTIONS if getattr(task, option)]
+    if not given or isinstance(task.action, StartWorkflow | Approve) or task.dynamic == "driver":
+        return  # These refuse all options of attempts.
+    if reason := _why_no_folder(task):
+        yield from ((option, reason, None, None) for option in given)
+        return
+    uses = list(uses_of(task))
+    if len(uses) > MAX_TASK_DATASETS:
+        allowed = f"at most {MAX_TASK_DATASETS} in `reads` and `writes` together"
+        yield given[-1], "too many datasets: split the task", str(len(uses)), allowed
+        return
+    faults = [fault for use in uses for fault in _check_use(use)]
+    yield from faults or _check_pairs(uses)
+    yield from _check_other_options(task, given[-1])
+
+
+def _why_no_folder(task: Task) -> str:
+    if task.endpoint is not None:
+        return "is for the tasks of workflows. A service can call Client().datasets.get() instead"
+    if task.airflow is not None:
+        return "isn't available for the tasks of an Airflow DAG: remove it"
+    if not isinstance(task.action, KINDS_WITH_DATASETS):
+        kind = task.action.__struct_config__.tag
+        return f"is for shell, python, notebook and sql tasks: remove it from this {kind} task"
+    if isinstance(task.action, Notebook) and task.action.folder in ("read", "write"):
+        return "needs the cells to start in the task's working directory: remove `folder`"
+    return ""
+
+
+def _check_use(use: DatasetUse) -> Iterator[Fault]:
+    field = f"{use.option}.{use.dataset}"
+    if not is_name(use.dataset):
+        text = "not a valid name of a dataset"
+        if "@" in use.dataset:
+            text = "a task gets the latest version: write the name without `@`"
+        allowed = "letters, digits and _, not a digit first, at most 64"
+        yield use.option, text, repr(use.dataset)[:80], allowed
+    elif text := _folder_fault(use.folder):
+        yield field, text, repr(use.folder)[:80], None
+
+
+def _folder_fault(folder: str) -> str:
+    path = PurePosixPath(folder)
+    if is_template(folder):
+        return "the folder can't be a template: give it a fixed name, such as data"
+    if not folder.isprintable() or "\\" in folder or len(folder.encode()) > _MAX_PATH:
+        return f"not a valid path: use up to {_MAX_PATH} bytes, with / between folders"
+    if _is_outside(folder):
+        return "the folder must be inside the working directory: use a relative path, such as data"
+    if not path.parts:
+        return "a dataset can't be the whole working directory: name a subfolder, such as data"
+    if path.suffix.lower() not in (*_DATABASES, *_OTHER_FILES):
+        return ""
+    fix = f"name its folder, {path.parent}"
+    if len(path.parts) == 1:
+        fix = f"move it to data/{path.name}, and name the folder data"
+    if path.suffix.lower() in _DATABASES:
+        return f"a dataset is a folder, because databases keep logs beside their file: {fix}"
+    return f"a dataset is a folder, and this looks like a file: {fix}"
+
+
+def _is_outside(path: str) -> bool:
+    return path.startswith(("/", "~")) or posixpath.normpath(path).split("/")[0] == ".."
+
+
+def _check_pairs(uses: list[DatasetUse]) -> Iterator[Fault]:
+    for first, second in combinations(uses, 2):
+        field = f"{second.option}.{second.dataset}"
+        one, other = PurePosixPath(first.folder), PurePosixPath(second.folder)
+        if first.dataset == second.dataset:
+            text = f"a writer can read its dataset too: remove {first.dataset} from `reads`"
+            yield field, text, None, None
+        elif one.is_relative_to(other) or other.is_relative_to(one):
+            text = (
+                f"overlaps {first.folder}, the folder of the dataset {first.dataset}: give each"
+                " dataset a folder of its own"
+            )
+            yield field, text, repr(second.folder), None
+
+
+def _check_other_options(task: Task, option: str) -> Iterator[Fault]:
+    for other, why in _NOT_WITH_WRITES.items():
+        if task.writes and is_set(task, other):
+            yield "writes", f"a task with `{other}` {why}", None, None
+    if task.reuse:
+        text = f"a task with `{option}` needs a process of its own: remove `reuse`"
+        yield "reuse", text, None, None
+    if task.cwd is not None and (is_template(task.cwd) or _is_outside(task.cwd)):
+        text = (
+            f"a task with `{option}` works in its own copy of the workflow's files: remove `cwd`,"
+            " or make it a fixed, relative path inside them"
+        )
+        yield "cwd", text, repr(task.cwd)[:80], None
+
+
+def check_against_files(workflow: Workflow, files: Container[str]) -> Iterator[Problem]:
+    """Yields a problem for each folder of a dataset where the workflow has a file."""
+    for task in workflow.tasks:
+        for use in uses_of(task):
+            path = PurePosixPath(bundle_path(task, use.folder))
+            if file := next((each for each in (path, *path.parents) if str(each) in files), None):
+                text = (
+                    f"a dataset is a folder, but {file} is one of the workflow's files: move it"
+                    " into a folder, and name that"
+                )
+                yield Problem(text, field=f"tasks.{task.name}.{use.option}.{use.dataset}")
+
+
+def mapped_writer_hints(workflow: Workflow) -> Iterator[Problem]:
+    for task in workflow.tasks:
+        if task.map is not None and task.writes:
+            text = (
+                f"the elements take turns, and each adds a version of {' and '.join(task.writes)}."
+                " To run them in parallel, return their data, and write it in one task after the"
+                " map"
+            )
+            yield Problem(text, field=f"tasks.{task.name}.writes")
