@@ -212,7 +212,7 @@ def plan(spec: bytes) -> Plan:
         secret_names(task).files,
         any("tick" in text for text in texts),
         secret_env,
-        task.reuse and isinstance(task.action, Python),
+        task.reuse and isinstance(task.action, Python) and not task.reads,
         is_booked(task) or task.stall is not None,
     )
 
@@ -226,6 +226,7 @@ def prepare(
     environment: PythonEnvironment | None = None,
     secret_files: Mapping[str, str] | None = None,
     scratch: str = "",
+    as_shown: Callable[[str], str] | None = None,
 ) -> Process:
     """Returns the process to start for an attempt.
 
@@ -235,8 +236,29 @@ def prepare(
     `environment`: that of the packages that the task requires; None if the worker's own has them.
     `secret_files`: paths of the files that the process finds for `Plan.secret_files`.
     `scratch`: see `Spec.scratch`.
+    `as_shown`: translates paths, if the process sees `folder` at another one.
     Raises TaskFailure or TemplateError when the declaration or its values are wrong, and OSError.
     """
+    imports = None if bundle is None else (as_shown or str)(folder)
+    process = _prepare(
+        invocation, settings, imports, blob_path, folder, environment, secret_files, scratch
+    )
+    if as_shown is None:
+        return process
+    argv = [as_shown(process.argv[0]), *process.argv[1:]]
+    return msgspec.structs.replace(process, argv=argv, cwd=as_shown(process.cwd))
+
+
+def _prepare(
+    invocation: InvocationFields,
+    settings: LaunchSettings,
+    import_folder: str | None,
+    blob_path: Callable[[str], str],
+    folder: str,
+    environment: PythonEnvironment | None,
+    secret_files: Mapping[str, str] | None,
+    scratch: str,
+) -> Process:
     if invocation.refusal:
         raise TaskFailure(invocation.refusal)
     task_plan = plan(invocation.spec)
@@ -253,7 +275,6 @@ def prepare(
     if isinstance(task.action, Notebook) or is_interpreter(invocation.workflow):
         env[SETTINGS] = settings.installer
     cwd = _cwd(task, scope, folder, None if task.image else common.get("HOME"))
-    import_folder = None if bundle is None else folder
     if isinstance(task.action, Wait) and (path := wait.path_in(invocation.seen)):
         # Only the first check has to render the path.
         return Process(wait.argv(path, invocation.seen, task.action.strict), env, cwd, None)
@@ -402,11 +423,14 @@ def _with_runner(
     if isinstance(task_plan.task.action, Serve):
         raise TaskFailure("the templates of a model service have to be simple references")
     has_pickles = any(value.encoding == "pickle" for value in invocation.inputs.values())
+    task = task_plan.task
+    if task.reads or task.writes:  # The runner of another interpreter may be too old for them.
+        task = msgspec.structs.replace(task, reads={}, writes={})
     spec = Spec(
         run=invocation.run,
         workflow=invocation.workflow,
         version=invocation.version,
-        task=task_plan.task,
+        task=task,
         attempt=invocation.attempt,
         fencing_token=invocation.fencing_token,
         params=_PARAMS.decode(invocation.params),

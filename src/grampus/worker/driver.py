@@ -127,7 +127,7 @@ class Worker:
             authority=authority if tls is None else tls.folder.ca, clock=self._clock,
             calls=WorkerCalls(
                 self._request, self._start_task, self._handle_inputs, self._send_health,
-                self._secret_folder, self._on_log_without_launch,
+                self._secret_folder, self._on_log_without_launch, self._has_mounts,
             ),
         )  # fmt: skip
         self._staged = workspace.staged
@@ -445,6 +445,7 @@ class Worker:
         self._core = WorkerCore(slots, state, name=name, group=group)
         for record in state.launched.values():
             self._staged.adopt(record)
+        self._workspace.datasets.recover({record.stem for record in state.launched.values()})
         if state.launched:
             log.warning("taking over attempts of an earlier start: %d", len(state.launched))
         else:
@@ -518,6 +519,9 @@ class Worker:
     def _secret_folder(self, n: int) -> str:
         warden = self._supervisor.warden
         return folder_of("" if warden is None else warden.instance, n)
+
+    def _has_mounts(self) -> bool:
+        return self._supervisor.warden is not None and self._supervisor.warden.takes_mounts
 
     def _slot_of(self, request: ReadLog) -> int | None:
         return self._staged.slot_of(request) if request.session == self._core.session else None

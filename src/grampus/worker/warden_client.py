@@ -84,6 +84,8 @@ class WardenClient(asyncio.Protocol):
         self.takes_secrets = False
         #: Whether it can extend leases.
         self.takes_grants = False
+        #: Whether its attempts can see folders at other paths.
+        self.takes_mounts = False
         #: The newest apply version whose definitions its forks can execute.
         self.definitions = 0
         #: How it enforces limits, and by which setting; "" if it cannot.
@@ -181,6 +183,7 @@ class WardenClient(asyncio.Protocol):
         self.endpoints, self.takes_secrets = ready.endpoints, ready.takes_secrets
         self.definitions, self.takes_grants = ready.definitions, ready.takes_grants
         self.limits, self.cgroup = ready.limits, ready.cgroup
+        self.takes_mounts = ready.takes_mounts
         self._loop.call_soon(self._deliver_early)
 
     @property

@@ -28,6 +28,7 @@ from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses
 from grampus.worker.staging.bundles import Bundles
+from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environment import task_environment
 from grampus.worker.staging.environments.dependencies import SharedFolders
 from grampus.worker.staging.environments.installer_cache import repair_cache
@@ -51,6 +52,7 @@ class WorkerCalls(NamedTuple):
     send_health: Callable[[], None]
     secret_folder: Callable[[int], str]
     on_log_without_launch: Callable[[int, str, int], None]
+    has_mounts: Callable[[], bool]
 
 
 class Workspace:
@@ -113,6 +115,7 @@ class Workspace:
         self.work_folders = WorkFolders(folder / "copies", os.urandom(8).hex(), history)
         results = Results(folder / "attempts", self.logs, blobs)
         self.checkpoint_folder = checkpoints.id
+        self.datasets = DatasetLending(folder, transfer, self._clock.now, calls.has_mounts)
         preparation = self.preparation = Preparation(
             folder,
             settings,
@@ -127,12 +130,20 @@ class Workspace:
             BookedProcesses(self.gpus.inventory, self.gpus.check),
             checkpoints=checkpoints,
             is_suspect=self.power_cuts.is_suspect,
+            datasets=self.datasets,
         )
         self._tracking = preparation.tracking
         masked = MaskedResults(folder / "attempts", self.logs, results)
         self.staged = StagedAttempts(
             preparation,
-            OutputReader(results, masked, transfer, preparation.tracking, self.shared.set_waiting),
+            OutputReader(
+                results,
+                masked,
+                transfer,
+                preparation.tracking,
+                self.shared.set_waiting,
+                self.datasets,
+            ),
             leased,
             calls.start_task,
             calls.handle_inputs,
@@ -153,7 +164,11 @@ class Workspace:
                 self.power_cuts.on_repaired()
 
     async def watch_disk_use(self) -> None:
-        await self._tracking.enforce_caps(self._waiting_results.check)
+        await self._tracking.enforce_caps(self._check_room)
+
+    async def _check_room(self) -> None:
+        self.datasets.evict()
+        await self._waiting_results.check()
 
     async def remove_unused_copies(self) -> None:
         await remove_unused_copies(self._copies, self._clock)

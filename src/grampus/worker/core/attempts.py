@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CacheUse
 from grampus.domain.cluster.lease import MIN_LEASE_MS
+from grampus.domain.datasets.versions import Change
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.run_warnings import within_limits
 from grampus.domain.secrets.url_passwords import hide_passwords
@@ -204,6 +205,7 @@ class Attempts:
         parts: bytes = b"",
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
+        datasets: tuple[Change, ...] = (),
         ended: Ended | None = None,
         stderr: int = 0,
     ) -> None:
@@ -233,6 +235,7 @@ class Attempts:
             parts=parts,
             warnings=warnings,
             cache=cache,
+            datasets=datasets,
             image=attempt.record.image,
             ended=ended,
             stderr=stderr,
@@ -254,6 +257,7 @@ class Attempts:
         parts: bytes = b"",
         warnings: tuple[str, ...] = (),
         cache: CacheUse | None = None,
+        datasets: tuple[Change, ...] = (),
         image: str = "",
         ended: Ended | None = None,
         stderr: int = 0,
@@ -281,6 +285,7 @@ class Attempts:
             warnings=within_limits(map(hide_passwords, warnings)) if warnings else (),
             image=image,
             cache=cache,
+            datasets=datasets,
             stderr=stderr,
             cause=cause,
             usage=usage,

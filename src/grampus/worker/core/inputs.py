@@ -4,8 +4,10 @@ the warden, and the results of its own tasks."""
 from __future__ import annotations
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.cache.entries import CachedResult, CacheUse
+from grampus.domain.datasets.versions import Change
 from grampus.domain.run import AttemptState, Value
 from grampus.domain.training.outcome import KeptFiles, Summary
 from grampus.protocol import Invocation
@@ -170,6 +172,17 @@ class ResultRead(Struct, frozen=True):
     cache: CacheUse | None = None
     #: As in `Report`.
     parts: bytes = b""
+    datasets: tuple[Change, ...] = ()
+
+    def as_failure(self, error: str, exception: tuple[str, ...] = ()) -> ResultRead:
+        """Returns the result of an attempt that fails although its process has succeeded."""
+        output, partial = self.output, self.partial
+        # Notebooks are shown after a failure, too. A cleanup task may need the other results.
+        if output is not None and output.encoding != "notebook":
+            output, partial = None, output if output.encoding == "json" else None
+        return replace(
+            self, output=output, partial=partial, error=error, exception=exception, broken=True
+        )
 
 
 class WardenReady(Struct, frozen=True):

@@ -78,6 +78,9 @@ class FolderRecord(Struct, frozen=True, array_like=True):
     result_is_read: bool = False
     files_are_read: bool = False
     holds_leftovers: bool = False
+    #: With datasets: the path at which the attempt sees the directory, and their folders in it.
+    shown: str = ""
+    datasets: tuple[str, ...] = ()
 
 
 class Launched(Struct, frozen=True, array_like=True, tag="launched"):

@@ -195,6 +195,7 @@ class WardenState:
             parts=read.parts,
             warnings=read.warnings,
             cache=read.cache,
+            datasets=read.datasets if state is AttemptState.SUCCEEDED else (),
             ended=attempt.ended,
         )
 

@@ -24,11 +24,13 @@ import ctypes
 import os
 import signal
 import struct
+from collections.abc import Sequence
 from typing import Protocol
 
 from grampus.worker.process.hidden_data import HiddenPaths, hide_paths
 from grampus.worker.process.pids.pid_numbers import PidNumbers
 from grampus.worker.process.process_tree import descendants
+from grampus.worker.process.shown_folders import ShownFolders
 
 _CLONE3 = 435
 _NEWNS, _NEWUSER, _NEWPID = 0x0002_0000, 0x1000_0000, 0x2000_0000
@@ -65,6 +67,13 @@ class Containment(Protocol):
         """Called in the shim. Unmounts the file system of `hide_folder`, with all of its files."""
         ...
 
+    def mount_folders(self, folders: Sequence[tuple[str, str]]) -> None:
+        """Called in the shim. Makes each folder appear at a second path, until `unmount_folders`.
+        Raises OSError."""
+        ...
+
+    def unmount_folders(self) -> None: ...
+
     def check_pids(self, newest: int | None = None) -> None:
         """Called in the shim when an attempt has started, and regularly while it runs, to keep PIDs
         in their range. `newest` is the PID of its main process, if that was just started."""
@@ -94,6 +103,7 @@ class PidNamespace:
         self._numbers = numbers or PidNumbers()
         #: What new shims hide from their attempts.
         self.hidden = HiddenPaths()
+        self._shown = ShownFolders(_mount, self.show_folder)
 
     def fork(self, slot: int) -> int:
         flags = _NEWPID | _NEWNS | (_NEWUSER if self._uid else 0)
@@ -142,6 +152,12 @@ class PidNamespace:
         if _libc.umount2(os.fsencode(path), _MNT_DETACH) != 0:
             raise _last_error(f"umount {path}")
 
+    def mount_folders(self, folders: Sequence[tuple[str, str]]) -> None:
+        self._shown.show(folders)
+
+    def unmount_folders(self) -> None:
+        self._shown.remove()
+
     def check_pids(self, newest: int | None = None) -> None:
         self._numbers.check_range(newest)
 
@@ -165,6 +181,12 @@ class SharedMounts:
         """Does nothing."""
 
     def show_folder(self, path: str) -> None:
+        """Does nothing."""
+
+    def mount_folders(self, folders: Sequence[tuple[str, str]]) -> None:
+        raise OSError("its containment has no mounts of its own")
+
+    def unmount_folders(self) -> None:
         """Does nothing."""
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from grampus.system.file_times import UNMODIFIED_MTIME_NS
@@ -73,12 +73,16 @@ def subfolders(folder: str) -> list[str]:
     return found
 
 
-def written_files(folder: str, source: str = "", *, with_links: bool = False) -> Iterator[str]:
-    """Yields the paths of the files that were created or changed in a tree, except in caches. With
-    the tree's `source`, it also finds files that were moved, or copied with their time."""
+def written_files(
+    folder: str, source: str = "", *, with_links: bool = False, skipped: Collection[str] = ()
+) -> Iterator[str]:
+    """Yields the paths of the files that were created or changed in a tree, except in caches and in
+    the `skipped` folders, which are relative. With the tree's `source`, it also finds files that
+    were moved, or copied with their time."""
     has_source = os.path.isdir(source)
     for parent, names, files in os.walk(folder):
-        if os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files):
+        is_cache = os.path.basename(parent) == _CACHE or not _CACHE_MARKS.isdisjoint(files)
+        if is_cache or parent[len(folder) + 1 :] in skipped:
             names.clear()
             continue
         names.sort()

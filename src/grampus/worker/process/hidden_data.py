@@ -73,7 +73,7 @@ def hide_paths(paths: HiddenPaths, mount: Mount) -> None:
     for path in sorted({*paths.hidden, *kept}):
         target = os.fsencode(path)
         if path not in paths.hidden:
-            _bring_back(path, kept[path], mount)
+            bring_back(path, kept[path], mount)
         elif os.path.isdir(path):
             mount(b"grampus", target, b"tmpfs", 0, b"mode=0700,size=1m")
             covered.append(target)
@@ -86,7 +86,7 @@ def hide_paths(paths: HiddenPaths, mount: Mount) -> None:
         os.close(fd)
 
 
-def _bring_back(path: str, fd: int, mount: Mount) -> None:
+def bring_back(path: str, fd: int, mount: Mount) -> None:
     """Mounts what `fd` refers to at its old path, if that has been covered."""
     if os.path.exists(path):
         return

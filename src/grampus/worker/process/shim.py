@@ -312,6 +312,12 @@ class Shim:
             self._refuse(launch, f"cannot make its files: {error}", ours=True)
             return
         try:
+            if launch.mounts:
+                self._containment.mount_folders(launch.mounts)
+        except OSError as error:
+            self._refuse(launch, f"cannot mount its folder: {_reason(error)}", ours=True)
+            return
+        try:
             os.chdir(launch.cwd)
         except (OSError, ValueError) as error:
             why = f"cannot enter the folder {launch.cwd!r}: {_reason(error)}"
@@ -430,6 +436,8 @@ class Shim:
         """Reports that the attempt could not be started. With `ours` the cause is this machine, and
         the warden tries again; else it is the launch message."""
         os.chdir("/")
+        if launch.mounts:
+            self._containment.unmount_folders()
         self._close_pipes()
         self._remove_secrets()
         if self._cgroup is not None:
@@ -587,6 +595,8 @@ class Shim:
     def _report(self, attempt: RunningAttempt) -> None:
         self._attempt = None
         os.chdir("/")  # Leave its folder, which may be removed or unmounted now.
+        if attempt.launch.mounts:
+            self._containment.unmount_folders()
         self._close_pipes()
         if attempt.sampler is not None:
             attempt.sampler.sample(0)

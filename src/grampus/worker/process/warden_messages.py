@@ -154,6 +154,9 @@ class Launch(Struct, frozen=True, array_like=True, tag="launch"):
     cold_reason: str = ""
     #: For an attempt that finds no fork server with its module.
     libraries: WarmLibraries | None = None
+    #: Folders, each with the absolute path at which a cold attempt sees it. Sent only to wardens
+    #: whose `Ready.takes_mounts` is set.
+    mounts: tuple[tuple[str, str], ...] = ()
 
     def __repr__(self) -> str:
         return f"Launch({self.n}, {self.stem!r})"  # The environment may contain secrets.
@@ -253,6 +256,8 @@ class Ready(Struct, frozen=True, array_like=True, tag="ready"):
     limits: str = ""
     #: The setting `cgroup` with which it was started.
     cgroup: str = ""
+    #: Whether it knows `Launch.mounts`, and its shims have mounts of their own.
+    takes_mounts: bool = False
 
 
 class KeptSecrets(Struct, frozen=True, array_like=True, tag="secrets"):

@@ -44,6 +44,7 @@ from grampus.tasks.tracking.file_archive import (
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
+from grampus.worker.staging.datasets.work_paths import folders_of
 from grampus.worker.staging.job_files import JobFiles
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 
@@ -109,7 +110,8 @@ class AttemptTracking:
         if limit := max_kept(task.env):
             checkpoints = "" if rank else process.env.get(CHECKPOINTS_VARIABLE, "")
             own = "" if task.files else folder
-            job = JobFiles(limit, own, checkpoints, task.preemptible is not None)
+            datasets = tuple(folders_of(task).values())
+            job = JobFiles(limit, own, checkpoints, task.preemptible is not None, datasets)
             (root / _JOB).write_bytes(msgspec.json.encode(job))
         (root / _RECORD).write_bytes(msgspec.json.encode(sources))
 

@@ -23,6 +23,8 @@ INTERVAL_S = 60.0
 MAX_UNUSED_S = 7 * 24 * 3600
 #: A blob that was used within this time stays, because it may be about to be unpacked.
 MIN_UNUSED_S = 60
+#: The blobs of `evict_soon` stay for this time, unless they are at most so small.
+BRIEFLY_S, _SMALL_BYTES = 300, 256 * 1024
 
 
 class BlobCleanup:
@@ -34,6 +36,12 @@ class BlobCleanup:
         self._blobs = blobs
         self._clock = clock
         self._in_use = in_use
+        self._brief: set[str] = set()
+
+    def evict_soon(self, hash: str) -> None:
+        """Shortens the stay of a blob whose bytes the worker also has in another form."""
+        if self._blobs.size(hash) > _SMALL_BYTES:
+            self._brief.add(hash)
 
     async def run(self) -> None:
         """Runs until cancelled."""
@@ -51,6 +59,10 @@ class BlobCleanup:
         """Removes unused blobs and returns their number. `wanted` bytes are to become spare."""
         blobs, now = self._blobs, self._clock.now() / 1000
         blobs.discard_idle_uploads()
+        for hash in self._brief - in_use:
+            blobs.remove(hash, now - BRIEFLY_S)
+            if blobs.size(hash) < 0:
+                self._brief.discard(hash)
         stored = sorted(blobs.hashes(), key=itemgetter(1))
         total, removed = sum(blobs.size(hash) for hash, _ in stored), 0
         for hash, used_at in stored:

@@ -12,6 +12,7 @@ import re
 import shutil
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from itertools import islice
 from pathlib import PurePath
 
@@ -65,6 +66,8 @@ class FileKeeper:
         path = folder.path and os.path.realpath(folder.path)
         # A reused process runs in the renamed folder of its first attempt, and hands that back.
         self._names = re.compile(rf"{re.escape(os.path.dirname(path))}/\d+(\.kept)?(?=/|$)")
+        if folder.shown:
+            self._names = re.compile(rf"{re.escape(folder.shown)}(?=/|$)")
         if staged.process is not None and staged.process.is_shared:
             path += "/.used" if os.path.isdir(f"{path}/.used") else ""
         self._folder = replace(folder, path=path)
@@ -126,10 +129,11 @@ class FileKeeper:
         if ended.exit == NOT_YET_EXIT:
             return read  # A task with `poll` has thousands of such attempts.
         has_succeeded = ended.cause == "exit" and ended.exit == 0 and not read.broken
-        written = list(islice(written_files(folder.path), _MAX_WRITTEN_FILES))
+        find_written = partial(written_files, folder.path, skipped=folder.datasets)
+        written = list(islice(find_written(), _MAX_WRITTEN_FILES))
         kept = {f"{folder.path}/{SCRIPT_FILE}", *map(os.path.realpath, packed.kept)}
         returned = self._returned_paths(read.output, returned)
-        new = islice(written_files(folder.path, staged.source), _MAX_WRITTEN_FILES)
+        new = islice(find_written(staged.source), _MAX_WRITTEN_FILES)
         dangling = find_dangling(folder, returned, list(new), kept) if returned else []
         left_out = packed.left_out
         if staged.invocation is not None and staged.invocation.rank:
@@ -150,11 +154,7 @@ class FileKeeper:
             is_wanted = folder.holds_leftovers or (has_succeeded and bool(left_out or dangling))
             warnings += self._leave(leftovers, is_wanted, has_succeeded)
         if loss and has_succeeded:
-            # Notebooks are shown after a failure, too. A cleanup task may need the other results.
-            if read.output is not None and read.output.encoding != "notebook":
-                partial = read.output if read.output.encoding == "json" else None
-                read = replace(read, output=None, partial=partial)
-            read = replace(read, error=loss, exception=(OUTPUT_NOT_KEPT,), broken=True)
+            read = read.as_failure(loss, (OUTPUT_NOT_KEPT,))
         elif loss:
             warnings.insert(0, loss)
         return replace(read, warnings=(*warnings, *read.warnings))

@@ -24,6 +24,8 @@ class JobFiles(Struct, frozen=True):
     checkpoints: str
     #: If so, a stopped attempt doesn't upload its checkpoints, because another task is waiting.
     is_preemptible: bool
+    #: The folders of its datasets, relative to `folder`.
+    datasets: tuple[str, ...] = ()
 
     def select(
         self, earlier: str, was_stopped: bool, bundle: str
@@ -32,7 +34,8 @@ class JobFiles(Struct, frozen=True):
         earlier attempts, and `bundle` has those that were sent. Small files come first, and then
         the newest checkpoints."""
         inherited = _all_files(earlier) if self.folder else []
-        own = {each.name: each for each in (*inherited, *_written(self.folder, bundle))}
+        written = _written(self.folder, bundle, self.datasets)
+        own = {each.name: each for each in (*inherited, *written)}
         wanted = [each for name, each in own.items() if not _is_reserved(name)]
         wanted.sort(key=lambda each: each.status.st_size)
         if not (was_stopped and self.is_preemptible):
@@ -56,8 +59,8 @@ def _is_reserved(name: str) -> bool:
     return name == SCRIPT_FILE or name.startswith(f"{CHECKPOINTS}/")
 
 
-def _written(folder: str, bundle: str) -> list[Extra]:
-    paths = written_files(folder, bundle, with_links=True)
+def _written(folder: str, bundle: str, skipped: tuple[str, ...]) -> list[Extra]:
+    paths = written_files(folder, bundle, with_links=True, skipped=skipped)
     return _describe(folder, (path for path in paths if not is_model_link(folder, path)))
 
 

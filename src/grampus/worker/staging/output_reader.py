@@ -23,6 +23,8 @@ from grampus.worker.process.output.files import DEFAULT_CAP
 from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.datasets.committing import DatasetCommitter
+from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.file_keeper import FileKeeper
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
@@ -39,10 +41,12 @@ class OutputReader:
         transfer: BlobTransfer,
         tracking: AttemptTracking,
         set_waiting: Callable[[int, str], None] = lambda n, what: None,
+        datasets: DatasetLending | None = None,
     ) -> None:
         """`set_waiting` gets the number of an attempt and what its report waits for, or ""."""
         self._set_waiting = set_waiting
         self._tracking = tracking
+        self._datasets = datasets
         self._results = results
         self._masked = masked
         self._transfer = transfer
@@ -129,6 +133,13 @@ class OutputReader:
                 partial(self._upload, staged),
             )
             read = await keeper.keep(read, stream.returned_paths, self._transfer.blobs, upload)
+        if staged.datasets and ended.cause == "exit" and ended.exit == 0 and not read.broken:
+            assert self._datasets is not None
+            upload = partial(self._upload, staged)
+            committer = DatasetCommitter(
+                self._datasets, self._transfer, staged, upload, self._set_waiting
+            )
+            read = await committer.finish(read)
         return read
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:

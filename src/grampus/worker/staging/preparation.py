@@ -21,11 +21,12 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
+from grampus.clock import SystemClock
 from grampus.domain.definition.requirements import local_path
 from grampus.domain.run import AttemptState
 from grampus.errors import GrampusError, InvalidInput
 from grampus.protocol import MakeEnvironment
-from grampus.system.side_work import log_failure
+from grampus.system.side_work import contained, log_failure
 from grampus.tasks.launch import LaunchSettings, TaskFailure, TemplateError, plan
 from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
@@ -44,6 +45,7 @@ from grampus.worker.staging.booked.checkpoint_sync import (
 from grampus.worker.staging.booked.checkpoints import CheckpointDirectory
 from grampus.worker.staging.booked.process import BookedProcesses, CannotStartHere
 from grampus.worker.staging.bundles import BadBundle, Bundles
+from grampus.worker.staging.datasets.lending import DatasetLending
 from grampus.worker.staging.environments.dependencies import NONE, Dependencies, SharedFolders
 from grampus.worker.staging.environments.environment_build import EnvironmentFailed
 from grampus.worker.staging.launching.import_reports import ImportReports
@@ -93,6 +95,7 @@ class Preparation:
         booked: BookedProcesses | None = None,
         checkpoints: CheckpointDirectory | None = None,
         is_suspect: IsSuspect = lambda written_at: False,
+        datasets: DatasetLending | None = None,
     ) -> None:
         """`secret_folder` returns the folder in which an attempt finds secrets as files.
         `authority` is the file with which endpoints check the certificates of servers, None without
@@ -112,6 +115,7 @@ class Preparation:
         self._booked = booked or BookedProcesses()
         self._checkpoints = checkpoints or CheckpointDirectory(folder / "checkpoints", "")
         self._is_suspect = is_suspect
+        self._datasets = datasets or DatasetLending(folder, transfer, SystemClock().now, bool)
         self._steps = LaunchSteps(
             folder=folder,
             settings=settings,
@@ -155,7 +159,7 @@ class Preparation:
         False if `prepare` must be called."""
         invocation = staged.invocation
         assert invocation is not None
-        if invocation.checkpoints or invocation.cache:
+        if invocation.checkpoints or invocation.cache or invocation.datasets:
             return False  # A network disk must not hold up the event loop.
         if invocation.bundle is not None and staged.bundle is None:
             if self._bundles.acquire(invocation.bundle) is None:
@@ -190,6 +194,7 @@ class Preparation:
                             return CacheHit(staged.n, hit.use, hit.result)
                         await self._fetch_all(staged, limit)
                         await self._take_dependencies(staged, limit)
+                        await self._take_datasets(staged, limit)
                         await self._booked.check_gpus(staged.invocation)
                         return self._build_process(staged)
                     except OSError as error:
@@ -203,6 +208,8 @@ class Preparation:
             if trouble:
                 text = f"this machine could not prepare it: {trouble}"
                 return PrepareFailed(staged.n, AttemptState.CANCELLED, text)
+        except CannotStartHere as error:
+            return PrepareFailed(staged.n, AttemptState.CANCELLED, f"returned: {error}")
         except EnvironmentFailed as error:
             size = self._write_log(staged, error.log)
             return PrepareFailed(staged.n, AttemptState.FAILED, str(error), size)
@@ -257,17 +264,36 @@ class Preparation:
         self, staged: StagedAttempt, limit: asyncio.Timeout, blob: NeededBlob
     ) -> None:
         """Fetches a blob, and postpones `limit` for as long as that makes progress."""
-
-        def postpone(size: int) -> None:
-            due = asyncio.get_running_loop().time() + PREPARE_TIMEOUT_S + size / SLOWEST_DISK
-            # Repeating the preparation on a full disk is no progress.
-            if not limit.expired() and staged.n not in self._waiting:
-                limit.reschedule(max(due, limit.when() or 0))
-
+        postpone = partial(self._postpone, staged, limit)
         staged.blobs.add(blob.hash)
         postpone(blob.size)
         with self._transfer.watching(blob.hash, postpone):
             await self._needed.fetch_for(staged.n, blob)
+
+    def _postpone(self, staged: StagedAttempt, limit: asyncio.Timeout, size: int) -> None:
+        due = asyncio.get_running_loop().time() + PREPARE_TIMEOUT_S + size / SLOWEST_DISK
+        # Repeating the preparation on a full disk is no progress.
+        if not limit.expired() and staged.n not in self._waiting:
+            limit.reschedule(max(due, limit.when() or 0))
+
+    async def _take_datasets(self, staged: StagedAttempt, limit: asyncio.Timeout) -> None:
+        invocation = staged.invocation
+        assert invocation is not None
+        if not invocation.datasets or invocation.refusal:
+            return
+
+        def on_progress(what: str) -> None:
+            self._postpone(staged, limit, 0)
+            self._shared.set_waiting(staged.n, what)
+
+        staged.folder = staged.folder or self._work_folders.take_empty()
+        await self._datasets.lend(
+            staged,
+            None if staged.bundle is None else self._bundles.folder(staged.bundle),
+            self.tracking.held_folder(staged.stem),
+            partial(self._fetch_input, staged, limit),
+            on_progress,
+        )
 
     async def _fetch_all(self, staged: StagedAttempt, limit: asyncio.Timeout) -> None:
         """Fetches inputs and bundle, and takes a working directory."""
@@ -434,6 +460,7 @@ class Preparation:
         end."""
         staged.has_files_folder = not staged.port
         staged.folder_record = record.folder
+        self._datasets.adopt(staged)
         staged.checkpoints = "" if record.booked is None else record.booked.checkpoints
         staged.miss = self.cache.adopt(staged.stem)
         staged.keeps_files = self.tracking.keeps_files(staged.stem)
@@ -453,7 +480,8 @@ class Preparation:
             return
         path = staged.folder_record.path
         staged.source = "" if staged.bundle is None else self._bundles.folder(staged.bundle)
-        if staged.process is None or (staged.shell and self._has_received_files(staged)):
+        has_inputs = staged.datasets or (staged.shell and self._has_received_files(staged))
+        if staged.process is None or has_inputs:
             staged.has_written = True  # Its folders may be large, so a thread has to look.
         elif staged.process.is_shared:
             staged.has_written = not is_top_unmodified(path) and os.path.exists(path)
@@ -473,6 +501,11 @@ class Preparation:
         """Cancels the background task, and releases the bundle and the working directory."""
         if staged.task is not None:
             staged.task.cancel()
+        if staged.datasets is not None:
+            # Its folder can't be reused, but that says nothing about its function.
+            staged.ran, staged.has_written = False, True
+            with contained("taking back the datasets of an attempt"):
+                self._datasets.release(staged)
         if staged.folder is not None:
             # If the warden died, the attempt may still be writing: its slot is set because its end
             # was never reported. Its folder then stays until the next start.

@@ -15,6 +15,7 @@ from grampus.worker.cache.task_cache import Miss
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
+from grampus.worker.staging.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.staging.environments.dependencies import Dependencies
 
 
@@ -34,6 +35,7 @@ class StagedAttempt(Struct):
     source: str = ""
     #: Its working directory: a copy of the bundle, or an empty folder.
     folder: str | None = None
+    datasets: AttemptDatasets | None = None
     #: Its environment and model, as soon as it uses them.
     dependencies: Dependencies | None = None
     #: Its process was started and has ended by itself.

@@ -231,6 +231,7 @@ class StagedAttempts:
             fails_on_term=not isinstance(task.action, Shell | Python),
             libraries=staged.libraries,
             cold_reason=staged.cold_reason,
+            mounts=() if staged.datasets is None else staged.datasets.mounts,
         )
 
     def read(self, n: int, ended: Ended) -> None:
@@ -381,10 +382,12 @@ def _prepared(staged: StagedAttempt) -> Prepared:
     used = staged.dependencies
     names, image = ((), None) if used is None else (used.names, used.image)
     prepared = Prepared(staged.n, staged.port, names, staged.folder_record)
+    if staged.datasets is not None:
+        prepared = replace(prepared, warnings=tuple(staged.datasets.warnings))
     if image is None and not staged.checkpoint_warning:
         return prepared
     description, warning = ("", "") if image is None else (image.description, image.warning)
-    warnings = tuple(filter(None, (warning, staged.checkpoint_warning)))
+    warnings = tuple(filter(None, (warning, staged.checkpoint_warning, *prepared.warnings)))
     return replace(prepared, image=description, warnings=warnings)
 
 

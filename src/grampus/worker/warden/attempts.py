@@ -196,6 +196,7 @@ class WardenAttempts:
             self._instance, self._containment.name, len(self._slots), inventory, MAX_ENDPOINTS,
             takes_secrets=True, definitions=DEFINITIONS_VERSION, takes_grants=True,
             limits=self._homes.kind, cgroup=self._homes.setting,
+            takes_mounts=isinstance(self._containment, PidNamespace),
         )  # fmt: skip
         return [ready, Trouble(self._reported_trouble)] if self._reported_trouble else [ready]
 

@@ -29,6 +29,7 @@ from grampus.tasks.launch import (
     LaunchSettings,
     Plan,
     Process,
+    TaskFailure,
     plan,
     prepare,
 )
@@ -67,6 +68,11 @@ class _Attempt(NamedTuple):
     folder: str
     bundle: str | None
 
+    @property
+    def shown(self) -> str:
+        """The path at which it sees its folder."""
+        return self.folder if self.staged.datasets is None else self.staged.datasets.shown
+
 
 _Step = Callable[[_Attempt, Process], Process]
 
@@ -95,6 +101,10 @@ class LaunchSteps:
         assert invocation is not None
         made = plan(invocation.spec)
         task, used = made.task, staged.dependencies or NONE
+        if staged.datasets is not None:
+            folder = staged.datasets.work
+        elif (task.reads or task.writes) and not invocation.refusal:
+            raise TaskFailure("the server has sent no versions of its datasets")
         attempt = _Attempt(staged, invocation, made, task, folder, bundle)
         # Each step with its condition. A later wrapper runs outside an earlier one.
         steps: tuple[tuple[object, _Step], ...] = (
@@ -105,6 +115,7 @@ class LaunchSteps:
             (invocation.endpoint, self._add_endpoint),
             (made.is_booked, self._add_resources),
             (task.endpoint is None, self._add_metrics),
+            (staged.datasets, self._add_datasets),
             (task.files or task.mlflow or max_kept(task.env), self._keep_files),
             (task.mlflow, self._add_mlflow),
             (staged.miss, self._add_cache_watcher),
@@ -134,11 +145,14 @@ class LaunchSteps:
             environment=used.environment,
             secret_files=staged.secret_files,
             scratch=self.tracking.scratch_folder(staged.stem),
+            as_shown=None if staged.datasets is None else staged.datasets.as_shown,
         )
         if used.image is None:
             return build(self.settings)
+        moved = () if staged.datasets is None else staged.datasets.mounts
+        paths = self._used_paths(staged)
         process = prepare_in_image(
-            build, self.settings, attempt.task, used.image, attempt.folder, self._used_paths(staged)
+            build, self.settings, attempt.task, used.image, attempt.shown, paths, moved
         )
         return replace(process, why_no_fork="it runs in an image")
 
@@ -220,11 +234,22 @@ class LaunchSteps:
             append_warning(path, text)
         return process
 
+    def _add_datasets(self, attempt: _Attempt, process: Process) -> Process:
+        staged, datasets = attempt.staged, attempt.staged.datasets
+        assert datasets is not None
+        record = staged.folder_record or FolderRecord(attempt.folder)
+        staged.folder_record = replace(record, shown=datasets.shown, datasets=datasets.folders)
+        # A fork server has imported its modules from another path, and has other mounts.
+        return replace(process, why_no_fork="it uses a dataset")
+
     def _keep_files(self, attempt: _Attempt, process: Process) -> Process:
         staged = attempt.staged
         staged.keeps_files = staged.has_files_folder = True
         rank = attempt.invocation.rank
-        self.tracking.prepare(staged.stem, attempt.task, process, attempt.folder, rank)
+        cwd = process.cwd if staged.datasets is None else staged.datasets.on_disk(process.cwd)
+        self.tracking.prepare(
+            staged.stem, attempt.task, replace(process, cwd=cwd), attempt.folder, rank
+        )
         if attempt.invocation.splits_files:
             self.tracking.allow_split(staged.stem)
         return process
@@ -232,7 +257,7 @@ class LaunchSteps:
     def _add_mlflow(self, attempt: _Attempt, process: Process) -> Process:
         if attempt.staged.has_secrets and process.spec is None:
             process.env[SECRETS_VARIABLE] = msgspec.json.encode(attempt.invocation.secrets).decode()
-        argv = mlflow_launch.argv(attempt.folder, process.argv)
+        argv = mlflow_launch.argv(attempt.shown, process.argv)
         return replace(process, argv=argv, why_no_fork="it sets `mlflow`")
 
     def _add_cache_watcher(self, attempt: _Attempt, process: Process) -> Process:
@@ -240,7 +265,7 @@ class LaunchSteps:
         assert staged.miss is not None
         secrets = list(map(os.path.dirname, staged.secret_files.values()))
         process = self.cache.watch(
-            staged.stem, staged.miss, process, attempt.folder, attempt.bundle, secrets
+            staged.stem, staged.miss, process, attempt.shown, attempt.bundle, secrets
         )
         if attempt.task.airflow is not None:
             return replace(process, why_no_fork="it sets `cache`")

@@ -36,11 +36,12 @@ def prepare_in_image(
     image: Image,
     folder: str,
     shared: Iterable[Path],
+    moved: Iterable[tuple[str, str]] = (),
 ) -> Process:
     """Returns the process that `prepare` builds, in the image.
 
     `folder`: the attempt's working folder. `shared`: paths of the worker that the attempt needs.
-    Raises what `prepare` raises."""
+    `moved`: as `Launch.mounts`. Raises what `prepare` raises."""
     driver, declared = find_driver(), [read_mount(text) for text in task.mounts]
     variables = base_variables(image, settings.env, declared, driver)
     if contact := settings.env.get(CONTACT_VARIABLE):  # It is in the worker's shared folder.
@@ -48,7 +49,7 @@ def prepare_in_image(
     process = prepare(replace(settings, env=variables))
     own = {os.path.abspath(path) for path in shared}
     mounts = [*declared, *(Mount(path) for path in sorted(own) if os.path.exists(path))]
-    argv = enter(image, mounts, _packages(), driver, task.env)
+    argv = enter(image, mounts, _packages(), driver, task.env, moved)
     programs = process.env["PATH"].split(":")
     connect_python(image.root, [*programs, os.path.dirname(task.python or "")])
     env, is_python = process.env, isinstance(task.action, Python)

@@ -85,11 +85,13 @@ def enter(
     packages: Mapping[str, str],
     driver: GpuDriver,
     declared: Iterable[str],
+    moved: Iterable[tuple[str, str]] = (),
 ) -> list[str]:
     """Returns bubblewrap with its options; the command follows after `--`.
 
     `packages`: paths of Grampus and what it imports, by name. `declared`: names of the variables
-    that the task sets. Raises TaskFailure, and OSError if the disk is full."""
+    that the task sets. `moved`: folders, each with the path at which the command sees it. Raises
+    TaskFailure, and OSError if the disk is full."""
     root, argv = image.root, [image.bubblewrap.program, "--new-session"]
     if image.bubblewrap.has_overlay:
         # In memory: the end of a layer on the disk would wait until the whole disk is synced.
@@ -124,6 +126,8 @@ def enter(
         if not os.path.exists(mount.path):
             raise TaskFailure(f"mounts: {mount.path} does not exist on this worker")
         bind("--ro-bind" if mount.is_read_only else "--dev-bind", mount.path, mount.path)
+    for source, target in moved:
+        bind("--bind", source, target)
     add_mount_point(root, _OWN, is_folder=True)
     argv += ["--tmpfs", _OWN, *_links(packages, driver.libraries)]
     inside = {n: text for n, text in image.variables.items() if n.startswith(_ONLY_INSIDE)}

@@ -1,0 +1,223 @@
+"""Makes the next versions of what a successful attempt has written, and checks what it has read."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from grampus.datasets.blobs import Damaged, Fetch
+from grampus.datasets.commit import Committed, commit
+from grampus.datasets.index import Index
+from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.versions import MAX_BLOBS, Change, unpack_hashes, version_name
+from grampus.domain.run import OUTPUT_NOT_KEPT
+from grampus.errors import GrampusError, TooLarge, UsageError
+from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
+from grampus.tasks.failure import TaskFailure
+from grampus.tasks.tracking.file_archive import name_files
+from grampus.worker.core.inputs import ResultRead
+from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
+from grampus.worker.staging.datasets.copies import Copy, Loan
+from grampus.worker.staging.datasets.copy_thread import CopyThread
+from grampus.worker.staging.datasets.deployed_files import REPLACED_FILE
+from grampus.worker.staging.datasets.lending import DatasetLending
+from grampus.worker.staging.datasets.reader_changes import find_changes
+from grampus.worker.staging.datasets.versions import Opened, open_version
+from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
+from grampus.worker.staging.staged_attempt import StagedAttempt
+
+T = TypeVar("T")
+
+#: How often a writer asks whether the servers still have the blobs of its base, and how long that
+#: may take, in seconds.
+CHECK_INTERVAL_S, _CHECK_TIMEOUT_S = 3600.0, 30.0
+
+
+class DatasetCommitter:
+    """Handles the datasets of one attempt. It can start over in the next process of the worker,
+    because the folders stay in place until the attempt is reported."""
+
+    def __init__(
+        self,
+        lending: DatasetLending,
+        transfer: BlobTransfer,
+        staged: StagedAttempt,
+        upload: Callable[[str], Awaitable[bool]],
+        set_waiting: Callable[[int, str], None],
+    ) -> None:
+        """`upload` waits for the servers, and returns False if the blob is gone."""
+        assert staged.datasets is not None
+        self._lending, self._transfer, self._upload = lending, transfer, upload
+        self._staged, self._state = staged, staged.datasets
+        self._needed = NeededBlobs(transfer, set_waiting)
+        self._set_waiting = partial(set_waiting, staged.n)
+        self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
+        self._warnings: list[str] = []
+
+    async def finish(self, read: ResultRead) -> ResultRead:
+        """Returns a success with its changes, or turns it into a failure."""
+        try:
+            changes = await self._commit_all()
+        except TaskFailure as failure:
+            return read.as_failure(self._mask(str(failure)), failure.names)
+        except BlobLost as error:
+            return read.as_failure(str(error))
+        warnings = (*map(self._mask, self._warnings), *read.warnings)
+        return replace(read, datasets=changes, warnings=warnings)
+
+    async def _commit_all(self) -> tuple[Change, ...]:
+        record = self._staged.folder_record
+        if record is None or sorted(record.datasets) != sorted(self._state.folders):
+            raise TaskFailure("its worker has lost track of its datasets, so nothing was saved")
+        changes = []
+        for copy in self._state.copies.values():
+            loan = copy.record.loan
+            assert loan is not None
+            if loan.writes:
+                changes.append(await self._commit(copy, loan))
+            else:
+                await self._check_reader(copy, loan)
+        if sum(len(unpack_hashes(change.blobs)) for change in changes) > MAX_BLOBS:
+            raise TaskFailure(
+                "its datasets are too large to be saved together. Write them in separate tasks",
+                (OUTPUT_NOT_KEPT,),
+            )
+        return tuple(changes)
+
+    async def _commit(self, copy: Copy, loan: Loan) -> Change:
+        given, staged = loan.given, self._staged
+        refusal = f"could not save the dataset {given.dataset} from {loan.folder}/"
+        if (folder := loan.locate()) is None:
+            raise TaskFailure(
+                f"{refusal}: the task has removed that folder, or replaced it with a file or a"
+                " link. The dataset is unchanged. To empty it, create the folder again",
+                (OUTPUT_NOT_KEPT,),
+            )
+        if staged.has_secrets and staged.masks is None:
+            raise TaskFailure(f"{refusal}: the worker could not check it for secrets")
+        thread = CopyThread(copy, self._set_waiting)
+
+        def work() -> Committed:
+            opened = self._open(loan, thread)
+            if opened.files and not _has_files(folder):
+                self._warnings.append(_describe_emptied(loan))
+            return commit(
+                given.dataset,
+                folder,
+                opened.index,
+                lambda hash, data: thread.call(self._store(hash, data)),
+                scan=copy.record.scan,
+                path=loan.path,
+                leave_out=thread.call(self._patiently(partial(opened.deployed.settle, folder))),
+                lost=thread.call(self._find_lost(copy, opened.index)) if opened.index else (),
+                secrets=staged.masks,
+                progress=thread.progress,
+            )
+
+        try:
+            change, scan = await thread.run(work)
+        except (UsageError, TooLarge) as error:
+            raise TaskFailure(f"{refusal}: {error}", (OUTPUT_NOT_KEPT,)) from None
+        except OSError as error:
+            raise TaskFailure(f"{refusal}: {error.strerror or error}") from None
+        except Damaged as error:
+            text = describe_damage(given.dataset, given.version, error.blob, error.problem)
+            raise BlobLost(text) from None
+        copy.record = replace(copy.record, scan=scan)
+        if change.content is not None:
+            copy.record = replace(copy.record, hash=change.content.hash, size=change.content.size)
+        return change
+
+    def _open(self, loan: Loan, thread: CopyThread) -> Opened:
+        """Called in `thread`."""
+        if (opened := self._state.opened.get(loan.given.dataset)) is not None:
+            return opened
+        fetch: Fetch = partial(
+            self._lending.open_blob, self._staged, loan.given, thread, self._fetch
+        )
+        return open_version(loan.given, loan.deployed, fetch)
+
+    async def _fetch(self, blob: NeededBlob) -> None:
+        await self._needed.fetch_for(self._staged.n, blob)
+
+    async def _find_lost(self, copy: Copy, base: Index) -> set[str]:
+        """Returns the blobs that the servers have lost. A worker with a copy wouldn't notice that
+        otherwise, and it is the only one that can store them again."""
+        lost, now = set[str](), asyncio.get_running_loop().time()
+        if now >= copy.check_at:
+            with suppress(GrampusError, TimeoutError):
+                async with asyncio.timeout(_CHECK_TIMEOUT_S):
+                    for hash in base.blobs:
+                        if not await self._transfer.is_stored(hash):
+                            lost.add(hash)
+            # This version may not be accepted, so look again until nothing is lost.
+            copy.check_at = now if lost else now + CHECK_INTERVAL_S
+        return lost
+
+    async def _store(self, hash: str, data: bytes) -> None:
+        """Stores and uploads a blob, however long the servers are away."""
+        blobs = self._transfer.blobs
+
+        def put() -> None:
+            if blobs.renew(hash) < 0:
+                blobs.require_spare(len(data))
+                blobs.put_pieces(hash, [data])
+
+        self._staged.blobs.add(hash)
+        await self._patiently(put, len(data))
+        while not await self._upload(hash):
+            await self._patiently(put, len(data))
+        self._lending.let_go(self._staged, hash)
+
+    async def _patiently(self, write: Callable[[], T], size: int = 0) -> T:
+        """Calls `write` in a thread, and again for up to ROOM_TIMEOUT_S while the disk is full."""
+        loop, delays = asyncio.get_running_loop(), retry_delays()
+        until = loop.time() + ROOM_TIMEOUT_S
+        while True:
+            try:
+                return await asyncio.to_thread(write)
+            except OSError as error:
+                if error.errno not in FULL_DISK or loop.time() >= until:
+                    raise
+                self._set_waiting(f"its datasets can't be stored yet: {error.strerror}")
+            await self._transfer.make_room(size)
+            self._lending.copies.evict(size - self._transfer.blobs.spare_bytes())
+            await asyncio.sleep(next(delays))
+
+    async def _check_reader(self, copy: Copy, loan: Loan) -> None:
+        thread, changed = CopyThread(copy, self._set_waiting), [f"{loan.folder}/"]
+        if (folder := loan.locate()) is not None:
+            try:
+                names = await thread.run(
+                    lambda: find_changes(folder, self._open(loan, thread), thread.progress)
+                )
+                changed = [f"{loan.folder}/{name}" for name in names]
+            except (UsageError, TooLarge):
+                pass  # It has added something that no version can have.
+            except (Damaged, GrampusError, OSError):
+                return  # Its result is good, whatever has become of the version since.
+        if changed:
+            self._warnings.append(
+                f"its changes to {name_files(changed, self._mask)} were dropped, because it only"
+                f" reads the dataset {loan.given.dataset}. To save them, use `writes` instead of"
+                " `reads`. Write temporary files to a temporary directory"
+            )
+
+
+def _has_files(folder: str) -> bool:
+    return any(set(files) - {REPLACED_FILE} for _, _, files in os.walk(folder))
+
+
+def _describe_emptied(loan: Loan) -> str:
+    name = loan.given.dataset
+    text = f"it deleted all files of the dataset {name}"
+    if loan.given.trial:
+        return text
+    before = version_name(name, loan.given.version)
+    return f"{text}. If that was a mistake, run: grampus dataset put {name} {before}"

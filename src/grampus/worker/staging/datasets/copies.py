@@ -1,0 +1,183 @@
+"""Keeps the worker's copies of datasets, and lends each to one attempt at a time.
+
+A copy's files move into the attempt's working directory, and back afterward. Nothing here is
+trusted: `restore` compares a copy with the wanted version before each use. The record of a copy
+only says which one is likely to be closest, and where its files are while it is lent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import stat
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from grampus.domain.datasets.versions import GivenDataset
+from grampus.worker.process.file_tree import remove
+
+#: How many unused copies stay.
+MAX_UNUSED = 64
+#: How long a dataset's most recently used copy stays, and how long its others do, in ms.
+KEEP_MS, KEEP_SPARE_MS = 7 * 24 * 3600 * 1000, 10 * 60 * 1000
+_RECORD = "record"
+
+
+class Loan(Struct, frozen=True):
+    """What the next process of the worker needs to finish the attempt that has a copy."""
+
+    stem: str
+    given: GivenDataset
+    writes: bool
+    #: The attempt's working directory, where that moves if it is held, and the dataset's folder
+    #: relative to it.
+    work: str
+    held: str
+    folder: str
+    #: The absolute path at which the attempt sees the dataset.
+    path: str
+    #: The folder with the deployed files that belong there, or "".
+    deployed: str = ""
+
+    def locate(self) -> str | None:
+        """Returns the dataset's folder; None if the task has removed it, or put something else in
+        its place. A link might lead to a folder that isn't ours."""
+        work = self.work if os.path.lexists(self.work) else self.held
+        path = os.path.join(os.path.realpath(os.path.dirname(work)), os.path.basename(work))
+        path = os.path.join(path, self.folder)
+        return path if os.path.isdir(path) and os.path.realpath(path) == path else None
+
+
+class CopyRecord(Struct, frozen=True):
+    dataset: str
+    #: The version that it was last equal to, the trial that used it, and its size then.
+    hash: str = ""
+    trial: str = ""
+    size: int = 0
+    used_at: int = 0
+    #: The record of `commit` or `restore`.
+    scan: bytes = b""
+    loan: Loan | None = None
+
+
+@dataclass(eq=False)
+class Copy:
+    home: Path
+    record: CopyRecord
+    is_taken: bool = False
+    #: The threads that work on it. One may outlive its attempt for a moment.
+    threads: int = 0
+    #: When to ask the servers again whether they have its blobs, by the loop's clock.
+    check_at: float = 0
+
+    @property
+    def files(self) -> Path:
+        """Where its files are unless it is lent."""
+        return self.home / "files"
+
+    @property
+    def is_free(self) -> bool:
+        return not (self.is_taken or self.threads)
+
+    def save(self) -> None:
+        """Raises OSError."""
+        aside = self.home / f"{_RECORD}.new"
+        aside.write_bytes(msgspec.msgpack.encode(self.record))
+        aside.rename(self.home / _RECORD)
+
+
+class Copies:
+    """Use it on the event loop."""
+
+    def __init__(self, folder: Path, now: Callable[[], int]) -> None:
+        self._folder, self._now = folder, now
+        self._copies: list[Copy] = []
+        self._unreadable: list[Path] = []
+        for home in folder.glob("*"):
+            try:
+                record = msgspec.msgpack.decode((home / _RECORD).read_bytes(), type=CopyRecord)
+                self._copies.append(Copy(home, record, is_taken=record.loan is not None))
+            except (OSError, msgspec.DecodeError):
+                self._unreadable.append(home)
+
+    def lent_to(self, stem: str) -> list[Copy]:
+        return [c for c in self._copies if c.record.loan is not None and c.record.loan.stem == stem]
+
+    def recover(self, adopted: Collection[str]) -> None:
+        """Takes back what an earlier process has lent to attempts that are over. `adopted` has the
+        stems of the others."""
+        while self._unreadable:
+            _remove_later(self._unreadable.pop())
+        for copy in list(self._copies):
+            if copy.record.loan is not None and copy.record.loan.stem not in adopted:
+                self.give_back(copy)
+
+    def take(self, given: GivenDataset) -> Copy:
+        """Returns the free copy that is closest to a version, or an empty one. Raises OSError."""
+        hash = "" if given.content is None else given.content.hash
+
+        def closeness(copy: Copy) -> tuple[bool, bool, int]:
+            record = copy.record
+            return record.hash == hash, record.trial == given.trial, record.used_at
+
+        free = [copy for copy in self._of(given.dataset) if copy.is_free]
+        copy = max(free, key=closeness, default=None)
+        if copy is None:
+            copy = Copy(self._folder / os.urandom(8).hex(), CopyRecord(given.dataset))
+            self._copies.append(copy)
+        copy.home.mkdir(mode=0o700, parents=True, exist_ok=True)
+        copy.is_taken = True
+        return copy
+
+    def find_lent(self, dataset: str) -> str | None:
+        """Returns the folder of a copy that an attempt is using."""
+        loans = (copy.record.loan for copy in self._of(dataset))
+        return next(filter(None, (loan.locate() for loan in loans if loan is not None)), None)
+
+    def _of(self, dataset: str) -> list[Copy]:
+        return [copy for copy in self._copies if copy.record.dataset == dataset]
+
+    def give_back(self, copy: Copy) -> None:
+        """Frees a copy. All processes of its attempt must have ended."""
+        loan = copy.record.loan
+        copy.record, copy.is_taken = replace(copy.record, loan=None, used_at=self._now()), False
+        try:
+            if loan is not None and not copy.files.exists():
+                if (folder := loan.locate()) is None:
+                    raise FileNotFoundError
+                os.chmod(folder, stat.S_IRWXU)  # Only a writable folder can move.
+                os.rename(folder, copy.files)
+            copy.save()
+        except OSError:
+            self.discard(copy)
+
+    def discard(self, copy: Copy) -> None:
+        """Forgets a copy. If it is lent, its files go with the attempt's working directory."""
+        self._copies.remove(copy)
+        with suppress(OSError):
+            (copy.home / _RECORD).unlink()
+        _remove_later(copy.home)
+
+    def evict(self, lacking: int = 0) -> None:
+        """Removes the copies that aren't worth keeping, and further ones to free `lacking` bytes.
+        The longest unused go first."""
+        free = sorted((c for c in self._copies if c.is_free), key=lambda c: c.record.used_at)
+        newest = {copy.record.dataset: copy for copy in free}
+        for left, copy in zip(range(len(free), 0, -1), free, strict=True):
+            keep = KEEP_MS if newest[copy.record.dataset] is copy else KEEP_SPARE_MS
+            if lacking > 0 or left > MAX_UNUSED or self._now() - copy.record.used_at > keep:
+                lacking -= copy.record.size
+                self.discard(copy)
+
+    def __len__(self) -> int:
+        return len(self._copies)
+
+
+def _remove_later(folder: Path) -> None:
+    asyncio.get_running_loop().run_in_executor(None, remove, str(folder))

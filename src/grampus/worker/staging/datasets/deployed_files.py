@@ -1,0 +1,111 @@
+"""Lets the deployed files in a dataset's folder show through until a task changes them.
+
+They are copied into the folder for each attempt, and left out of its commit if they are unchanged.
+Once a task changes or deletes one, the version remembers which deployed content it has replaced.
+That list is a file of the dataset, which tasks don't see.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import os
+import shutil
+import stat
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+
+import msgspec
+
+from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
+from grampus.datasets.index import Index
+
+#: In the dataset's folder: the fingerprint of each deployed file that was replaced, by its path.
+REPLACED_FILE = ".grampus-replaced"
+
+
+class DeployedFiles:
+    """All methods block, and raise OSError. Paths are relative to the dataset's folder."""
+
+    def __init__(self, source: str, index: Index | None, replaced: bytes) -> None:
+        """`source` is the folder in the bundle, or "". `replaced` is REPLACED_FILE of `index`."""
+        self._source, self._listed = source, replaced
+        self._entries = {} if index is None else index.entries
+        self._replaced: dict[str, str] = {}
+        with suppress(msgspec.DecodeError):  # It is empty, or somebody has uploaded another.
+            self._replaced = msgspec.json.decode(replaced, type=dict[str, str])
+        self.folders: list[str] = []
+        #: The files that the task gets from the bundle, those that the version has too, and those
+        #: that it hides although no task has seen their present content.
+        self.shown: list[str] = []
+        self._equal: list[str] = []
+        self.surprises: list[str] = []
+        for path in self._walk("") if source else ():
+            self._classify(path)
+
+    def _walk(self, folder: str) -> Iterator[str]:
+        for name in sorted(os.listdir(os.path.join(self._source, folder))):
+            path = os.path.join(folder, name)
+            if name == "__pycache__" or path == REPLACED_FILE:
+                continue
+            if not os.path.isdir(os.path.join(self._source, path)):
+                yield path
+            elif (entry := self._entry(path)) is None or entry.kind == "folder":
+                self.folders.append(path)
+                yield from self._walk(path)
+
+    def _classify(self, path: str) -> None:
+        entry = self._entry(path)
+        if entry is None and path not in self._replaced:
+            self.shown.append(path)
+            return
+        fingerprint = self._fingerprint(path)
+        if entry is not None and fingerprint == sha256(entry.digests).hexdigest():
+            self._equal.append(path)
+        elif self._replaced.get(path) != fingerprint:
+            (self.shown if entry is None else self.surprises).append(path)
+
+    def show(self, folder: Path) -> None:
+        """Completes a folder that is equal to the version."""
+        (folder / REPLACED_FILE).unlink(missing_ok=True)
+        for path in self.folders:
+            (folder / path).mkdir(exist_ok=True)
+        for path in self.shown:
+            shutil.copy2(os.path.join(self._source, path), folder / path)
+
+    def is_unchanged(self, folder: str, path: str) -> bool:
+        """Returns True if `folder` has this deployed file."""
+        own = os.path.join(folder, path)
+        try:
+            is_file = stat.S_ISREG(os.lstat(own).st_mode)
+            return is_file and filecmp.cmp(own, os.path.join(self._source, path))
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        finally:
+            filecmp.clear_cache()  # It knows files only by their size and time.
+
+    def settle(self, folder: str) -> list[str]:
+        """Records in a writer's folder what it has replaced. Returns the paths to leave out."""
+        unchanged = {p for p in (*self.shown, *self._equal) if self.is_unchanged(folder, p)}
+        replaced = {path: old for path, old in self._replaced.items() if path not in unchanged}
+        for path in {*self.shown, *self._equal} - unchanged:
+            replaced[path] = self._fingerprint(path)
+        listed = self._listed
+        if replaced != self._replaced:
+            listed = msgspec.json.encode(replaced, order="sorted") if replaced else b""
+        file = Path(folder, REPLACED_FILE)
+        file.unlink(missing_ok=True)
+        if listed:
+            file.write_bytes(listed)
+            file.chmod(0o644)
+        return [*self.folders, *unchanged.intersection(self.shown)]
+
+    def _entry(self, path: str) -> Entry | None:
+        return self._entries.get(os.fsencode(path))
+
+    def _fingerprint(self, path: str) -> str:
+        with open(os.path.join(self._source, path), "rb") as file:
+            chunks = iter(partial(file.read, CHUNK_BYTES), b"")
+            return sha256(b"".join(map(digest_of, chunks))).hexdigest()

@@ -1,0 +1,53 @@
+"""Finds the files that a reader has changed in its copy, which are dropped."""
+
+from __future__ import annotations
+
+import os
+
+from grampus.datasets.entries import Entry, show_path
+from grampus.datasets.listing import Found, list_folder
+from grampus.datasets.progress import Meter, Progress
+from grampus.datasets.reading import hash_file
+from grampus.worker.staging.datasets.versions import Opened
+
+#: The endings of the logs that SQLite and DuckDB keep beside a database.
+_LOGS = (b"-wal", b"-journal", b".wal")
+
+
+def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
+    """Returns the files that are new, changed or gone. It blocks, and raises what `commit` does."""
+    top, before = os.fsencode(folder), {entry.path: entry for entry in opened.files}
+    listing = list_folder(top, before, (), Meter(progress, "listing"))
+    now = {each.entry.path: each for each in listing if each.entry.kind != "folder"}
+    changed = []
+    for path in opened.deployed.shown:
+        now.pop(os.fsencode(path), None)
+        if not opened.deployed.is_unchanged(folder, path):
+            changed.append(path)
+    # Merely opening a database moves a log that its writer has left into it.
+    logs = [path for path, entry in before.items() if path.endswith(_LOGS)]
+    ignored = {*logs, *(_database_of(path) for path in logs if before[path].size)}
+    meter = Meter(progress, "reading", sum(entry.size for entry in before.values()))
+    for path in (before.keys() | now.keys()) - ignored:
+        found, old = now.get(path), before.get(path)
+        if _is_scratch(path, found):
+            continue
+        if found is None or old is None or not _is_same(top, found, old, meter):
+            changed.append(show_path(path))
+    return sorted(changed)
+
+
+def _database_of(log: bytes) -> bytes:
+    return next(log.removesuffix(ending) for ending in _LOGS if log.endswith(ending))
+
+
+def _is_scratch(path: bytes, found: Found | None) -> bool:
+    is_empty_log = found is not None and path.endswith(_LOGS) and not found.entry.size
+    return is_empty_log or path.endswith(b"-shm") or b"__pycache__" in path.split(b"/")
+
+
+def _is_same(top: bytes, found: Found, old: Entry, meter: Meter) -> bool:
+    new = found.entry
+    if (new.kind, new.size, new.target) != (old.kind, old.size, old.target):
+        return False
+    return new.mtime_ns == old.mtime_ns or hash_file(top, found, old, None, meter) == old.digests

@@ -1,0 +1,69 @@
+"""Opens the version that an attempt was given, and fills a copy with it. Everything here blocks."""
+
+from __future__ import annotations
+
+import os
+import stat
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from grampus.datasets.blobs import Fetch
+from grampus.datasets.entries import Entry
+from grampus.datasets.index import Index, read_index
+from grampus.datasets.progress import Meter, Progress
+from grampus.datasets.restore import read_file
+from grampus.domain.datasets.versions import GivenDataset
+from grampus.worker.staging.datasets.deployed_files import REPLACED_FILE, DeployedFiles
+
+_PIECE_BYTES = 8 * 1024 * 1024
+_MAX_REPLACED_BYTES = 16 * 1024 * 1024
+
+
+class Opened(NamedTuple):
+    #: None for a dataset that doesn't exist yet.
+    index: Index | None
+    deployed: DeployedFiles
+
+    @property
+    def files(self) -> list[Entry]:
+        """The files and links that the task gets from the version."""
+        entries = () if self.index is None else self.index.entries.values()
+        return [e for e in entries if e.kind != "folder" and e.path != REPLACED_FILE.encode()]
+
+
+def open_version(given: GivenDataset, deployed: str, fetch: Fetch) -> Opened:
+    """`deployed` is the dataset's folder in the bundle, or "". Raises Damaged and OSError."""
+    if given.content is None:
+        return Opened(None, DeployedFiles(deployed, None, b""))
+    index, replaced = read_index(given.content, fetch), b""
+    entry = index.entries.get(REPLACED_FILE.encode())
+    if entry is not None and entry.size <= _MAX_REPLACED_BYTES:
+        replaced = b"".join(read_file(index, entry, fetch))
+    return Opened(index, DeployedFiles(deployed, index, replaced))
+
+
+def clone(source: str, target: Path, index: Index, progress: Progress) -> None:
+    """Copies what it can of a version's files into a new folder, to spare their download. A task
+    may be changing `source`, so the result is only a starting point for `restore`."""
+    meter = Meter(progress, "fetching", index.content.size)
+    target.mkdir()
+    for entry in index.entries.values():
+        name = os.fsdecode(entry.path)
+        with suppress(OSError):
+            if entry.kind == "folder":
+                (target / name).mkdir()
+            elif entry.kind == "file":
+                _copy_file(os.path.join(source, name), target / name, entry.size, meter)
+
+
+def _copy_file(source: str, target: Path, size: int, meter: Meter) -> None:
+    with ExitStack() as stack:
+        read = os.open(source, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        stack.callback(os.close, read)
+        if not stat.S_ISREG(os.fstat(read).st_mode):
+            return
+        write = stack.enter_context(open(target, "xb")).fileno()
+        while size and (copied := os.copy_file_range(read, write, min(size, _PIECE_BYTES))):
+            size -= copied
+            meter.add(copied)

@@ -1,0 +1,74 @@
+"""Chooses the path at which an attempt with datasets sees its working directory.
+
+Tools such as dlt write absolute paths into their files, so that path should never change. With
+mounts, it is the same everywhere. Without them, the worker has a fixed folder for each dataset,
+which only one attempt can use at a time.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from grampus.datasets.entries import Entry
+from grampus.domain.datasets.versions import GivenDataset, version_name
+from grampus.domain.workflow import Task
+
+#: It isn't at the top, because a mount point can't be added there (`process/shown_folders`).
+WORK_PATH = "/var/grampus-work"
+#: In the worker's folder: the parent of its fixed folders.
+FIXED_FOLDERS = "datasets/work"
+_WORK = re.compile(rf"{WORK_PATH}(?=/)|.*/{FIXED_FOLDERS}/[^/]+")
+#: How much is searched for a path: of each file, and in all. Opening a file counts as `_FILE_COST`.
+_SEARCHED_BYTES, _TOTAL_BYTES, _FILE_COST = 1024**2, 64 * 1024**2, 16 * 1024
+
+
+def folders_of(task: Task) -> dict[str, str]:
+    """Returns the folder of each dataset, beginning with those that the task writes."""
+    pairs = sorted(task.writes.items()) + sorted(task.reads.items())
+    return {name: os.path.normpath(folder) for name, folder in pairs}
+
+
+def work_path_of(path: str) -> str:
+    """Returns the working directory in a `Content.path`."""
+    found = _WORK.match(path)
+    return path if found is None else found[0]
+
+
+def fixed_name(given: GivenDataset) -> str:
+    """Returns the name of a writer's fixed folder. A trial doesn't hold up the real writers."""
+    return f"{given.dataset}.{given.trial}" if given.trial else given.dataset
+
+
+def find_mention(folder: Path, files: Iterable[Entry], path: str) -> str | None:
+    """Returns the name of a file that contains `path`. Tools keep their settings in small files,
+    or at the start of large ones. It blocks."""
+    wanted, left = re.compile(re.escape(os.fsencode(path)) + rb"(?![\w.-])"), _TOTAL_BYTES
+    for entry in sorted(files, key=lambda entry: entry.size):
+        if entry.kind != "file" or entry.path.endswith((b".log", b".pyc")):
+            continue
+        if (left := left - min(entry.size, _SEARCHED_BYTES) - _FILE_COST) < 0:
+            break
+        with suppress(OSError), open(folder / os.fsdecode(entry.path), "rb") as file:
+            if wanted.search(file.read(_SEARCHED_BYTES)):
+                return entry.name
+    return None
+
+
+def describe_move(given: GivenDataset, file: str, path: str) -> str:
+    """Returns the warning for a version whose `file` names a path that the attempt doesn't have."""
+    assert given.content is not None
+    before = given.content.path
+    advice = "Give the dataset the same folder in all tasks"
+    if work_path_of(before) != work_path_of(path):
+        advice = (
+            "The path is only the same on workers whose containment is pid-namespace (see grampus"
+            " doctor). Use those, or always the same worker"
+        )
+    return (
+        f"{version_name(given.dataset, given.version)} was written at {before}, and its file {file}"
+        f" names that place, but this task has it at {path}. {advice}"
+    )
