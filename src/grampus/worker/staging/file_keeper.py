@@ -37,7 +37,7 @@ from grampus.worker.process.warden_messages import Ended
 from grampus.worker.staging.attempt_tracking import AttemptTracking
 from grampus.worker.staging.blob_transfer import retry_delays
 from grampus.worker.staging.dbt_output import without_dbt_output
-from grampus.worker.staging.left_files import find_dangling, judge
+from grampus.worker.staging.left_files import advise_dataset, find_dangling, judge
 from grampus.worker.staging.staged_attempt import StagedAttempt
 
 _MAX_WRITTEN_FILES, _MAX_RETURNED_PATHS = 100_000, 100
@@ -177,7 +177,7 @@ class FileKeeper:
         return [
             f"its folder was deleted with {names}. To keep files, list them in `files`. To pass one"
             " to another task, return its Path. Write temporary ones to a temporary directory, or"
-            " delete them"
+            f" delete them. {advise_dataset(missed, self._folder.datasets, self._mask)}"
         ]
 
     def _hold(self) -> str:

@@ -45,6 +45,19 @@ def judge(
     return Verdict("; ".join(losses), warnings)
 
 
+def advise_dataset(
+    files: Sequence[str], datasets: Sequence[str], mask: Callable[[str], str]
+) -> str:
+    """Says how to keep deleted `files` for the next run. `datasets` has the task's folders."""
+    start = "To use them in the next run"
+    if datasets:
+        return f"{start}, write them to a folder in `writes`"
+    folders = {file.rpartition("/")[0].partition("/")[0] for file in files}
+    if len(folders) == 1 and (folder := mask(folders.pop())):
+        return f'{start}, make their folder a dataset: writes={{"NAME": "{folder}"}}'
+    return f'{start}, write them to data/ and make that a dataset: writes={{"NAME": "data"}}'
+
+
 def find_dangling(
     folder: FolderRecord, returned: Mapping[str, str], written: Sequence[str], kept: set[str]
 ) -> list[str]:

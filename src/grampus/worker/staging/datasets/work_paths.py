@@ -27,9 +27,9 @@ _SEARCHED_BYTES, _TOTAL_BYTES, _FILE_COST = 1024**2, 64 * 1024**2, 16 * 1024
 
 
 def folders_of(task: Task) -> dict[str, str]:
-    """Returns the folder of each dataset, beginning with those that the task writes."""
+    """Returns the folder of each dataset in the attempt's own, beginning with those it writes."""
     pairs = sorted(task.writes.items()) + sorted(task.reads.items())
-    return {name: os.path.normpath(folder) for name, folder in pairs}
+    return {name: os.path.normpath(os.path.join(task.cwd or "", folder)) for name, folder in pairs}
 
 
 def work_path_of(path: str) -> str:
