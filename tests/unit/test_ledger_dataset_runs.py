@@ -260,4 +260,4 @@ def test_writers_that_wait_for_a_dataset_ask_for_no_further_workers(site):
     for run in "abcdefghijklmnop":
         site.submit(run, "load")
     assert read_demand(site.queries(), site.now)["default"].workers == 1
-    assert read_measures(site.queries(), site.now).groups["default"].waiting == 0
+    assert read_measures(site.queries(), site.now, (), ()).groups["default"].waiting == 0
