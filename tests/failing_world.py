@@ -6,9 +6,11 @@ import heapq
 from collections import Counter
 
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.tracker import Record
 from grampus.domain.run import AttemptState
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs import commands
 from grampus.ledger.runs.flow_commands import AddItems, DecideTasks, Decision
 from grampus.ledger.versions import newest
@@ -55,6 +57,8 @@ class FailingWorld(World):
 
     def change_leader(self):
         """The workers come back one by one, w1 first."""
+        records = tuple(map(Record, self.listed))
+        self.propose(RecordConditions(self.now, self.scheduler.epoch, records, (), ()))
         (epoch,) = self.propose(commands.BeginLeadership(self.now, "n2", 1))
         self.scheduler, self.pending = Scheduler(epoch), [self.loader.load_state()]
         for session in self.names:
@@ -98,8 +102,11 @@ class FailingWorld(World):
             while self.ends and self.ends[0][0] <= self.now:
                 self._end(*heapq.heappop(self.ends)[1:])
             self.turn()
-            found = list(judge_failing(self.scheduler.avoidance, self.listed))
-            self.listed = [Condition(each.kind, each.subject, "", "") for each in found]
+            before = {each.subject: each for each in self.listed}
+            self.listed = [
+                each if isinstance(each, Condition) else before[each.subject]
+                for each in judge_failing(self.scheduler.avoidance, self.listed)
+            ]
             self.ever_listed |= self.failing()
 
     def _end(self, session, n, fails):

@@ -12,7 +12,7 @@ from grampus.domain.health.audience import visible_conditions
 from grampus.domain.workflow import Resources, Retry
 from grampus.ledger.alerts.commands import AddAlertRule, OpenNotification
 from grampus.ledger.alerts.queries import read_notification
-from grampus.ledger.runs.commands import DrainWorker, RetryRun
+from grampus.ledger.runs.commands import DrainWorker, EndWorkerSession, RetryRun
 from grampus.ledger.runs.views import describe_failure
 from grampus.scheduler.core.inputs import OwnerLoaded, WorkerGone
 from grampus.scheduler.core.placement.failing_workers import judge_failing
@@ -234,6 +234,8 @@ def test_most_of_a_group_is_not_avoided():
     world.finish()
     assert world.failing() == {"w1", "w2"}
     world.pending.append(WorkerGone(4))
+    world.turn()
+    world.wait(11_000)  # Until then, it is expected back.
     world.submit(elements=12)
     assert len(set(world.workers_of("r"))) == 2
 
@@ -255,9 +257,39 @@ def test_a_new_leader_reports_no_false_recovery():
     world.wait(60_000)
     assert world.failing() == {"w1"}
     world.fails = never
-    world.submit(elements=4)
+    world.submit(elements=12)
     world.finish()
     assert world.failing() == set()
+
+
+def test_the_success_of_another_task_under_a_new_leader_is_no_recovery():
+    world = blamed()
+    before = world.listed
+    world.fails = lambda worker, sent: worker == "w1" and sent.run != "other"
+    world.change_leader()
+    world.map(4, "other")
+    world.finish()
+    assert "w1" in world.workers_of("other")
+    assert world.listed == before
+
+
+@pytest.mark.parametrize("fields", [{}, BOOKED], ids=["plain", "booked"])
+def test_a_new_leader_avoids_it_even_if_it_is_the_first_to_return(fields):
+    world = blamed(retries=0, **fields)
+    world.submit(elements=20)
+    world.change_leader()
+    assert world.finish() == world.shares()["w1"]
+    assert set(world.workers_of("r")) == {"w2"}
+
+
+@pytest.mark.parametrize("by", ["drain", "end"])
+def test_a_new_leader_does_not_blame_a_worker_that_has_just_left(by):
+    world = blamed()
+    drain = DrainWorker(at=world.now, name="w1", draining=True, by="ann")
+    world.propose(drain if by == "drain" else EndWorkerSession(world.now, 1, "stopped"))
+    world.change_leader()
+    world.wait(1)
+    assert (world.failing(), world.scheduler.avoidance.streaks.tallies) == (set(), {})
 
 
 @pytest.mark.parametrize("by", ["drain", "time"])

@@ -6,12 +6,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT, element_index, task_index
 from grampus.domain.flow.parking import Parked
 from grampus.domain.flow.rules import starts_attempt
-from grampus.ledger.apply_versions import DATASET_VERSION, DYNAMIC_VERSION, LEASE_VERSION
+from grampus.ledger.apply_versions import (
+    DATASET_VERSION,
+    DYNAMIC_VERSION,
+    HEALTH_VERSION,
+    LEASE_VERSION,
+)
 from grampus.ledger.bookings.queries import read_booking
 from grampus.ledger.runs.apply.leases import has_growing_lease
 from grampus.ledger.runs.apply.rows.booking_rows import read_restart
@@ -25,6 +31,7 @@ from grampus.ledger.runs.large_inputs import definitions_for
 from grampus.ledger.runs.queries.parking import read_parking
 from grampus.ledger.runs.retries import longest_wait
 from grampus.scheduler.core.inputs import (
+    Blame,
     LiveAttempt,
     ReadyTask,
     RunLoaded,
@@ -69,6 +76,10 @@ _FAILURES_OF_RUN = """
 SELECT a.task, s.name FROM attempt a CROSS JOIN session s ON s.id = a.session
 WHERE a.run = ? AND a.state IN ('FAILED', 'TIMED_OUT')
 GROUP BY a.task, s.name ORDER BY max(a.attempt) LIMIT 10000
+"""
+_BLAMES = """
+SELECT evidence FROM health_condition
+WHERE kind = 'worker_failing' AND present AND evidence != '' ORDER BY since, subject
 """
 #: If more tasks than this follow a task, they are not started early (`core.early_starts`): the time
 #: of one more commit hardly matters for so many.
@@ -136,6 +147,7 @@ class StateLoader:
                 plans=self._plans(),
                 failures=self._failures(ready, live),
                 copies=self._copies(),
+                blames=self._blames(),
             )
 
     def complete(self, inputs: list[SchedulerInput]) -> list[SchedulerInput]:
@@ -189,6 +201,11 @@ class StateLoader:
                     rows += self._db.query(_FAILED_ON, (run, *members))
                 found += [(run, index, worker) for (worker,) in rows]
         return tuple(found)
+
+    def _blames(self) -> tuple[Blame, ...]:
+        if self._version() < HEALTH_VERSION:
+            return ()
+        return tuple(msgspec.json.decode(text, type=Blame) for (text,) in self._db.query(_BLAMES))
 
     def _cleanup_limits(self) -> tuple[tuple[str, int], ...]:
         """Returns when the cancelled dynamic runs have to stop cleaning up."""

@@ -6,7 +6,7 @@ from msgspec import Struct
 
 
 class Condition(Struct, frozen=True):
-    """One problem of one subject. The field names are part of the HTTP API."""
+    """One problem of one subject. All fields but `evidence` are part of the HTTP API."""
 
     #: What kind of problem it is, such as `server_down`.
     kind: str
@@ -20,6 +20,8 @@ class Condition(Struct, frozen=True):
     severity: str = "error"
     #: When it began, in ms since the epoch. Rules leave it at 0, unless they know.
     since: int = 0
+    #: What its rule needs to carry on under the next leader, in a format of that rule.
+    evidence: str = ""
 
 
 class Unknown(Struct, frozen=True):

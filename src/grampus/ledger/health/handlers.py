@@ -34,10 +34,10 @@ def record_conditions(tx: RunTransaction, command: RecordConditions) -> str | Re
     for record in command.changed:
         each = record.condition
         db.execute(
-            "INSERT OR REPLACE INTO health_condition VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
+            "INSERT OR REPLACE INTO health_condition VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
             (
                 each.kind, each.subject, each.cause, each.remedy, each.severity, each.since,
-                int(record.is_present), record.incident, record.incidents,
+                each.evidence, int(record.is_present), record.incident, record.incidents,
             ),
         )  # fmt: skip
     tx.emit(ConditionsChanged, at=command.at, keep=False)

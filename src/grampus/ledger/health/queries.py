@@ -54,8 +54,8 @@ def read_records(queries: RunQueries) -> list[Record]:
     if not queries.has_version(HEALTH_VERSION):
         return []
     rows = queries.database.query(
-        "SELECT present, incident, incidents, kind, subject, cause, remedy, severity, since"
-        " FROM health_condition ORDER BY since, kind, subject"
+        "SELECT present, incident, incidents, kind, subject, cause, remedy, severity, since,"
+        " evidence FROM health_condition ORDER BY since, kind, subject"
     )
     return [Record(Condition(*row[3:]), bool(row[0]), row[1], row[2]) for row in rows]
 

@@ -299,6 +299,16 @@ class RunPlan(Struct, frozen=True):
     failures: tuple[tuple[int, str], ...] = ()
 
 
+class Blame(Struct, frozen=True, array_like=True):
+    """The evidence of a condition `worker_failing`."""
+
+    session: int
+    #: The owner, workflow and task of each `failure_streaks.Scope` in which it is blamed.
+    scopes: tuple[tuple[str, str, str], ...]
+    #: Run, index and task name of its latest failure.
+    latest: tuple[str, int, str]
+
+
 class StateLoaded(Struct, frozen=True):
     """The state of the ledger when leadership began. Events after `revision` follow as inputs."""
 
@@ -321,6 +331,7 @@ class StateLoaded(Struct, frozen=True):
     failures: tuple[tuple[str, int, str], ...] = ()
     #: Datasets, each with a session that has a copy.
     copies: tuple[tuple[str, int], ...] = ()
+    blames: tuple[Blame, ...] = ()
 
 
 class RunLoaded(Struct, frozen=True):

@@ -277,7 +277,7 @@ class Scheduler:
             case WorkerDraining():
                 if worker := self.workers.get(event.session):
                     worker.draining = event.draining
-                    self.avoidance.pardon(worker)
+                    self.avoidance.streaks.forget(worker)
             case WorkerSessionEnded():
                 if worker := self.workers.pop(event.session, None):
                     self.avoidance.remove_worker(worker)
@@ -347,9 +347,9 @@ class Scheduler:
         self.pools.load(loaded.pools)
         for dataset, holder in loaded.copies:
             self.queue.inputs.on_datasets([dataset], holder)
-        self.avoidance.load(loaded, self._uptime)
         for session in loaded.sessions:
             self._add_worker(now, session)
+        self.avoidance.load(loaded, self._uptime)
         for attempt in loaded.live:
             self._add_live(attempt)
         for task in loaded.ready:

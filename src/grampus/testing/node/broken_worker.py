@@ -9,7 +9,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from grampus.domain.health.condition import Condition
+from grampus.domain.health.tracker import Record
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
+from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.runs.commands import ApplyWorkflow, pack_definition
 from grampus.ledger.versions import newest
 from grampus.scheduler.core.placement.failing_workers import judge_failing
@@ -47,12 +49,15 @@ class BrokenWorker(WorkerFleet):
         scheduler = None if leader is None else self.servers[leader.process.name].scheduler
         if scheduler is None or not scheduler.workers:
             return
-        found = judge_failing(scheduler.avoidance, self._listed)
-        listed = [Condition(each.kind, each.subject or "", "", "") for each in found]
-        if listed != self._listed:
-            self._listed = listed
-            self._changes.append([each.subject for each in listed])
-            if listed:
+        found = list(judge_failing(scheduler.avoidance, self._listed))
+        if [each.subject for each in found] != [each.subject for each in self._listed]:
+            self._listed = [each for each in found if isinstance(each, Condition)]
+            self._changes.append([each.subject for each in self._listed])
+            if self._listed:
+                records, epoch = tuple(map(Record, self._listed)), scheduler.epoch
+                self._send(
+                    lambda: RecordConditions(self.world.now(), epoch, records, (), ()), lambda: None
+                )
                 self.world.call_after(2.0, self.election.replace_leader)
                 self.world.call_after(12.0, self._repair)
             else:

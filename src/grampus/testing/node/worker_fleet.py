@@ -19,8 +19,8 @@ from pathlib import Path
 from grampus.domain.cluster.lease import KEEP
 from grampus.domain.workflow import Retry, Shell, Task, Workflow
 from grampus.errors import GrampusError
-from grampus.ledger.runs.commands import ApplyWorkflow, Command, SubmitRun, pack_definition
-from grampus.ledger.services.commands import ServiceCommand
+from grampus.ledger.proposer import AnyCommand
+from grampus.ledger.runs.commands import ApplyWorkflow, SubmitRun, pack_definition
 from grampus.scheduler.workers.blob_handler import BlobHandler
 from grampus.testing.node.invariants.node import NodeInvariants, at_rest, check_end, equal_to_replay
 from grampus.testing.node.machine import Machine
@@ -161,9 +161,7 @@ class WorkerFleet:
         if self._runs < self.runs:
             self.world.call_after(self.world.rng.uniform(0, self.run_pause_s), self._submit)
 
-    def _send(
-        self, command: Callable[[], Command | ServiceCommand], then: Callable[[], None]
-    ) -> None:
+    def _send(self, command: Callable[[], AnyCommand], then: Callable[[], None]) -> None:
         """Sends a command to the leading server until it is answered, then calls `then`."""
         answered: list[bool] = []
 

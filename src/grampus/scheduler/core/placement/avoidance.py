@@ -3,20 +3,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Container, Iterator, Mapping
 from typing import NamedTuple
 
 from grampus.domain.flow.elements import task_index
 from grampus.domain.run import AttemptState
 from grampus.ledger.runs.events import AttemptFinished
 from grampus.scheduler.core.inputs import LiveAttempt, ReadyTask, RunPlan, StateLoaded
-from grampus.scheduler.core.placement.failure_streaks import (
-    FORGET_AFTER_MS,
-    FailureStreaks,
-    Scope,
-    Streak,
-    Tally,
-)
+from grampus.scheduler.core.placement.failure_streaks import FailureStreaks, Scope, Streak, Tally
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 from grampus.scheduler.core.placement.teams import Teams
 from grampus.scheduler.core.ready_queue import ReadyQueue
@@ -51,8 +45,6 @@ class Avoidance:
         self._teams, self._live = teams, live
         self.streaks = FailureStreaks()
         self.plans: dict[str, RunPlan] = {}
-        #: The names of workers that this leader has inherited, and has not seen succeed.
-        self.unproven: set[str] = set()
         #: When a step is needed even without an input.
         self.next_due: int | None = None
         self._workers: dict[str, WorkerCapacity] = {}
@@ -61,13 +53,17 @@ class Avoidance:
         self._waits_since: dict[str, dict[int, int]] = {}
         #: The scopes with suspects that have an attempt on some other worker.
         self._running_elsewhere: set[Scope] = set()
-        self._now = self._reviewed = self._loaded = 0
+        self._now = self._reviewed = 0
 
     # -- what has happened ----------------------------------------------------------------------
 
     def load(self, loaded: StateLoaded, now: int) -> None:
+        """Call it after adding the workers."""
         self.plans = {plan.run: plan for plan in loaded.plans}
-        self.unproven, self._loaded = {each.worker for each in loaded.sessions}, now
+        staying = {each.session: each for each in self._workers.values() if not each.draining}
+        for blame in loaded.blames:
+            if blame.session in staying:
+                self.streaks.inherit(staying[blame.session], blame, now)
         for run, index, worker in loaded.failures:
             self._failed_on.setdefault(run, {}).setdefault(index, []).append(worker)
 
@@ -83,11 +79,7 @@ class Avoidance:
 
     def remove_worker(self, worker: WorkerCapacity) -> None:
         self._workers.pop(worker.name, None)
-        self.pardon(worker)
-
-    def pardon(self, worker: WorkerCapacity) -> None:
         self.streaks.forget(worker)
-        self.unproven.discard(worker.name)
 
     def forget_run(self, run: str) -> None:
         for by_run in (self.plans, self._failed_on, self._waits_since):
@@ -98,7 +90,6 @@ class Avoidance:
     ) -> None:
         """Call it for each attempt that has ended by itself, except those of endpoints."""
         if event.state == AttemptState.SUCCEEDED or event.not_yet is True:
-            self.unproven.discard(worker.name)
             if attempt.run in self._failed_on:
                 self._failed_on[attempt.run].pop(attempt.index, None)
             if self.streaks.tallies and (scope := self._scope_of(attempt)):
@@ -134,8 +125,6 @@ class Avoidance:
 
     def _review(self) -> None:
         self._reviewed, self._running_elsewhere = self._now, set()
-        if self._now - self._loaded >= FORGET_AFTER_MS:
-            self.unproven.clear()
         scopes, tallies = set(self.streaks.review(self._now)), self.streaks.tallies
         for worker in self._workers.values() if scopes else ():
             live = self._live.get(worker.session, {}).values()
@@ -161,16 +150,18 @@ class Avoidance:
     def failed_on(self, task: ReadyTask) -> list[str]:
         return self._failed_on.get(task.run, {}).get(task.index, [])
 
+    def _tried(self, task: ReadyTask) -> list[WorkerCapacity]:
+        return [self._workers[name] for name in self.failed_on(task) if name in self._workers]
+
     def preference(self, task: ReadyTask, able: Collection[WorkerCapacity]) -> Preference:
         """`able` are the workers that could run the task if they were free. It never avoids all."""
-        tried = [self._workers[name] for name in self.failed_on(task) if name in self._workers]
-        tried = [worker for worker in tried if worker in able]
+        tried = [worker for worker in self._tried(task) if worker in able]
         failed = set(tried)
         spare = len(able) - (task.needs.nodes if task.needs else 1)
-        found = self._suspects(task, able, max(min(len(able) // 2, spare), 0))
+        found = self._suspects(task, able, spare)
         suspects = frozenset(worker for worker, _, _ in found)
         avoided = suspects | failed
-        if len(avoided) > spare and not self._expects_another(task):
+        if len(avoided) > spare and not any(self._expected(task, self._tried(task))):
             failed &= suspects
             # It takes the workers in turn, or a broken one would get all its remaining retries.
             avoided = suspects or frozenset(tried[len(tried) - spare :])
@@ -232,10 +223,11 @@ class Avoidance:
         return [(s, tallies[s]) for s in scopes if s in tallies and tallies[s].suspects]
 
     def _suspects(
-        self, task: ReadyTask, able: Collection[WorkerCapacity], most: int
+        self, task: ReadyTask, able: Collection[WorkerCapacity], spare: int
     ) -> list[tuple[WorkerCapacity, Scope, Streak]]:
-        """Returns the streaks of at most `most` workers. If there are more suspects, the task is
-        probably at fault, so only blamed workers count."""
+        """Returns the streaks of at most half of the workers, and of at most `spare`. If there are
+        more suspects, the task is probably at fault, so only blamed workers count."""
+        most = max(min(len(able) // 2, spare), 0)
         tallies, unable = self._tallies_with_suspects(task), len(self._workers) - len(able)
         is_everywhere = any(len(tally.suspects) - unable > most for _, tally in tallies)
         if is_everywhere and not any(tally.blamed for _, tally in tallies):
@@ -246,16 +238,20 @@ class Avoidance:
         if len({worker for worker, _, _ in found}) <= most:
             return found
         blamed = dict.fromkeys(w for _, tally in tallies for w in tally.blamed if w in able)
+        if len(blamed) > most:
+            expected = sum(1 for _ in self._expected(task, able))
+            most = max(min((len(able) + expected) // 2, spare + expected), 0)
         chosen = set(list(blamed)[:most])
         return [each for each in found if each[0] in chosen]
 
-    def _expects_another(self, task: ReadyTask) -> bool:
-        """Returns True if a worker is about to be available, as they all are after an election."""
-        return any(
-            worker.group == task.group and worker.counts and not worker.is_available
-            for name, worker in self._workers.items()
-            if name not in self.failed_on(task)
-        )
+    def _expected(
+        self, task: ReadyTask, known: Container[WorkerCapacity]
+    ) -> Iterator[WorkerCapacity]:
+        """Yields other workers that are about to be available, as all are after an election."""
+        for worker in self._workers.values():
+            is_coming = worker.group == task.group and worker.counts and not worker.is_available
+            if is_coming and worker not in known:
+                yield worker
 
     def _may_wait_longer(self, task: ReadyTask, others: set[WorkerCapacity]) -> bool:
         """Returns True for the last of several retries, once its run has had a slot on one of

@@ -12,6 +12,7 @@ from __future__ import annotations
 from math import prod
 from typing import NamedTuple
 
+from grampus.scheduler.core.inputs import Blame
 from grampus.scheduler.core.placement.placement import WorkerCapacity
 
 #: So many different task runs have to fail in a row to make a suspect.
@@ -142,6 +143,14 @@ class FailureStreaks:
                 streak.on_suspected(now)
         while len(self.tallies) > MAX_SCOPES:
             del self.tallies[next(iter(self.tallies))]
+
+    def inherit(self, worker: WorkerCapacity, blame: Blame, now: int) -> None:
+        """Blames a worker as an earlier leader did."""
+        for scope in blame.scopes:
+            tally = self.tallies.setdefault(Scope(worker.group, *scope), Tally())
+            streak = Streak(tally, now)
+            streak.latest = blame.latest
+            tally.streaks[worker] = tally.suspects[worker] = tally.blamed[worker] = streak
 
     def excuse(self, worker: WorkerCapacity, scope: Scope, key: tuple[str, int]) -> None:
         """Takes back a failure, because that task run has failed on another worker too."""
