@@ -146,6 +146,17 @@ def test_a_drained_worker_raises_nothing(fleet, reported):
     assert fleet.after(10) == [("worker_unreachable", "w1"), ("no_worker", "default")]
 
 
+def test_work_does_not_wait_forever_for_a_drained_worker(fleet, monkeypatch):
+    monkeypatch.setattr(work_rules, "PLANNED_MS", 60_000)
+    fleet.do(DrainWorker, "w1", True, "ann")
+    fleet.submit()
+    assert fleet.after(55) == []
+    assert fleet.after(15) == [("no_worker", "default")]
+    assert "grampus worker undrain w1" in fleet.boards[0].conditions()[0].remedy
+    fleet.do(DrainWorker, "w1", False, "ann")
+    assert fleet.after(10) == []
+
+
 @pytest.mark.parametrize(
     "sign",
     [
@@ -154,7 +165,7 @@ def test_a_drained_worker_raises_nothing(fleet, reported):
     ],
 )
 def test_a_group_that_scales_from_zero_gets_time(fleet, sign, monkeypatch):
-    monkeypatch.setattr(work_rules, "SCALING_MS", 60_000)
+    monkeypatch.setattr(work_rules, "PLANNED_MS", 60_000)
     fleet.db.execute(f"INSERT INTO {sign}")
     fleet.submit(group="spot")
     assert fleet.after(55) == []

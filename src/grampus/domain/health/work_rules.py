@@ -11,8 +11,8 @@ from grampus.domain.health.condition import Condition
 
 #: The kinds that only a connected worker can confirm or end.
 REPORTED_KINDS = ("worker_troubled", "stuck_attempts", "broken_gpu")
-#: How long work may wait for a worker that restarts, and for an autoscaler, in ms.
-RESTART_MS, SCALING_MS = 10_000, 1_800_000
+#: How long work may wait for a worker that restarts, and for an autoscaler or a drained one, in ms.
+RESTART_MS, PLANNED_MS = 10_000, 1_800_000
 #: How many skipped ticks in a row are a condition.
 MIN_SKIPPED = 3
 
@@ -98,16 +98,19 @@ def reporting_worker(condition: Condition) -> str:
 
 def judge_group(group: UnservedGroup, waited: int, has_workers: bool) -> Iterator[Condition]:
     """`waited` is in ms. `has_workers` is True if it has workers, which don't suit the work."""
-    if group.was_drained or waited < (SCALING_MS if group.is_autoscaled else RESTART_MS):
+    if waited < (PLANNED_MS if group.is_autoscaled or group.was_drained else RESTART_MS):
         return
     cause = f"work is waiting in group {group.name}, which has no worker"
     remedy = f"start a worker with --group {group.name}, or correct the tasks' group"
     if has_workers:
         cause = f"work is waiting in group {group.name}, which has too few workers that can run it"
-        remedy = "add a suitable worker, or cancel the run. "
+        remedy = "add or upgrade a worker so that it suits the work, or cancel the run. "
         remedy += "To see what waits: grampus worker list, or grampus run explain RUN"
     elif group.is_autoscaled:
         remedy = "check the group's autoscaler, and the logs of the workers that it starts"
+    elif group.was_drained:
+        remedy = f"start {group.last_worker} if it is stopped, and run grampus worker undrain"
+        remedy += f" {group.last_worker}. Or start another worker with --group {group.name}"
     elif group.last_worker:
         remedy = f"start {group.last_worker} again, or another worker with --group {group.name}"
     yield Condition("no_worker", group.name, cause, remedy)

@@ -111,7 +111,7 @@ class Survey:
         known = {each.subject for each in listed if each.kind == "no_worker"}
         found: list[Condition] = []
         for group in await self._query(queries.read_groups, list(unserved), self._clock.now()):
-            waited = rules.SCALING_MS if group.name in known else ticks - self._unserved[group.name]
+            waited = rules.PLANNED_MS if group.name in known else ticks - self._unserved[group.name]
             found += rules.judge_group(group, waited, unserved[group.name])
         return found
 

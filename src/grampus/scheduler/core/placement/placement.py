@@ -192,7 +192,14 @@ def is_waiter(work: ReadyTask | LiveAttempt) -> bool:
 def able_workers(workers: Iterable[WorkerCapacity], line: PartialLine) -> list[WorkerCapacity]:
     """Returns those of all `workers` that can run the tasks of this line, and take tasks now."""
     group = [worker for worker in workers if worker.group == line.group]
-    able = with_definitions((worker for worker in group if worker.is_available), line.definitions)
+    return suitable_workers((worker for worker in group if worker.is_available), group, line)
+
+
+def suitable_workers(
+    workers: Iterable[WorkerCapacity], group: list[WorkerCapacity], line: PartialLine
+) -> list[WorkerCapacity]:
+    """Returns those of `workers`, which belong to `group`, that can run the tasks of this line."""
+    able = with_definitions(workers, line.definitions)
     if line.spark:
         able = [worker for worker in able if worker.bookings.newest_replica(line.spark) > 0]
     if line.secrets:
