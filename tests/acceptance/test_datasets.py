@@ -2,12 +2,14 @@
 
 import json
 import os
-import signal
+import shutil
 
 import pytest
 
-from grampus.worker.staging.datasets.work_paths import WORK_PATH
+from grampus.worker.datasets.work_paths import WORK_PATH
 from tests.acceptance.node import Ground, until
+from tests.acceptance.test_disk import disk  # noqa: F401
+from tests.tiny_images import make_podman
 
 TOKEN = "tok-9c41e7a05b"
 MODULE = """
@@ -63,10 +65,6 @@ def succeed(client, name, **params):
     return run
 
 
-def last_attempt(client, run, task):
-    return client.task(run, task).attempts[-1]
-
-
 def printed(client, run, task):
     return "".join(each.text for each in client.logs(run, task))
 
@@ -106,3 +104,214 @@ def test_a_killed_writer_leaves_nothing_behind(ground, containment):
     )
     assert results == [{"cwd": work, "file": f"{work}/etl.py"}] * 2
     assert not os.path.exists(work)
+
+
+def test_other_options_work_with_datasets(ground):
+    shop = {"reads": {"shop": "out/data"}, "after": "fill"}
+    tasks = {
+        "fill": {
+            "shell": "pwd; echo 1 > data/rows; echo plot > data/plot.txt; echo x > top.txt",
+            "writes": {"shop": "data"}, "cwd": "sub", "files": ["data/plot.txt", "top.txt"],
+        },
+        "secret": {
+            "shell": 'cat out/data/rows; wc -c < "$F"; ls /var/lib /var/run/ >/dev/null',
+            "env": {"F": "{{ secrets.token | file }}"}, **shop,
+        },
+        "booked": {
+            "shell": 'cp out/data/rows "$GRAMPUS_CHECKPOINTS"; cat "$GRAMPUS_CHECKPOINTS/rows"',
+            "checkpoints": True, "resources": {"memory": "1G"}, **shop,
+        },
+        "rendered": {"shell": "cat out/data/{{ 'ROWS' | lower }}", **shop},
+        "cached": {"shell": "cat out/data/*s sub/note", "cache": True, **shop},
+        "each": {"shell": "echo {{ item }} >> log/items", "map": [1, 1], "writes": {"log": "log"}},
+        "count": {"shell": "cat log/items", "reads": {"log": "log"}, "after": "each"},
+        "plain": {"shell": f"test ! -e {WORK_PATH}", "after": "count"},
+    }  # fmt: skip
+    with ground.up(slots=2), ground.client(60) as client:
+        client.secrets.put("token", TOKEN)
+        deploy(ground, client, "all", tasks, {"sub/note": "note\n"})
+        run = succeed(client, "all")
+        assert {name: printed(client, run, name) for name in tasks if name != "each"} == {
+            "fill": f"{WORK_PATH}/sub\n", "secret": f"1\n{len(TOKEN)}\n", "booked": "1\n",
+            "rendered": "1\n", "cached": "1\nnote\n", "count": "1\n1\n", "plain": "",
+        }  # fmt: skip
+        assert warnings_of(client, run) == []
+        kept = ground.cli("run", "files", run.id, "fill").stdout
+        assert "data/plot.txt" in kept
+        assert "top.txt" in kept
+        assert f"cached from run {run.id}" in client.task(succeed(client, "all"), "cached").reason
+
+        tasks["fill"]["shell"] = tasks["fill"]["shell"].replace("1", "2")
+        deploy(ground, client, "all", tasks, {"sub/note": "note\n"})
+        assert printed(client, succeed(client, "all"), "cached") == "2\nnote\n"
+
+
+REFUSED = {
+    "secret": ('echo "$T" > data/key', "key contains the value of the secret"),
+    "pipe": ("mkfifo data/pipe", "pipe is a named pipe"),
+    "link": ("ln -s ../other data/link", "is outside the dataset"),
+    "removed": ("rm -r data", "has removed that folder"),
+    "file": ("rm -r data; touch data", "has removed that folder"),
+    "elsewhere": ('rm -r data; ln -s "$TMPDIR" data', "has removed that folder"),
+}
+
+
+def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
+    writes = {"writes": {"shop": "data"}, "after": "fill", "env": {"T": "{{ secrets.token }}"}}
+    damage = "echo bad >> data/rows; touch data/new; "
+    tasks = {
+        "fill": {"shell": "mkdir new; echo good > new/rows; rmdir data; mv new data", "writes": {"shop": "data"}},
+        "fails": {"shell": f"{damage}exit 1", **writes},
+        "late": {"shell": f"{damage}sleep 600", "timeout": "1s", **writes},
+        "unkept": {"shell": f"{damage}echo $T > x", "files": ["x"], **writes},
+        "reader": {"shell": f"{damage}touch state.json", "reads": {"shop": "data"}, "after": "fill"},
+        **{name: {"shell": damage + code, "retry": 2, **writes} for name, (code, _) in REFUSED.items()},
+    }  # fmt: skip
+    ground.write("tmp/precious", "")
+    with ground.up(), ground.client(60) as client:
+        client.secrets.put("token", TOKEN)
+        deploy(ground, client, "bad", tasks)
+        run = client.start("bad", wait=True)
+        for name, (_, cause) in REFUSED.items():
+            task = client.task(run, name)
+            assert "could not save the dataset shop from data/: " in task.reason
+            assert cause in task.reason
+            assert len(task.attempts) == 1
+        assert client.task(run, "unkept").state == "FAILED"
+        dropped, deleted = sorted(each for each in warnings_of(client, run) if "reader" in each)
+        assert "changes to data/new, data/rows were dropped" in dropped
+        assert "deleted with state.json. " in deleted
+        assert "`writes`" in dropped
+
+        look = {"shell": "ls data; cat data/rows; rm data/*", "writes": {"shop": "data"}}
+        trial = client.start(deploy(ground, client, "look", {"look": look}), wait=True, trial=True)
+        run = succeed(client, "look")
+        assert printed(client, run, "look") == "rows\ngood\n"
+        (emptied,) = warnings_of(client, run)
+        assert emptied.endswith("grampus dataset put shop shop@1")
+    assert (ground.tmp / "precious").exists()
+
+
+def test_deployed_files_show_through_until_a_task_changes_them(ground):
+    command = 'cd data; sh -c "$DO"; grep -r . | sort'
+    task = {"shell": command, "writes": {"shop": "data"}, "env": {"DO": "{{ params.do }}"}}
+
+    def run_with(do, **raw):
+        files = {f"data/raw/{name}": text for name, text in raw.items()}
+        deploy(ground, client, "kedro", {"it": task}, files, params={"do": ""})
+        run = succeed(client, "kedro", do=do)
+        return printed(client, run, "it").replace("raw/", "").split(), warnings_of(client, run)
+
+    with ground.up(), ground.client(60) as client:
+        assert run_with("", a="1", b="1", c="1") == (["a:1", "b:1", "c:1"], [])
+        assert run_with("echo own > raw/a; rm raw/b", a="2", b="2", c="2") == (["a:own", "c:2"], [])
+        assert run_with("", a="2", b="2", c="3") == (["a:own", "c:3"], [])
+        seen, (warning,) = run_with("", a="4", b="4")
+        assert seen == ["a:own", "b:4"]
+        assert "it got data/raw/a from the dataset shop, which hides" in warning
+
+
+GATED = 'echo $GRAMPUS_ATTEMPT >> data/rows; touch "$TMPDIR/up"; until rm "$TMPDIR/go"; do sleep 0.02; done'
+
+
+@pytest.mark.rotates("containment", always=["pid-namespace"])
+@pytest.mark.parametrize("containment", ["pid-namespace", "subreaper"])
+def test_a_writer_and_its_copy_outlive_the_worker(ground, containment):
+    ground.env["GRAMPUS_CONTAINMENT"] = containment
+    big = "[ -e data/big ] || head -c 300000 /dev/urandom > data/big; stat -c %i data/big"
+    task = {"shell": f"{big}; {GATED} 2>/dev/null; cat data/rows", "writes": {"shop": "data"}}
+
+    def start():
+        (ground.tmp / "up").unlink(missing_ok=True)
+        run = client.submit("slow")
+        until((ground.tmp / "up").exists)
+        return run
+
+    node = ground.start().ready()
+    try:
+        ground.wait_for_version()
+        with ground.client(60) as client:
+            deploy(ground, client, "slow", {"it": task})
+            first = start()
+            seen = ground.cli("run", "exec", first.id, "--", "cat", "data/rows")
+            assert seen.stdout == "1\n", seen.stderr
+        node.kill()
+        (ground.tmp / "go").touch()
+        node = ground.start().ready()
+        with ground.client(60) as client:
+            assert client.wait(first, 90).state == "SUCCEEDED"
+            inode, *rows = printed(client, first, "it").split()
+            assert rows == ["1"]
+            second = start()
+        node.kill()
+        ground.kill_all()  # As in a reboot.
+        (ground.tmp / "go").touch()
+        node = ground.start().ready()
+        with ground.client(60) as client:
+            assert client.wait(second, 90).state == "SUCCEEDED"
+            assert printed(client, second, "it").split()[-3:] == [inode, "1", "2"]
+        node.stop()
+    finally:
+        node.kill()
+        ground.kill_all()
+
+
+def test_a_lost_part_fails_the_task_unless_a_copy_can_replace_it(ground):
+    write = "[ -e data/big ] || head -c 300000 /dev/urandom > data/big; date +%N > data/at"
+    tasks = {"it": {"shell": write, "writes": {"shop": "data"}}}
+
+    def damage_packs():
+        packs = [x for x in ground.data.glob("blobs/??/*") if x.stat().st_size >= 300_000]
+        assert packs
+        for pack in packs:
+            pack.write_bytes(b"\0" * pack.stat().st_size)
+
+    with ground.up(), ground.client(60) as client:
+        deploy(ground, client, "grow", tasks)
+        succeed(client, "grow")
+        damage_packs()
+        succeed(client, "grow")
+        shutil.rmtree(ground.data / "worker/datasets")
+        succeed(client, "grow")
+        damage_packs()
+        shutil.rmtree(ground.data / "worker/datasets")
+        run = client.start("grow", wait=True)
+        assert client.task(run, "it").reason.count("dataset shop@3 is not whole: its part") == 1
+
+
+def test_a_commit_waits_for_room(tmp_path, disk):  # noqa: F811
+    ground = Ground(tmp_path, disk / "data")
+    fill = f"head -c 2000000 /dev/urandom > data/big; {GATED} 2>/dev/null"
+    tasks = {
+        "fill": {"shell": fill, "writes": {"shop": "data"}},
+        "look": {"shell": "wc -c < data/big", "reads": {"shop": "data"}, "after": "fill"},
+    }
+    with ground.up(), ground.client(60) as client:
+        deploy(ground, client, "full", tasks)
+        run = client.submit("full")
+        until((ground.tmp / "up").exists)
+        size = shutil.disk_usage(disk).free - 1_900_000
+        (disk / "ballast").write_bytes(bytes(size))
+        (ground.tmp / "go").touch()
+        until(lambda: "can't be stored yet" in str(client.explain(run)), every=0.2)
+        (disk / "ballast").unlink()
+        assert client.wait(run, 90).state == "SUCCEEDED"
+        assert len(client.task(run, "fill").attempts) == 1
+        assert printed(client, run, "look") == "2000000\n"
+
+
+@pytest.mark.images
+def test_a_task_in_an_image_has_the_same_path(ground):
+    podman = make_podman(ground.folder / "podman", with_python=True)
+    ground.env["PATH"] = f"{podman}:{ground.env['PATH']}"
+    tasks = {
+        "plain": {"shell": "pwd > data/log"},
+        "rendered": {"shell": "cat /etc/{{ 'MARKER' | lower }} >> data/log", "after": "plain"},
+        "function": {"python": "boxed:look", "after": "rendered"},
+    }
+    module = "def look():\n    return [__file__, *open('data/log').read().split()]"
+    defaults = {"image": "acme/train:7", "writes": {"shop": "data"}}
+    with ground.up(), ground.client(60) as client:
+        deploy(ground, client, "boxed", tasks, {"boxed.py": module}, defaults=defaults)
+        result = client.result(succeed(client, "boxed"), "function")
+    assert result == [f"{WORK_PATH}/boxed.py", WORK_PATH, "inside"]

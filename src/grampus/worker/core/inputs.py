@@ -179,7 +179,8 @@ class ResultRead(Struct, frozen=True):
         output, partial = self.output, self.partial
         # Notebooks are shown after a failure, too. A cleanup task may need the other results.
         if output is not None and output.encoding != "notebook":
-            output, partial = None, output if output.encoding == "json" else None
+            partial = output if output.encoding == "json" else None
+            output = None
         return replace(
             self, output=output, partial=partial, error=error, exception=exception, broken=True
         )

@@ -41,10 +41,10 @@ from grampus.tasks.tracking.file_archive import (
     Source,
     pack,
 )
+from grampus.worker.datasets.work_paths import folders_of
 from grampus.worker.output.metric_files import MetricFiles
 from grampus.worker.process.file_tree import remove
 from grampus.worker.staging.bundles import unpack_archive
-from grampus.worker.staging.datasets.work_paths import folders_of
 from grampus.worker.staging.job_files import JobFiles
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 

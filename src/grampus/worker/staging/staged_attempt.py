@@ -13,9 +13,9 @@ from grampus.tasks.launch import Process, plan
 from grampus.tasks.masking.masks import Masks
 from grampus.worker.cache.task_cache import Miss
 from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.output.logs import MAX_REPEATED_ATTEMPTS
 from grampus.worker.process.warden_messages import WarmLibraries, WarmModule
-from grampus.worker.staging.datasets.attempt_datasets import AttemptDatasets
 from grampus.worker.staging.environments.dependencies import Dependencies
 
 

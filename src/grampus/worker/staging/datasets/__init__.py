@@ -1,1 +1,1 @@
-"""Gives attempts the folders of their datasets, and commits those of writers. See DESIGN.md."""
+"""Gives attempts the folders of their datasets, and commits those of writers."""

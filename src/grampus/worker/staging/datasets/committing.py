@@ -22,13 +22,13 @@ from grampus.system.disk_space import FULL_DISK, ROOM_TIMEOUT_S
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.tracking.file_archive import name_files
 from grampus.worker.core.inputs import ResultRead
+from grampus.worker.datasets.copies import Copy, Loan
+from grampus.worker.datasets.copy_thread import CopyThread
+from grampus.worker.datasets.deployed_files import REPLACED_FILE
+from grampus.worker.datasets.reader_changes import find_changes
+from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
-from grampus.worker.staging.datasets.copies import Copy, Loan
-from grampus.worker.staging.datasets.copy_thread import CopyThread
-from grampus.worker.staging.datasets.deployed_files import REPLACED_FILE
 from grampus.worker.staging.datasets.lending import DatasetLending
-from grampus.worker.staging.datasets.reader_changes import find_changes
-from grampus.worker.staging.datasets.versions import Opened, open_version
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob, NeededBlobs
 from grampus.worker.staging.staged_attempt import StagedAttempt
 

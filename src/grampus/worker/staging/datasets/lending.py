@@ -22,14 +22,11 @@ from grampus.errors import Refused
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import plan
 from grampus.tasks.tracking.file_archive import name_files
-from grampus.worker.process.file_tree import remove
-from grampus.worker.staging.blob_transfer import BlobTransfer
-from grampus.worker.staging.booked.process import CannotStartHere
-from grampus.worker.staging.datasets.attempt_datasets import AttemptDatasets
-from grampus.worker.staging.datasets.copies import Copies, Copy, Loan
-from grampus.worker.staging.datasets.copy_thread import CopyThread
-from grampus.worker.staging.datasets.versions import Opened, clone, open_version
-from grampus.worker.staging.datasets.work_paths import (
+from grampus.worker.datasets.attempt_datasets import AttemptDatasets
+from grampus.worker.datasets.copies import Copies, Copy, Loan
+from grampus.worker.datasets.copy_thread import CopyThread
+from grampus.worker.datasets.versions import Opened, clone, open_version
+from grampus.worker.datasets.work_paths import (
     FIXED_FOLDERS,
     WORK_PATH,
     describe_move,
@@ -38,6 +35,9 @@ from grampus.worker.staging.datasets.work_paths import (
     folders_of,
     work_path_of,
 )
+from grampus.worker.process.file_tree import remove
+from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.needed_blobs import BlobLost, NeededBlob
 from grampus.worker.staging.staged_attempt import StagedAttempt
 

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from grampus.datasets.progress import Step
 from grampus.domain.scalars.size import describe_size
-from grampus.worker.staging.datasets.copies import Copy
+from grampus.worker.datasets.copies import Copy
 
 T = TypeVar("T")
 

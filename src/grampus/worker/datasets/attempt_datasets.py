@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from grampus.worker.staging.datasets.copies import Copy
-from grampus.worker.staging.datasets.versions import Opened
-from grampus.worker.staging.datasets.work_paths import WORK_PATH
+from grampus.worker.datasets.copies import Copy
+from grampus.worker.datasets.versions import Opened
+from grampus.worker.datasets.work_paths import WORK_PATH
 
 
 @dataclass

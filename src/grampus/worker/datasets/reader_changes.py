@@ -8,7 +8,7 @@ from grampus.datasets.entries import Entry, show_path
 from grampus.datasets.listing import Found, list_folder
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.reading import hash_file
-from grampus.worker.staging.datasets.versions import Opened
+from grampus.worker.datasets.versions import Opened
 
 #: The endings of the logs that SQLite and DuckDB keep beside a database.
 _LOGS = (b"-wal", b"-journal", b".wal")
@@ -20,10 +20,10 @@ def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
     listing = list_folder(top, before, (), Meter(progress, "listing"))
     now = {each.entry.path: each for each in listing if each.entry.kind != "folder"}
     changed = []
-    for path in opened.deployed.shown:
-        now.pop(os.fsencode(path), None)
-        if not opened.deployed.is_unchanged(folder, path):
-            changed.append(path)
+    for name in opened.deployed.shown:
+        now.pop(os.fsencode(name), None)
+        if not opened.deployed.is_unchanged(folder, name):
+            changed.append(name)
     # Merely opening a database moves a log that its writer has left into it.
     logs = [path for path, entry in before.items() if path.endswith(_LOGS)]
     ignored = {*logs, *(_database_of(path) for path in logs if before[path].size)}

@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import stat
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
 from grampus.datasets.blobs import Fetch
 from grampus.datasets.entries import Entry
@@ -14,13 +14,14 @@ from grampus.datasets.index import Index, read_index
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.restore import read_file
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.worker.staging.datasets.deployed_files import REPLACED_FILE, DeployedFiles
+from grampus.worker.datasets.deployed_files import REPLACED_FILE, DeployedFiles
 
 _PIECE_BYTES = 8 * 1024 * 1024
 _MAX_REPLACED_BYTES = 16 * 1024 * 1024
 
 
-class Opened(NamedTuple):
+@dataclass(frozen=True)
+class Opened:
     #: None for a dataset that doesn't exist yet.
     index: Index | None
     deployed: DeployedFiles

@@ -1,0 +1,1 @@
+"""The worker's copies of datasets, and the blocking work on them. See DESIGN.md."""
