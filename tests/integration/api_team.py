@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import base64
+import tempfile
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 
 import httpx
 import msgspec
 
 from grampus.auth.endpoints import attempt_credential, attempt_secret, endpoint_key
+from grampus.datasets.commit import commit
 from grampus.domain.model import Manifest, ModelFile, ModelFormat, Signature, Tensor
 from grampus.ids import content_hash
 from grampus.ledger.commands import RaiseVersion
@@ -54,6 +58,14 @@ class Member:
 
     async def start(self, workflow: str) -> str:
         return (await self.do("POST", "/runs", {"workflow": workflow}))["id"]
+
+    async def put_dataset(self, name: str, data: bytes) -> list[str]:
+        """Adds a version with one file, and returns its blobs."""
+        body, blobs = dataset_version(data)
+        for hash, blob in blobs.items():
+            await self.do("PUT", f"/datasets/{name}/parts/{hash}", blob)
+        await self.do("POST", f"/datasets/{name}/versions", body)
+        return list(blobs)
 
     async def add_model(self, name: str, content: bytes, **more: Any) -> Any:
         await self.do("PUT", f"/model-files/{content_hash(content)}", content)
@@ -100,13 +112,14 @@ def service(name: str, action: dict[str, Any] | None = None) -> dict[str, Any]:
 
 @dataclass
 class Team:
-    """One of everything. The workflow, the model, the hook and the secret are named `name`."""
+    """One of everything. The workflow, model, dataset, hook and secret are named `name`."""
 
     prefix: str
     run: str = ""
     backfill: str = ""
     bundle: str = ""
     part: str = ""
+    pack: str = ""
     name: str = field(init=False)
 
     def __post_init__(self) -> None:
@@ -127,11 +140,22 @@ class Team:
         await by.do("PUT", f"/connections/{name}{scope}", database)
         await by.do("PUT", "/alerts/mutes", {"workflows": f"{self.prefix}_muted", "seconds": 600})
         self.backfill = (await by.do("POST", "/backfills", self.days()))["id"]
+        (self.pack,) = await by.put_dataset(name, name.encode() * 3000)
         self.run = await by.start(name)
         return self
 
     def days(self) -> dict[str, str]:
         return {"workflow": self.name, "first": "2024-01-01", "last": "2024-01-02"}
+
+
+def dataset_version(data: bytes) -> tuple[dict[str, Any], dict[str, bytes]]:
+    """Returns the request for a version with one file, and its blobs."""
+    blobs = {}
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "rows").write_bytes(data)
+        content = commit("", folder, None, blobs.__setitem__).change.content
+    root = base64.b64encode(content.data).decode()
+    return {"hash": content.hash, "root": root, "size": content.size, "files": 1}, blobs
 
 
 class Stream:

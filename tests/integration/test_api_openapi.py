@@ -137,6 +137,13 @@ EXPECTED = {
     "GET /api/v1/runs/{id}/packages",
     "GET /api/v1/pools", "GET /api/v1/pools/{name}", "PUT /api/v1/pools/{name}",
     "DELETE /api/v1/pools/{name}",
+    "GET /api/v1/datasets", "GET /api/v1/datasets/{name}", "DELETE /api/v1/datasets/{name}",
+    "POST /api/v1/datasets/{name}/versions", "GET /api/v1/datasets/{name}/versions/{version}",
+    "GET /api/v1/datasets/{name}/versions/{version}/files",
+    "POST /api/v1/datasets/{name}/versions/{version}/reads",
+    "POST /api/v1/datasets/{name}/versions/{version}/restore",
+    "POST /api/v1/datasets/{name}/missing-parts",
+    "GET /api/v1/datasets/{name}/parts/{hash}", "PUT /api/v1/datasets/{name}/parts/{hash}",
     "GET /api/v1/quotas", "PUT /api/v1/quotas/{pattern}", "DELETE /api/v1/quotas/{pattern}",
 }  # fmt: skip
 

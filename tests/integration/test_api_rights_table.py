@@ -37,14 +37,14 @@ from tests.integration.api_team import (
 #: Subjects for which it matters whose name is in the request.
 NAMED = {
     On.WORKFLOW, On.SERVICE, On.MODEL, On.SCHEDULE, On.HOOK, On.TOPIC, On.PATTERN, On.RUN,
-    On.BACKFILL, On.BODY, On.FILE,
+    On.BACKFILL, On.BODY, On.FILE, On.DATASET,
 }  # fmt: skip
 #: Outside of the caller's pattern these are 403, because they don't ask for something that exists.
 CREATES = {
     "applyWorkflow", "applyWorkflows", "startTrial", "applyService", "addModelVersion", "putHook",
     "muteAlerts", "publishEvent", "followTopic", "putSecret", "deleteSecret", "putConnection",
     "deleteConnection", "deploy", "planDeployment", "getVariable", "putVariable", "deleteVariable",
-    "listListeners",
+    "listListeners", "addDatasetVersion", "putDatasetPart", "findMissingDatasetParts",
 }  # fmt: skip
 
 
@@ -74,6 +74,8 @@ def address(route: Any, rule: Rule, team: Team) -> str:
         "model": team.name, "topic": f"hook/{team.name}", "task": "one", "alias": "prod",
         "action": "pause", "key": route.operation_id,
     }  # fmt: skip
+    if rule.on is On.DATASET:
+        values["hash"] = team.pack
     path = re.sub(r"{(\w+)}", lambda found: values.get(found[1], "1"), route.path_format)
     return path + f"?workflows={team.prefix}_*" * (rule.on is On.PATTERN)
 

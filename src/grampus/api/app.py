@@ -44,6 +44,7 @@ from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,
     cluster,
+    datasets,
     diagnostics,
     expiry,
     health,
@@ -175,7 +176,7 @@ MODULES = (
     secrets, passwords, variables, attempts, rest,
     alerts,
     packages, pools, questions, quotas, reservations, storage, expiry, held, health,
-    topics, diagnostics,
+    topics, diagnostics, datasets,
     users, tokens, audit,
 )  # fmt: skip
 #: Models to which the OpenAPI document refers by name, and which no signature declares.

@@ -4,10 +4,10 @@ runs.
 Once there are users, a task is an operator within the scope of its version, and the table of rights
 decides. Until then, a credential opens only a few paths:
 
-Every attempt that runs code of users can use experiments, add and read models, move aliases, and
-call services. None can delete a model, and an attempt that answers requests or computes scores with
-a model can only read. Interpreters and tasks that run a note can also use notes, and notebook
-servers notes and interpreters.
+Every attempt that runs code of users can use experiments, add and read models and datasets, move
+aliases, and call services. None can delete a model, and an attempt that answers requests or
+computes scores with a model can only read. Interpreters and tasks that run a note can also use
+notes, and notebook servers notes and interpreters.
 
 Other processes of the same system user may read the environment of an attempt. So its credential
 gives access to nothing else, and ends with the attempt.
@@ -102,6 +102,10 @@ def _may_use(attempt: LiveAttemptView, method: str, path: str) -> bool:
         return True  # That route only accepts Airflow tasks.
     if _is_below(path, (MLFLOW_PATH,)):
         return method == "GET" or not attempt.only_reads_models
+    if _is_below(path, ("/api/v1/datasets",)) and attempt.workflow != WORKBENCH:
+        if method == "DELETE" and not is_interpreter(attempt.workflow):
+            raise Unauthorized("tasks cannot delete datasets: use `grampus dataset delete`")
+        return method == "GET" or path.endswith("/reads") or not attempt.only_reads_models
     if not _is_below(path, MODEL_PATHS):
         if not attempt.runs_note and not is_interpreter(attempt.workflow):
             return attempt.workflow == WORKBENCH and _is_below(path, WORKBENCH_PATHS)

@@ -25,6 +25,7 @@ GROUPS = {
     "connection": Noun("commands.connection", "Manage connections to databases, APIs and chat."),
     "variable": Noun("commands.variable", "Manage the variables and connections of Airflow DAGs."),
     "packages": Noun("commands.packages", "Show and refresh the pinned versions of packages."),
+    "dataset": Noun("commands.dataset", "Manage the folders that last from run to run."),
     "pool": Noun("commands.pool", "Limit how many tasks use a database or API at once."),
     "spark": Noun("commands.spark", "Run Spark jobs that stop with their task."),
     "notebook": Noun("note.commands", "Save, restore, run and schedule notebooks."),
@@ -46,7 +47,7 @@ GROUPS = {
 SECTIONS = {
     "Get started": "init up console login logout whoami import",
     "Workflows": "deploy workflow run schedule backfill event webhook alert secret connection"
-    " variable packages pool spark",
+    " variable packages dataset pool spark",
     "Machine learning": "submit workbench notebook kernel experiment model service",
     "Operate": "setup doctor worker server cluster user quota token audit kv config",
 }

@@ -35,7 +35,7 @@ MIN_TIME, MAX_TIME = -(2**63), 2**63 - 1
 #: A long file has a row for each so many chunks, so that a piece can end inside it.
 _ROW_CHUNKS = 256
 #: The usual size of a piece, the size at which it has to end, and the limit for reading one.
-_PIECE_BYTES, _FULL_PIECE_BYTES, _MAX_INDEX_BLOB = 128 * 1024, 512 * 1024, 1024**2
+_PIECE_BYTES, _FULL_PIECE_BYTES, MAX_INDEX_BLOB = 128 * 1024, 512 * 1024, 1024**2
 #: The most that a row with one chunk, and a root, need besides paths and the files' bytes.
 _ROW_BYTES, _ROOT_BYTES = 80, 32
 
@@ -92,7 +92,7 @@ def read_index(content: Content, fetch: Fetch) -> Index:
     def rows() -> Iterator[Entry]:
         yield from root.rows
         for hash in pieces:
-            yield from _decode(hash, read_blob(fetch, hash, _MAX_INDEX_BLOB), list[Entry])
+            yield from _decode(hash, read_blob(fetch, hash, MAX_INDEX_BLOB), list[Entry])
 
     sizes = {INLINE_PACK: len(root.inline_pack)} | {n: pack.size for n, pack in packs.items()}
     entries: dict[bytes, Entry] = {}
@@ -105,6 +105,11 @@ def read_index(content: Content, fetch: Fetch) -> Index:
     if (totals.size, totals.files) != (content.size, content.files):
         raise _invalid(content.hash, f"it has {totals.files} files with {totals.size} bytes")
     return Index(content, entries, packs, root.inline_pack, blobs)
+
+
+def list_pieces(content: Content, fetch: Fetch) -> list[str]:
+    """Returns the blobs that `read_index` fetches besides the root. Raises Damaged."""
+    return [hash.hex() for hash in _read_root(content, fetch).pieces]
 
 
 def fits_inline(entries: Iterable[Entry]) -> bool:
@@ -205,7 +210,7 @@ def _problem(entry: Entry, earlier: Mapping[bytes, Entry], packs: Mapping[int, i
 def _read_root(content: Content, fetch: Fetch) -> _Root:
     data = content.data
     if data is None:
-        data = read_blob(fetch, content.hash, _MAX_INDEX_BLOB)
+        data = read_blob(fetch, content.hash, MAX_INDEX_BLOB)
     elif content_hash(data) != content.hash:
         raise Damaged(content.hash, DAMAGED)
     if (found := _decode(content.hash, data, _Format).format) != FORMAT:

@@ -42,6 +42,7 @@ from grampus.sdk.variables import Variables
 
 if TYPE_CHECKING:
     from grampus.sdk.aio import AsyncClient
+    from grampus.sdk.datasets.registry import Datasets
     from grampus.sdk.experiments import Experiments
     from grampus.sdk.models.registry import Models
 
@@ -66,7 +67,7 @@ class Client(
 
     By default it connects to your own node on this machine, or to the server in the GRAMPUS_SERVER
     and GRAMPUS_TOKEN environment variables. Use it in a `with` block, or call `close()` when you
-    are done. In a notebook cell, it needs no token for stored files and models.
+    are done. In a notebook cell, it needs no token for stored files, models and datasets.
 
     Wherever a method takes a run, you can pass its ID, a unique prefix of the ID, "last" for the
     newest run, or the return value of a method such as `start` or `submit`. Methods raise
@@ -166,6 +167,8 @@ class Client(
             self.kv._recipes.close()
         finally:
             self._transport.close()
+            if "datasets" in vars(self):
+                self.datasets._transport.close()  # In a task, it has its own.
 
     def copy(self) -> Client:
         """Returns a new client for the same servers. A client isn't thread-safe, so use one copy
@@ -182,6 +185,16 @@ class Client(
         from grampus.sdk.aio import AsyncClient
 
         return AsyncClient(self.kv, self)
+
+    @cached_property
+    def datasets(self) -> Datasets:
+        """The folders that last from run to run. See `Datasets`."""
+        from grampus.http_client.attempt_client import AttemptClient
+        from grampus.sdk.datasets.registry import Datasets
+
+        _, token, _, config, _ = self._arguments
+        is_task = task_addresses(config, token, prefix="")
+        return Datasets(AttemptClient() if is_task else self._transport)
 
     @cached_property
     def experiments(self) -> Experiments:

@@ -236,7 +236,8 @@ def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
         case Sql() as action:
             from grampus.tasks.kinds import sql
 
-            return sql.run(action, scope, host.folder_of(action.file), host.owns_process)
+            folder, kept = host.folder_of(action.file), host.spec.task.writes.values()
+            return sql.run(action, scope, folder, host.owns_process, kept)
         case Notebook() as action:
             from grampus.tasks.kinds import notebook
             from grampus.tasks.notebook.with_secrets import with_secrets

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -16,6 +16,7 @@ from grampus.api.backend import Backend
 from grampus.api.definitions.approvers import check_approvers
 from grampus.api.definitions.bundle_files import BundleFiles
 from grampus.api.definitions.databases import check_databases
+from grampus.api.definitions.datasets import check_reserved_datasets
 from grampus.api.definitions.followed_workflows import with_followed_zones
 from grampus.api.definitions.named_rights import check_named
 from grampus.api.definitions.notebook_folders import with_notebook_folders
@@ -50,15 +51,19 @@ _STRUCTS = (
 )
 _FIELDS = sorted({name for struct in _STRUCTS for name in struct.__struct_fields__})
 
+#: With "try", the definition is a trial's or a job's. What a job calls counts as published,
+#: because it writes the real datasets.
+Purpose = Literal["publish", "try"]
+
 _TASK = re.compile(r"tasks\[(\d+)\](.*)\Z", re.DOTALL)
 
 
 async def admit(
-    backend: Backend, uploads: Uploads, definition: dict[str, Any]
+    backend: Backend, uploads: Uploads, definition: dict[str, Any], purpose: Purpose = "publish"
 ) -> tuple[model.Workflow, bytes]:
     """Returns a client's definition with all defaults, and its packed form for a command. Raises
     InvalidInput, Forbidden or HttpProblem."""
-    workflow = await receive_definition(backend, uploads, definition)
+    workflow = await receive_definition(backend, uploads, definition, purpose)
     workflow = await with_followed_zones(backend, workflow)
     workflow = await without_unknown_returns(backend, workflow)
     return workflow, await packed_for_log(backend, workflow)
@@ -79,7 +84,7 @@ def read_definition(definition: dict[str, Any]) -> model.Workflow:
 
 
 async def receive_definition(
-    backend: Backend, uploads: Uploads, definition: dict[str, Any]
+    backend: Backend, uploads: Uploads, definition: dict[str, Any], purpose: Purpose = "publish"
 ) -> model.Workflow:
     """Like `read_definition`, with the passwords that answers of this cluster hide, and with the
     defaults that depend on its version. Raises Forbidden unless the caller may apply it."""
@@ -87,17 +92,23 @@ async def receive_definition(
         uploads.rights.require(name, Role.AUTHOR)
     _count_entries(definition)
     workflow = await asyncio.to_thread(read_definition, await with_passwords(backend, definition))
-    await check_rights(backend, uploads, workflow)
+    await check_rights(backend, uploads, workflow, purpose)
     if workflow.bundle is not None and await uploads.foreign([workflow.bundle]):
         raise _missing_bundle(workflow.bundle)
     workflow = await without_unknown_calls(backend, workflow)
     return await with_notebook_folders(backend, workflow)
 
 
-async def check_rights(backend: Backend, uploads: Uploads, workflow: model.Workflow) -> None:
+async def check_rights(
+    backend: Backend, uploads: Uploads, workflow: model.Workflow, purpose: Purpose = "publish"
+) -> None:
     """Raises Forbidden if the caller may not use what a definition names, and InvalidInput if its
     approvers can't answer."""
-    check_named(uploads.rights, workflow)
+    if workflow.is_job and purpose == "publish":
+        text = "a job can't be published or called: start it with `grampus submit`"
+        raise InvalidInput([Problem(text, field="is_job")])
+    check_named(uploads.rights, workflow, is_private=purpose == "try" and not workflow.is_job)
+    await check_reserved_datasets(backend, workflow)
     if any(isinstance(task.action, model.Approve) for task in workflow.tasks):
         if problems := await backend.reads.query(check_approvers, workflow):
             raise InvalidInput(problems)

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 
 from grampus.api.backend import Backend
 from grampus.api.definitions.code import open_code
+from grampus.domain.datasets.options import has_datasets
+from grampus.domain.validation.datasets import check_against_files
 from grampus.domain.workflow import Notebook, Sql, Workflow
 from grampus.errors import InvalidInput, Problem
 
@@ -26,8 +28,9 @@ class BundleFiles:
         return self._last[1]
 
     async def check(self, workflow: Workflow) -> None:
-        """Raises InvalidInput if the file of an `sql` or `notebook` task is not in the bundle."""
-        if not (needed := list(_needed(workflow))):
+        """Raises InvalidInput if the file of an `sql` or `notebook` task is not in the bundle, or
+        if the bundle has a file in place of a dataset's folder."""
+        if not (needed := list(_needed(workflow))) and not has_datasets(workflow):
             return
         names = frozenset() if workflow.bundle is None else await self.names(workflow.bundle)
         advice = "put it beside the workflow's file, outside of hidden folders, and apply that file"
@@ -35,7 +38,7 @@ class BundleFiles:
             Problem(f"the bundle has no file {file}: {advice}", field=field)
             for field, file in needed
             if posixpath.normpath(file) not in names
-        ]:
+        ] + list(check_against_files(workflow, names)):
             raise InvalidInput(problems)
 
 

@@ -42,15 +42,20 @@ class Code:
         ordered = sorted(entries, key=lambda each: each.filename)[:_MAX_FILES]
         self.files = {each.filename: each for each in ordered}
 
-    def text(self, path: str, limit: int = TEXT_LIMIT) -> str | None:
-        """Returns the first `limit` bytes of a file as text, or None if it is binary."""
+    def read(self, path: str, limit: int) -> bytes | None:
+        """Returns the first `limit` bytes of a file, or None if it can't be unpacked."""
         entry = self.files[path]
         if entry.compress_type not in _METHODS:
             return None
         try:
             with self._archive.open(entry) as file:
-                data = file.read(limit)
+                return file.read(limit)
         except _BROKEN:
+            return None
+
+    def text(self, path: str, limit: int = TEXT_LIMIT) -> str | None:
+        """Returns the first `limit` bytes of a file as text, or None if it is binary."""
+        if (data := self.read(path, limit)) is None:
             return None
         if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
             return data.decode("utf-16", "replace")

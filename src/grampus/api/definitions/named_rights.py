@@ -10,19 +10,21 @@ from collections.abc import Iterator
 
 from grampus.api.rights.rights import Rights, name_of_topic
 from grampus.domain.access.roles import Role
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.workflow import Score, Serve, StartWorkflow, Wait, Workflow
 
 
-def check_named(rights: Rights, workflow: Workflow) -> None:
-    """Raises Forbidden for the first name on which the caller lacks the role."""
+def check_named(rights: Rights, workflow: Workflow, *, is_private: bool = False) -> None:
+    """Raises Forbidden for the first name on which the caller lacks the role. `is_private`: its
+    tasks write only a trial's copies of datasets."""
     if rights.caller.is_admin:
         return
-    for why, role, name in _named(workflow):
+    for why, role, name in _named(workflow, is_private):
         rights.require(name, role, why=why)
 
 
-def _named(workflow: Workflow) -> Iterator[tuple[str, Role, str]]:
+def _named(workflow: Workflow, is_private: bool) -> Iterator[tuple[str, Role, str]]:
     """Yields where the definition uses something, the role that this takes, and its name."""
     for name, schedule in schedules_of(workflow).items():
         for followed in schedule.after:
@@ -33,6 +35,9 @@ def _named(workflow: Workflow) -> Iterator[tuple[str, Role, str]]:
         where = f"the task {task.name} of {workflow.name}"
         if task.spark:
             yield f"{where} uses the Spark service {task.spark}", Role.AUTHOR, task.spark
+        for use in uses_of(task):
+            role = Role.AUTHOR if use.is_write and not is_private else Role.VIEWER
+            yield f"{where} {use.option} the dataset {use.dataset}", role, use.dataset
         match task.served or task.action:
             case StartWorkflow(name=started):
                 yield f"{where} starts {started}", Role.OPERATOR, started

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from grampus.api.backend import Backend
+from grampus.api.definitions.datasets import describe_datasets
 from grampus.api.definitions.followed_workflows import describe_followed
 from grampus.api.definitions.resources import describe_resources
 from grampus.api.definitions.secrets import describe_secrets
@@ -27,4 +28,5 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
         workers = await backend.reads.query(RunQueries.workers)
         notes += describe_groups(tasks, {each.group for each in workers if each.state == "LIVE"})
     notes += await describe_resources(backend, workflow)
+    notes += await describe_datasets(backend, workflow)
     return "\n".join(filter(None, notes))

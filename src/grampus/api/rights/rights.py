@@ -30,6 +30,7 @@ from grampus.errors import Forbidden, NotFound
 
 #: Maximum number of characters of a name that a message repeats.
 _MAX_SHOWN = 210
+_CREATE_DATASETS = ("addDatasetVersion", "putDatasetPart", "findMissingDatasetParts")
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +103,10 @@ def check_route(request: Request) -> None:
             rights.require(path["model"])
         case On.MODEL:
             rights.require_visible("model", path["model"])
+        case On.DATASET if operation in _CREATE_DATASETS:
+            rights.require(path["name"])
+        case On.DATASET:
+            rights.require_visible("dataset", path["name"])
         case On.HOOK if operation == "putHook":
             rights.require(path["name"])
         case On.HOOK:

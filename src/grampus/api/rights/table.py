@@ -26,6 +26,7 @@ class On(Enum):
     WORKFLOW = "the workflow"
     SERVICE = "the service"
     MODEL = "the model"
+    DATASET = "the dataset"
     SCHEDULE = "the schedule's workflow"
     HOOK = "the hook"
     TOPIC = "the topic"
@@ -125,6 +126,13 @@ RULES: dict[str, Rule] = {
     **_rows(AUTHOR, On.FILE, "hasModelFile", "getModelFile", tasks=VIEWER),
     # Writing takes the role author on the experiment or model: see `experiments/access.py`.
     **_rows(VIEWER, On.ROUTE, "callMlflow"),
+    # Datasets
+    **_rows(VIEWER, On.LIST, "listDatasets"),
+    **_rows(VIEWER, On.DATASET, "getDataset", "getDatasetVersion", "listDatasetFiles"),
+    **_rows(VIEWER, On.DATASET, "getDatasetPart", "recordDatasetRead"),
+    **_rows(AUTHOR, On.DATASET, "addDatasetVersion", "restoreDatasetVersion", tasks=OPERATOR),
+    **_rows(AUTHOR, On.DATASET, "putDatasetPart", "findMissingDatasetParts", tasks=OPERATOR),
+    **_rows(AUTHOR, On.DATASET, "deleteDataset"),
     # Secrets and connections
     **_rows(VIEWER, On.LIST, "listSecrets", "getSecret", "listConnections", "getConnection"),
     **_rows(AUTHOR, On.PATTERN, "putSecret", "deleteSecret", "putConnection", "deleteConnection"),

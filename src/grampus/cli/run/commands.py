@@ -25,6 +25,7 @@ from grampus.cli.run.arguments import (
     workflow_file,
 )
 from grampus.cli.run.calls import SHOWN_CALLS, is_dynamic, print_calls
+from grampus.cli.run.datasets import note_private_copies
 from grampus.cli.run.debug.command import debug
 from grampus.cli.run.descendants import run_models
 from grampus.cli.run.filters import read_filters, values_to_find
@@ -242,6 +243,7 @@ def start(
                 f"{loaded.workflow.name} runs as a trial: nothing is published, and no schedule"
                 " changes"
             )
+            note_private_copies([loaded, *loaded.started()], started.id)
         if trial or (loaded is None and name):  # Publishing a file has said it already.
             from grampus.cli.publishing import warn_of_groups
 

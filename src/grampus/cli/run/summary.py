@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from grampus.cli.origin import print_origin
 from grampus.cli.output import ago, escape, note, param_text, print_table, short_duration, to_ms
+from grampus.cli.run.datasets import print_datasets
 from grampus.cli.run.usage import print_usage
 from grampus.errors import GrampusError
 
@@ -110,6 +111,7 @@ def print_run(
         if begun is not None:
             rows += [_member_row(member, now) for member in task.members]
     print_table(("TASK", "KIND", "STATE", "ATTEMPTS", "TOOK", "WORKER", "REASON"), rows)
+    print_datasets(run)
     print_usage(tasks)
     _print_startups(tasks)
     _print_images(tasks)

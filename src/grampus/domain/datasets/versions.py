@@ -17,6 +17,8 @@ MAX_TASK_DATASETS = 8
 #: How many blobs a version can need. The versions of one attempt share this limit, because they
 #: have to fit into one report.
 MAX_BLOBS = 3_500
+#: How many bytes of a blob a client can get with one request.
+MAX_RANGE_BYTES = 8 * 1024**2
 _HASH_BYTES = 32
 
 

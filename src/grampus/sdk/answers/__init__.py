@@ -20,6 +20,14 @@ from grampus.sdk.answers.cluster import (
     TokenLine,
     Worker,
 )
+from grampus.sdk.answers.datasets import (
+    DatasetFile,
+    DatasetInfo,
+    DatasetPut,
+    DatasetTask,
+    DatasetUse,
+    DatasetVersion,
+)
 from grampus.sdk.answers.deployments import (
     DagFinding,
     DagReport,
@@ -144,6 +152,12 @@ __all__ = [
     "DagFinding",
     "DagReport",
     "DagRun",
+    "DatasetFile",
+    "DatasetInfo",
+    "DatasetPut",
+    "DatasetTask",
+    "DatasetUse",
+    "DatasetVersion",
     "DependentRun",
     "Deployment",
     "DeploymentChange",

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct, field
 
 from grampus.domain.run import FINAL_RUN, RunState, TaskState
+from grampus.sdk.answers.datasets import DatasetUse
 
 
 class Started(Struct, frozen=True, kw_only=True):
@@ -94,6 +95,9 @@ class Run(Struct, frozen=True, kw_only=True):
     `replaced_by`: the ID of the rerun that has taken its place, or None.
     `dag_run`: Airflow's run id and dates, if the workflow is a DAG.
     `job`: its command and owner, if the run is a job.
+    `datasets`: the versions that its tasks read and wrote. Lists of runs leave them out.
+    `private_datasets`: whether those tasks write a trial's copies instead of the real datasets.
+    `undone_writes`: whether a writer's attempt didn't succeed, so that its folder was undone.
     """
 
     id: str
@@ -123,6 +127,9 @@ class Run(Struct, frozen=True, kw_only=True):
     replaced_by: str | None = None
     dag_run: DagRun | None = None
     job: JobInfo | None = None
+    datasets: tuple[DatasetUse, ...] = ()
+    private_datasets: bool = False
+    undone_writes: bool = False
 
     @property
     def final(self) -> bool:

@@ -16,11 +16,16 @@ SCOPED = "task."
 
 
 def task_addresses(
-    config: Config, token: str | None, environ: Mapping[str, str] = os.environ
+    config: Config,
+    token: str | None,
+    environ: Mapping[str, str] = os.environ,
+    *,
+    prefix: str = SCOPED,
 ) -> list[Address]:
     """Returns the servers with the task's credential. There are none outside of a task, without
-    users, and if a token or the servers of another cluster were chosen."""
-    if not environ.get("GRAMPUS_API_CREDENTIAL", "").startswith(SCOPED):
+    users, and if a token or the servers of another cluster were chosen. With an empty `prefix`, the
+    limited credential of a cluster without users counts too."""
+    if not environ.get("GRAMPUS_API_CREDENTIAL", "").startswith(prefix):
         return []
     if token or config.token_file or environ.get("GRAMPUS_TOKEN"):
         return []

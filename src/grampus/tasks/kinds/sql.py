@@ -7,7 +7,7 @@ effect. (MySQL commits by itself at each DDL statement, which no client can prev
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import nullcontext
 from functools import partial
 from pathlib import Path
@@ -38,13 +38,17 @@ from grampus.tasks.sql.statements import Statement, split_statements
 
 
 def run(
-    action: Sql, scope: Mapping[str, Any], bundle: str | None, own_process: bool = False
+    action: Sql,
+    scope: Mapping[str, Any],
+    bundle: str | None,
+    own_process: bool = False,
+    kept: Iterable[str] = (),
 ) -> list[dict[str, Any]]:
     """Returns the rows of the last statement.
 
     `bundle`: folder with the file of the task. `own_process`: this process runs only this task, so
     that signals may be handled here. Raises TaskFailure when a driver or parameter is missing, and
-    for all errors of the database."""
+    for all errors of the database. `kept`: the folders of the datasets that the task writes."""
     engine = engine_for(render(action.url, scope, quote=False), read_json)
     dialect = engine.dialect.name
     statements = split_statements(_text(action, scope, bundle, dialect), dialect)
@@ -57,7 +61,9 @@ def run(
     _report_unused(statements, params)
     guard = cancelled_by_term if own_process else lambda *_: nullcontext()
     file_check = (
-        refuse_lost_writes(engine.url, bundle, scope["run"]["id"]) if own_process else nullcontext()
+        refuse_lost_writes(engine.url, bundle, scope["run"]["id"], kept)
+        if own_process
+        else nullcontext()
     )
     try:
         with file_check, engine.begin() as connection, guard(engine, connection):

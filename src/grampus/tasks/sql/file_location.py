@@ -7,7 +7,7 @@ ends.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,17 +17,20 @@ from grampus.tasks.failure import TaskFailure
 
 
 @contextmanager
-def refuse_lost_writes(url: URL, bundle: str | None, run: str) -> Iterator[None]:
+def refuse_lost_writes(
+    url: URL, bundle: str | None, run: str, kept: Iterable[str] = ()
+) -> Iterator[None]:
     """Raises TaskFailure at the end of the block if the database file has changed and will be
     deleted.
 
     `bundle`: folder of the workflow's files. `run`: id of the run, which is a part of the path of
-    every working folder."""
+    every working folder. `kept`: the folders of the datasets that the task writes."""
     name = url.database or ""
     if (
         url.get_backend_name() not in ("sqlite", "duckdb")
         or name in ("", ":memory:")
         or name.startswith("file:")
+        or any(Path(name).resolve().is_relative_to(Path(each).resolve()) for each in kept)
     ):
         yield
         return

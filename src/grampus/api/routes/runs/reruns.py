@@ -53,7 +53,7 @@ async def plan_rerun(
     source = await find_source(backend, body, body.workflow)
     if source is None or not body.reuses:
         raise InvalidInput([Problem("is needed, with `from` or `unfinished`", field="like")])
-    drafts = [(await admit(backend, uploads, each))[0] for each in body.definitions]
+    drafts = [(await admit(backend, uploads, each, "try"))[0] for each in body.definitions]
     workflow, version = await _find_version(backend, body, source, drafts)
     params = None
     if not body.in_place:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from fastapi import Depends, Header, Path, Query, Response
 
@@ -24,6 +24,7 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
+from grampus.api.schemas.datasets import DatasetUseAnswer
 from grampus.api.schemas.runs.runs import RunDetails, RunPage, RunStateAnswer
 from grampus.api.schemas.runs.tasks import TaskAnswer, TaskColumns, TaskList
 from grampus.domain.access.roles import Role
@@ -32,6 +33,8 @@ from grampus.domain.run import RunState
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import is_run_id
 from grampus.ledger.apply_versions import FLOW_VERSION
+from grampus.ledger.datasets.queries import read_trial, read_uses
+from grampus.ledger.datasets.writers import has_undone_writes
 from grampus.ledger.lineage.queries import may_have_descendants
 from grampus.ledger.runs.commands import CancelRun, DeleteRun
 from grampus.ledger.runs.element_deletion import trim_run
@@ -151,15 +154,23 @@ async def get_run(
         with task_wait.waiting_for(run):
             await preferences.wait_for_end(shared, run, seconds)
         tag.check()
-    view, has_models = await shared.backend.reads.query(_read_run, run, rights.visible)
+    view, details = await shared.backend.reads.query(_read_run, run, rights.visible)
     if view is None:
         raise NotFound(f"there is no run {run}")
     (answer,) = await run_answers(shared.backend, [view])
-    return respond(RunDetails(**dict(answer), may_have_models=has_models), headers=tag.headers)
+    return respond(RunDetails(**dict(answer), **details), headers=tag.headers)
 
 
-def _read_run(queries: RunQueries, run: str, visible: Visible) -> tuple[RunView | None, bool]:
-    return queries.run(run), may_have_descendants(queries, run, visible)
+def _read_run(
+    queries: RunQueries, run: str, visible: Visible
+) -> tuple[RunView | None, dict[str, Any]]:
+    uses = read_uses(queries, run)
+    return queries.run(run), {
+        "may_have_models": may_have_descendants(queries, run, visible),
+        "datasets": [DatasetUseAnswer.of(use) for use in uses],
+        "private_datasets": bool(uses and read_trial(queries, run)),
+        "undone_writes": bool(uses) and has_undone_writes(queries, run),
+    }
 
 
 @router.get(

@@ -14,7 +14,7 @@ import msgspec
 from fastapi import Response
 
 from grampus.api.backend import Backend
-from grampus.api.definitions.admission import admit
+from grampus.api.definitions.admission import Purpose, admit
 from grampus.api.dependencies import TheState, new_router, wait_until_current
 from grampus.api.problems import WRITES, responses
 from grampus.api.requests.bodies import WORKFLOW_LIMIT, json_body
@@ -82,7 +82,7 @@ async def start_trial(
     idempotency_key: IdempotencyKey = None,
 ) -> Response:
     backend = state.backend
-    workflow, packed = await admit(backend, uploads, body.definition)
+    workflow, packed = await admit(backend, uploads, body.definition, "try")
     id = await chosen_id(state, uploads.rights, workflow.name, body.id, idempotency_key)
     id = id or str(run_id(backend.entropy(8)))
     at = backend.clock.now()
@@ -109,7 +109,8 @@ async def start_trial(
         )
         needs = f"a trial that starts from a task needs apply version {EDIT_LOOP_VERSION}"
     if body.callees:
-        answer = await _submit_with_callees(backend, uploads, command, body.callees)
+        purpose: Purpose = "publish" if workflow.is_job else "try"
+        answer = await _submit_with_callees(backend, uploads, command, body.callees, purpose)
     else:
         answer = await propose_newer(backend, command, lambda known: needs)
     if body.checkouts:
@@ -136,7 +137,11 @@ async def _record_origins(
 
 
 async def _submit_with_callees(
-    backend: Backend, uploads: Uploads, trial: SubmitTrial, definitions: list[dict[str, Any]]
+    backend: Backend,
+    uploads: Uploads,
+    trial: SubmitTrial,
+    definitions: list[dict[str, Any]],
+    purpose: Purpose,
 ) -> object:
     """Each callee runs under its own name, with its secrets, so it is checked like a trial."""
     callees = []
@@ -144,7 +149,7 @@ async def _submit_with_callees(
         if isinstance(name := definition.get("name"), str):
             why = f'the trial would run your copy of {name}, which start("{name}") avoids'
             uploads.rights.require(name, Role.AUTHOR, why=why)
-        workflow, packed = await admit(backend, uploads, definition)
+        workflow, packed = await admit(backend, uploads, definition, purpose)
         needs = max(required_apply_version(workflow), 2)
         callees.append(
             StoreCallee(trial.at, trial.run, workflow.name, needs, packed, b"{}", "", 0, trial.tick)

@@ -8,6 +8,7 @@ from pydantic import Field
 
 from grampus.api.schemas.base import Answer, Request, RunIdText, Time
 from grampus.api.schemas.checkout import CheckoutRequest
+from grampus.api.schemas.datasets import DatasetUseAnswer
 from grampus.api.schemas.problems import ProblemDocument
 from grampus.domain.reruns.selection import MAX_SELECTION, Selection
 from grampus.domain.run import RunState
@@ -268,6 +269,16 @@ class RunAnswer(Answer):
 class RunDetails(RunAnswer):
     may_have_models: bool = Field(
         description="False if `GET /lineage` has no model versions from this run to show you."
+    )
+    datasets: list[DatasetUseAnswer] = Field(
+        description="The versions that its tasks read and wrote, in that order; at most 1,000."
+    )
+    private_datasets: bool = Field(
+        description="True if its tasks write a trial's private copies instead of the real datasets."
+    )
+    undone_writes: bool = Field(
+        description="True if an attempt that wrote a dataset didn't succeed. Only that folder was"
+        " undone, so a retry can repeat its writes to other systems."
     )
 
 

@@ -1,0 +1,101 @@
+"""Reads the index of a version on a server, and checks the one that a client has uploaded."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+from collections.abc import Awaitable, Callable, Sequence
+from typing import IO
+
+from grampus.api.backend import Backend
+from grampus.api.rights.uploads import Uploads
+from grampus.datasets.blobs import MISSING, Damaged
+from grampus.datasets.index import MAX_INDEX_BLOB, Index, list_pieces, read_index
+from grampus.domain.datasets.damage import describe_damage
+from grampus.domain.datasets.versions import MAX_BLOBS, Content
+from grampus.errors import NotFound, Refused, TooLarge
+from grampus.ledger.datasets.queries import StoredVersion, find_own_blobs
+
+#: The most that all pieces of an index can have. 100,000 files with 64 GiB need about a fifth.
+MAX_INDEX_BYTES = 256 * 1024**2
+
+
+async def read_stored_index(backend: Backend, stored: StoredVersion) -> Index:
+    """Raises Refused if the version is damaged."""
+
+    async def allow(hashes: Sequence[str]) -> None:
+        """The ledger has accepted this version."""
+
+    try:
+        return await _read(backend, stored.content, allow)
+    except Damaged as error:
+        name, version = stored.view.name, stored.view.version
+        raise Refused(describe_damage(name, version, error.blob, error.problem)) from None
+
+
+async def read_uploaded_index(uploads: Uploads, name: str, sender: str, content: Content) -> Index:
+    """Raises Refused unless the index is valid, has the size and files of `content`, and needs
+    only stored blobs that the caller may use."""
+
+    async def require(hashes: Sequence[str]) -> dict[str, int]:
+        sizes = await usable_sizes(uploads, name, sender, hashes)
+        if missing := [hash for hash in hashes if hash not in sizes]:
+            raise Damaged(missing[0], MISSING)
+        return sizes
+
+    try:
+        index = await _read(uploads.backend, content, require)
+        sizes = await require(sorted(index.blobs))
+        for pack in index.packs.values():
+            if sizes[pack.hash] != pack.size:
+                raise Damaged(pack.hash, f"has {sizes[pack.hash]} bytes, not {pack.size}")
+    except Damaged as error:
+        raise Refused(f"nothing was added to dataset {name}: {error}. Upload it again") from None
+    return index
+
+
+async def usable_sizes(
+    uploads: Uploads, name: str, sender: str, hashes: Sequence[str]
+) -> dict[str, int]:
+    """Returns the size of each stored blob that the dataset has, or that the caller may use."""
+    backend = uploads.backend
+    own = await backend.reads.query(find_own_blobs, name, list(hashes), sender)
+    foreign = set(await uploads.foreign([hash for hash in hashes if hash not in own]))
+    allowed = [hash for hash in hashes if hash not in foreign]
+    sizes = await backend.blobs.sizes(allowed) if allowed else {}
+    return {hash: size for hash, size in sizes.items() if size >= 0}
+
+
+async def _read(
+    backend: Backend, content: Content, check: Callable[[Sequence[str]], Awaitable[object]]
+) -> Index:
+    """`check` can refuse blobs before they are read."""
+    loaded: dict[str, bytes] = {}
+
+    async def load(hashes: Sequence[str]) -> None:
+        await check(hashes)
+        total = 0
+        for hash in hashes:
+            loaded[hash] = await read_range(backend, hash, 0, MAX_INDEX_BLOB)
+            if (total := total + len(loaded[hash])) > MAX_INDEX_BYTES:
+                raise TooLarge("the list of files is too long. Use several datasets")
+
+    def fetch(hash: str) -> IO[bytes]:
+        return io.BytesIO(loaded[hash])
+
+    if content.data is None:
+        await load([content.hash])
+    pieces = list_pieces(content, fetch)
+    await load(pieces if len(pieces) <= MAX_BLOBS else [])  # `read_index` refuses more.
+    return await asyncio.to_thread(read_index, content, fetch)
+
+
+async def read_range(backend: Backend, hash: str, offset: int, length: int) -> bytes:
+    """Raises Damaged if there is no such blob."""
+    try:
+        file = await backend.blobs.open_file(hash)
+    except NotFound:
+        raise Damaged(hash, MISSING) from None
+    with file:
+        file.seek(offset)
+        return await asyncio.to_thread(file.read, length)

@@ -1,0 +1,49 @@
+"""Decides whether a request means the real datasets, or the private versions of a trial."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from fastapi import Depends, Query, Request
+
+from grampus.api.dependencies import TheBackend
+from grampus.api.rights.rights import TheRights
+from grampus.api.routes.runs.runs import find_run
+from grampus.errors import Refused
+from grampus.http_client.author import NO_RUN, RUN_HEADER
+from grampus.ids import RUN_ID
+from grampus.ledger.datasets.queries import read_trial
+
+
+async def get_sender(request: Request, rights: TheRights) -> str:
+    """Returns the run whose task sends the request, or "". A task that uses somebody's token
+    instead of its own credential names its run in a header."""
+    named = request.headers.get(RUN_HEADER, NO_RUN)
+    return rights.caller.run or (named if RUN_ID.match(named) else "")
+
+
+TheSender = Annotated[str, Depends(get_sender)]
+
+
+async def get_viewpoint(
+    backend: TheBackend,
+    rights: TheRights,
+    sender: TheSender,
+    run: Annotated[
+        str | None,
+        Query(description="A trial, to see its private versions.", max_length=64),
+    ] = None,
+) -> str:
+    """Returns the run whose view of the datasets a read gets, or ""."""
+    if run is None:
+        return sender
+    found = await find_run(backend, rights, run)
+    if not await backend.reads.query(read_trial, found):
+        raise Refused(
+            f"run {found} isn't a trial, so it has no private datasets. To see which versions it"
+            f" used, run: grampus run show {found}"
+        )
+    return found
+
+
+TheViewpoint = Annotated[str, Depends(get_viewpoint)]

@@ -1,0 +1,95 @@
+"""Checks the datasets that a definition names, and describes what may surprise its author."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from grampus.api.backend import Backend
+from grampus.api.datasets.indexes import read_stored_index
+from grampus.api.definitions.code import Code, read_code
+from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
+from grampus.datasets.index import Index
+from grampus.domain.access.reservations import barred_in
+from grampus.domain.access.roles import covers
+from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of
+from grampus.domain.workflow import Workflow
+from grampus.errors import InvalidInput, Problem, Refused
+from grampus.ledger.datasets.queries import read_version
+from grampus.ledger.datasets.writers import find_written
+from grampus.ledger.reservations.queries import list_reservations
+
+#: How many hidden files a remark names, and how many chunks of a file are compared.
+_MAX_NAMED, _COMPARED_CHUNKS = 3, 16
+
+
+async def check_reserved_datasets(backend: Backend, workflow: Workflow) -> None:
+    """Raises InvalidInput if a task would take a dataset out of its reserved worker groups."""
+    if not has_datasets(workflow):
+        return
+    reserved, problems = await backend.reads.query(list_reservations), []
+    for task in workflow.tasks:
+        for use in uses_of(task):
+            for pattern in barred_in(reserved, task.group):
+                if covers(pattern, use.dataset):
+                    groups = " or ".join(each.group for each in reserved if each.pattern == pattern)
+                    text = (
+                        f"the datasets of {pattern} stay in the reserved worker group {groups}, and"
+                        f" this task runs in {task.group}: use it from a workflow of {pattern}"
+                    )
+                    problems.append(Problem(text, field=f"tasks.{task.name}.{use.option}"))
+    if problems:
+        raise InvalidInput(problems)
+
+
+async def describe_datasets(backend: Backend, workflow: Workflow) -> list[str]:
+    """Names the datasets that nothing provides, and the deployed files that a dataset hides."""
+    #: For each dataset: its folders among the workflow's files.
+    folders: dict[str, set[str]] = {}
+    for task in workflow.tasks:
+        for use in uses_of(task):
+            folders.setdefault(use.dataset, set()).add(bundle_path(task, use.folder))
+    if not folders:
+        return []
+    code, unknown, notes = await read_code(backend, workflow.bundle) or Code(), set[str](), []
+    for name, paths in folders.items():
+        stored = await backend.reads.query(read_version, name, None)
+        if stored is None:
+            unknown.add(name)
+        elif any(file.startswith(f"{path}/") for path in paths for file in code.files):
+            with suppress(Refused):  # The tasks that need a damaged version report it.
+                index = await read_stored_index(backend, stored)
+                if hidden := sorted(file for path in paths for file in _hidden(code, path, index)):
+                    notes.append(_describe_hidden(name, hidden))
+    if unknown := unknown.difference(*(task.writes for task in workflow.tasks)):
+        unknown -= await backend.reads.query(find_written, unknown)
+    return notes + [
+        f"there is no dataset {name}, and no workflow writes it, so tasks that read it will fail."
+        f" To create it, run: grampus dataset put {name} FOLDER"
+        for name in sorted(unknown)
+    ]
+
+
+def _hidden(code: Code, folder: str, index: Index) -> Iterator[str]:
+    for file in code.files:
+        if file.startswith(f"{folder}/"):
+            entry = index.entries.get(file.removeprefix(f"{folder}/").encode())
+            if entry is not None and not _looks_same(code, file, entry):
+                yield file
+
+
+def _looks_same(code: Code, file: str, entry: Entry) -> bool:
+    if entry.kind != "file" or entry.size != code.files[file].file_size:
+        return False
+    data = code.read(file, _COMPARED_CHUNKS * CHUNK_BYTES) or b""
+    chunks = (data[at : at + CHUNK_BYTES] for at in range(0, len(data), CHUNK_BYTES))
+    return entry.digests.startswith(b"".join(map(digest_of, chunks)))
+
+
+def _describe_hidden(name: str, files: list[str]) -> str:
+    more = f" and {len(files) - _MAX_NAMED:,} more" if len(files) > _MAX_NAMED else ""
+    return (
+        f"dataset {name} has its own copy of {', '.join(files[:_MAX_NAMED])}{more}, so tasks don't"
+        " see yours. To use yours, move it out of the dataset's folder, or change the dataset with"
+        " `grampus dataset get` and `put`"
+    )

@@ -1,0 +1,340 @@
+"""Routes for datasets: their versions, their files, and the parts in which they are stored."""
+
+from __future__ import annotations
+
+import base64
+from itertools import islice
+from typing import Annotated
+
+from fastapi import Header, Path, Query, Request, Response
+
+from grampus.api.backend import Backend
+from grampus.api.datasets.indexes import (
+    read_range,
+    read_stored_index,
+    read_uploaded_index,
+    usable_sizes,
+)
+from grampus.api.datasets.senders import TheSender, TheViewpoint
+from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.notes.note_room import full_disk_refused, require_spare
+from grampus.api.problems import WRITES, responses
+from grampus.api.requests.author import TheAuthor
+from grampus.api.requests.bodies import json_body, read_body
+from grampus.api.requests.version_support import propose_newer, require_version
+from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.rights.uploads import TheUploads
+from grampus.api.routes.runs.runs import RAW
+from grampus.api.schemas.datasets import (
+    AddDatasetVersionRequest,
+    AddedDatasetVersion,
+    DatasetAnswer,
+    DatasetDetails,
+    DatasetFile,
+    DatasetFileList,
+    DatasetList,
+    DatasetParts,
+    DatasetTask,
+    DatasetVersionAnswer,
+    MissingDatasetParts,
+    StoredDatasetVersion,
+)
+from grampus.datasets.blobs import Damaged
+from grampus.datasets.entries import show_path
+from grampus.datasets.index import MAX_PACK_BYTES
+from grampus.domain.access.roles import Role
+from grampus.domain.datasets.versions import (
+    MAX_FILES,
+    MAX_RANGE_BYTES,
+    Change,
+    Content,
+    pack_hashes,
+    version_name,
+)
+from grampus.domain.run import INLINE_LIMIT
+from grampus.domain.validation.workflow import NAME
+from grampus.domain.workbench import is_interpreter
+from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.ids import is_name
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.datasets import queries
+from grampus.ledger.datasets.commands import (
+    DeleteDataset,
+    PutDataset,
+    RecordDatasetRead,
+    RestoreDataset,
+)
+from grampus.ledger.datasets.queries import DatasetView, StoredVersion, VersionView
+from grampus.ledger.runs.queries.queries import RunQueries
+
+router = new_router("/api/v1/datasets", wait_until_current, tags=["datasets"])
+
+Name = Annotated[str, Path(description="Name of the dataset.", max_length=200, examples=["shop"])]
+Version = Annotated[str, Path(description="A number, or `latest`.", pattern=r"^(\d{1,15}|latest)$")]
+Number = Annotated[int, Path(description="Number of the version.", ge=0, lt=2**53)]
+Hash = Annotated[str, Path(description="SHA-256 of the part.", pattern="^[0-9a-f]{64}$")]
+RequestKey = Annotated[
+    str,
+    Header(
+        alias="Idempotency-Key",
+        max_length=100,
+        description="If you repeat a request with the same key, it adds no second version.",
+    ),
+]
+_BYTES = {RAW: {"schema": {"type": "string", "format": "binary"}}}
+_CHANGES = responses(*WRITES, "not-found", "conflict", "version-mismatch")
+
+
+def _newer(version: int) -> str:
+    return "datasets need a newer version"
+
+
+def _version(view: VersionView) -> DatasetVersionAnswer:
+    return DatasetVersionAnswer.of(view, readers=[DatasetTask.of(each) for each in view.readers])
+
+
+def _dataset(view: DatasetView) -> DatasetAnswer:
+    writer = view.writer and DatasetTask.of(view.writer)
+    return DatasetAnswer.of(view, latest=_version(view.latest), count=view.versions, writer=writer)
+
+
+def _no_dataset(name: str) -> NotFound:
+    return NotFound(f"there is no dataset {name}. To list them, run: grampus dataset list")
+
+
+async def _find(
+    backend: Backend, rights: Rights, name: str, version: str, viewpoint: str
+) -> StoredVersion:
+    """Raises NotFound."""
+    query, number = backend.reads.query, None if version == "latest" else int(version)
+    if found := await query(queries.read_version, name, number, rights.visible, viewpoint):
+        return found
+    if number is None or not await query(
+        queries.read_version, name, None, rights.visible, viewpoint
+    ):
+        raise _no_dataset(name)
+    raise NotFound(
+        f"there is no version {version_name(name, number)}. To list those that are kept, run:"
+        f" grampus dataset show {name}"
+    )
+
+
+async def _require_writable(backend: Backend, name: str) -> None:
+    if not is_name(name):
+        text = "not a valid name of a dataset"
+        raise InvalidInput([Problem(text, field="name", found=repr(name), allowed=NAME)])
+    await require_version(backend, DATASET_VERSION, "a dataset")
+
+
+async def _add(backend: Backend, command: PutDataset | RestoreDataset) -> AddedDatasetVersion:
+    answer = await propose_newer(backend, command, _newer)
+    assert isinstance(answer, tuple | list)
+    trial = await backend.reads.query(queries.read_trial, command.sender)
+    return AddedDatasetVersion(name=command.name, version=answer[0], created=answer[1], trial=trial)
+
+
+@router.get("", operation_id="listDatasets", summary="List datasets by name")
+async def list_datasets(backend: TheBackend, rights: TheRights, run: TheViewpoint) -> DatasetList:
+    found = await backend.reads.query(queries.list_datasets, rights.visible, run)
+    return DatasetList(items=[_dataset(view) for view in found])
+
+
+@router.get(
+    "/{name}",
+    operation_id="getDataset",
+    summary="Show a dataset's versions, and who wrote and read each",
+    responses=responses("not-found"),
+)
+async def get_dataset(
+    backend: TheBackend, rights: TheRights, name: Name, run: TheViewpoint
+) -> DatasetDetails:
+    found = await backend.reads.query(queries.read_versions, name, rights.visible, run)
+    if found is None:
+        raise _no_dataset(name)
+    return DatasetDetails(**dict(_dataset(found[0])), versions=list(map(_version, found[1])))
+
+
+@router.delete(
+    "/{name}",
+    operation_id="deleteDataset",
+    summary="Delete a dataset with all its versions",
+    description="Refused while a run uses it.",
+    responses=_CHANGES,
+)
+async def delete_dataset(
+    backend: TheBackend, name: Name, sender: TheSender, author: TheAuthor
+) -> None:
+    await propose_newer(backend, DeleteDataset(backend.clock.now(), name, sender), _newer)
+
+
+@router.get(
+    "/{name}/versions/{version}",
+    operation_id="getDatasetVersion",
+    summary="Show a version, with the root of its index",
+    responses=responses("not-found"),
+)
+async def get_version(
+    backend: TheBackend, rights: TheRights, name: Name, version: Version, run: TheViewpoint
+) -> StoredDatasetVersion:
+    view, content = (found := await _find(backend, rights, name, version, run)).view, found.content
+    root = None if content.data is None else base64.b64encode(content.data).decode()
+    return StoredDatasetVersion(**dict(_version(view)), hash=content.hash, root=root)
+
+
+@router.get(
+    "/{name}/versions/{version}/files",
+    operation_id="listDatasetFiles",
+    summary="List the files of a version",
+    responses=responses("not-found", "conflict"),
+)
+async def list_files(
+    backend: TheBackend,
+    rights: TheRights,
+    name: Name,
+    version: Version,
+    run: TheViewpoint,
+    limit: Annotated[int, Query(ge=1, le=MAX_FILES, description="How many to list.")] = 1_000,
+) -> DatasetFileList:
+    index = await read_stored_index(backend, await _find(backend, rights, name, version, run))
+    files = (
+        DatasetFile(path=each.name, kind=each.kind, size=each.size, target=show_path(each.target))
+        for each in index.entries.values()
+        if each.kind != "folder"
+    )
+    return DatasetFileList(items=list(islice(files, limit)))
+
+
+@router.post(
+    "/{name}/versions/{version}/reads",
+    operation_id="recordDatasetRead",
+    summary="Record that a task reads a version",
+    description="The version becomes part of the run's lineage, and is kept until the run ends."
+    " For callers other than tasks, this does nothing.",
+    responses=responses(*WRITES, "not-found"),
+)
+async def record_read(
+    backend: TheBackend,
+    rights: TheRights,
+    name: Name,
+    version: Version,
+    sender: TheSender,
+    run: TheViewpoint,
+) -> None:
+    view = (await _find(backend, rights, name, version, run)).view
+    workflow = (await backend.reads.query(RunQueries.workflows_of, [sender])).get(sender)
+    if workflow is None or is_interpreter(workflow):
+        return  # A kernel would keep the version, and prevent `delete`, for as long as it lives.
+    if sender == rights.caller.run or rights.caller.may(Role.OPERATOR, workflow):
+        command = RecordDatasetRead(backend.clock.now(), sender, name, view.trial, view.version)
+        await propose_newer(backend, command, _newer)
+
+
+@router.post(
+    "/{name}/versions",
+    operation_id="addDatasetVersion",
+    summary="Add a version whose parts you have uploaded",
+    description="Refused while a task writes the dataset. A trial's task adds a private version.",
+    responses=_CHANGES,
+)
+async def add_version(
+    uploads: TheUploads,
+    name: Name,
+    sender: TheSender,
+    author: TheAuthor,
+    asked: Annotated[AddDatasetVersionRequest, json_body()],
+    key: RequestKey = "",
+) -> AddedDatasetVersion:
+    backend = uploads.backend
+    await _require_writable(backend, name)
+    content = Content(asked.hash, _decode_root(asked.root), asked.size, asked.files)
+    index = await read_uploaded_index(uploads, name, sender, content)
+    change = Change(name, content, pack_hashes(index.blobs), min(asked.added, content.size))
+    return await _add(backend, PutDataset(backend.clock.now(), name, change, author, key, sender))
+
+
+def _decode_root(text: str | None) -> bytes | None:
+    try:
+        root = None if text is None else base64.b64decode(text, validate=True)
+        if root is None or len(root) <= INLINE_LIMIT:
+            return root
+    except ValueError:
+        pass
+    allowed = f"up to {INLINE_LIMIT} bytes in Base64"
+    raise InvalidInput([Problem("cannot be used", field="root", allowed=allowed)])
+
+
+@router.post(
+    "/{name}/versions/{version}/restore",
+    operation_id="restoreDatasetVersion",
+    summary="Add a version with the content of an earlier one",
+    description="Refused while a task writes the dataset. A trial's task adds a private version.",
+    responses=_CHANGES,
+)
+async def restore_version(
+    backend: TheBackend,
+    name: Name,
+    version: Number,
+    sender: TheSender,
+    author: TheAuthor,
+    key: RequestKey = "",
+) -> AddedDatasetVersion:
+    command = RestoreDataset(backend.clock.now(), name, version, author, key, sender)
+    return await _add(backend, command)
+
+
+@router.post(
+    "/{name}/missing-parts",
+    operation_id="findMissingDatasetParts",
+    summary="Find out which parts you have to upload",
+    responses=responses("version-mismatch"),
+)
+async def find_missing(
+    uploads: TheUploads, name: Name, sender: TheSender, asked: Annotated[DatasetParts, json_body()]
+) -> MissingDatasetParts:
+    await _require_writable(uploads.backend, name)
+    stored = await usable_sizes(uploads, name, sender, asked.hashes)
+    return MissingDatasetParts(missing=[hash for hash in asked.hashes if hash not in stored])
+
+
+@router.put(
+    "/{name}/parts/{hash}",
+    operation_id="putDatasetPart",
+    summary="Store a part of a version",
+    description=f"The body is the part, at most {MAX_PACK_BYTES} bytes. A part that no version"
+    " needs is deleted after a day.",
+    responses=responses("malformed", "request-timeout", "too-large", "conflict"),
+    openapi_extra={"requestBody": {"required": True, "content": _BYTES}},
+)
+async def put_part(uploads: TheUploads, name: Name, hash: Hash, request: Request) -> None:
+    length = request.headers.get("content-length", "")
+    size = min(int(length), MAX_PACK_BYTES) if length.isdecimal() else MAX_PACK_BYTES
+    await require_spare(uploads.backend, size)
+    with full_disk_refused():
+        await uploads.backend.blobs.put(hash, read_body(request, MAX_PACK_BYTES, "a part"))
+    await uploads.record(hash)
+
+
+@router.get(
+    "/{name}/parts/{hash}",
+    operation_id="getDatasetPart",
+    summary="Read bytes of a part that some version of the dataset needs",
+    response_class=Response,
+    responses={200: {"content": _BYTES}, **responses("not-found")},
+)
+async def get_part(
+    backend: TheBackend,
+    name: Name,
+    hash: Hash,
+    run: TheViewpoint,
+    offset: Annotated[int, Query(ge=0, le=MAX_PACK_BYTES, description="The first byte.")] = 0,
+    length: Annotated[
+        int, Query(ge=1, le=MAX_RANGE_BYTES, description="The most bytes to send.")
+    ] = MAX_RANGE_BYTES,
+) -> Response:
+    missing = NotFound(f"dataset {name} has no part {hash}")
+    if not await backend.reads.query(queries.find_own_blobs, name, [hash], run):
+        raise missing
+    try:
+        return Response(await read_range(backend, hash, offset, length), media_type=RAW)
+    except Damaged:
+        raise missing from None

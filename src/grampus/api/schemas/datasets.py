@@ -1,0 +1,109 @@
+"""Bodies of the routes for datasets."""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from grampus.api.schemas.base import Answer, Request, RunIdText, Time
+from grampus.domain.datasets.versions import MAX_BLOBS, MAX_BYTES, MAX_FILES
+from grampus.domain.run import INLINE_LIMIT
+
+PartHash = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
+
+
+class DatasetTask(Answer):
+    """A task that has got a dataset."""
+
+    run: RunIdText
+    workflow: str
+    task: str = Field(description="Empty if some task of the run has read it through the API.")
+    at: Time
+
+
+class DatasetVersionAnswer(Answer):
+    name: str = Field(examples=["shop"])
+    version: int
+    trial: str = Field(description="The trial that this version is private to; empty if it's real.")
+    at: Time
+    size: int = Field(description="Total size of its files, in bytes.")
+    files: int
+    added: int = Field(description="How many of its bytes were new.")
+    run: str = Field(description="The run that wrote it; empty if none did, or you may not see it.")
+    workflow: str
+    task: str
+    author: str = Field(description="Who put it; empty if a task wrote it.")
+    restored: int = Field(description="The version whose content it brought back, or 0.")
+    readers: list[DatasetTask] = Field(
+        description="The last 20 tasks that read it, the newest first. Empty in a list of datasets."
+    )
+
+
+class DatasetAnswer(Answer):
+    name: str = Field(examples=["shop"])
+    latest: DatasetVersionAnswer
+    count: int = Field(description="How many versions are kept.")
+    writer: DatasetTask | None = Field(description="The task that is writing it now.")
+
+
+class DatasetList(Answer):
+    items: list[DatasetAnswer]
+
+
+class DatasetDetails(DatasetAnswer):
+    versions: list[DatasetVersionAnswer] = Field(description="The newest first; at most 500.")
+
+
+class StoredDatasetVersion(DatasetVersionAnswer):
+    hash: PartHash = Field(description="SHA-256 of the root of its index.")
+    root: str | None = Field(description="That root in Base64; null if it is the part `hash`.")
+
+
+class DatasetFile(Answer):
+    path: str = Field(examples=["shop.duckdb"])
+    kind: Literal["file", "link"]
+    size: int
+    target: str = Field(description="What a link points to.")
+
+
+class DatasetFileList(Answer):
+    items: list[DatasetFile] = Field(description="By path.")
+
+
+class DatasetUseAnswer(Answer):
+    """A version that a task of the run has got."""
+
+    task: str = Field(description="Empty if some task has read it through the API.")
+    name: str
+    version: int = Field(description="0 if a writer began with an empty folder.")
+    trial: str = Field(description="The trial that `version` is private to; empty if it's real.")
+    writes: bool
+    wrote: int | None = Field(description="The version that the task added; private in a trial.")
+
+
+class AddDatasetVersionRequest(Request):
+    hash: PartHash = Field(description="SHA-256 of the root of the index.")
+    root: str | None = Field(
+        None,
+        max_length=(INLINE_LIMIT + 2) // 3 * 4,
+        description="That root in Base64; null if you have uploaded it as the part `hash`.",
+    )
+    size: int = Field(ge=0, le=MAX_BYTES, description="Must agree with the index.")
+    files: int = Field(ge=0, le=MAX_FILES, description="Must agree with the index.")
+    added: int = Field(0, ge=0, le=MAX_BYTES, description="How many bytes are new.")
+
+
+class AddedDatasetVersion(Answer):
+    name: str
+    version: int
+    created: bool = Field(description="False if the latest version had this content already.")
+    trial: str = Field(description="The trial whose task has sent the request, or empty.")
+
+
+class DatasetParts(Request):
+    hashes: list[PartHash] = Field(max_length=MAX_BLOBS)
+
+
+class MissingDatasetParts(Answer):
+    missing: list[PartHash]

@@ -1,0 +1,57 @@
+"""Says which versions of datasets a run reads and writes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from grampus.cli.output import note, print_table
+
+if TYPE_CHECKING:
+    from grampus.sdk.answers import DatasetUse, Run
+    from grampus.sdk.loading.loaded import Loaded
+
+#: A `map` has a row for each element. `-o json` lists more.
+MAX_ROWS = 30
+
+
+def print_datasets(run: Run) -> None:
+    if not run.datasets:
+        return
+    rows = [
+        (use.task or "(client)", use.name, _read(use), _wrote(use, run))
+        for use in run.datasets[:MAX_ROWS]
+    ]
+    print()
+    print_table(("TASK", "DATASET", "READ", "WROTE"), rows)
+    if len(run.datasets) > MAX_ROWS:
+        print(f"and more: grampus run show {run.id} -o json")
+    if run.undone_writes:
+        print(
+            "A writer's attempt didn't succeed. Only its dataset's folder was undone: what it wrote"
+            " to other systems stays, and a retry can repeat it."
+        )
+
+
+def _read(use: DatasetUse) -> str:
+    if not use.version:
+        return "an empty folder"
+    return f"{use.name}@{use.version}{' (trial)' if use.trial else ''}"
+
+
+def _wrote(use: DatasetUse, run: Run) -> str:
+    if use.wrote is None:
+        return "no new version" if use.writes else ""
+    return f"{use.name}@{use.wrote}{' (trial)' if run.private_datasets else ''}"
+
+
+def note_private_copies(tried: Sequence[Loaded], run: str) -> None:
+    """Says that the writers of a trial don't change the real datasets."""
+    names = sorted({name for each in tried for task in each.workflow.tasks for name in task.writes})
+    if names:
+        real = "datasets don't" if len(names) > 1 else "dataset doesn't"
+        note(
+            f"the trial writes a private copy of {', '.join(names)}, and the real {real} change."
+            f" To see the copy: grampus dataset show {names[0]} --run {run}. To change the real"
+            " one, run without --trial"
+        )

@@ -1,0 +1,100 @@
+"""Defines the answers about datasets, their versions and their files."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from msgspec import Struct
+
+
+class DatasetTask(Struct, frozen=True, kw_only=True):
+    """A task that got a dataset at the time `at`. `task` is "" if it used the client."""
+
+    run: str
+    workflow: str
+    task: str
+    at: datetime
+
+
+class DatasetVersion(Struct, frozen=True, kw_only=True):
+    """A version of a dataset. As a string, it reads like `shop@41`.
+
+    `size`, `files`: the total size of its files in bytes, and their number.
+    `added`: how many of its bytes were new.
+    `run`, `workflow`, `task`: the task that wrote it. Empty if none did, or you may not see it.
+    `author`: who put it, if no task wrote it.
+    `restored`: the version whose content it brought back, or 0.
+    `trial`: the trial that it is private to, or "".
+    `readers`: the last 20 tasks that read it, the newest first.
+    """
+
+    name: str
+    version: int
+    at: datetime
+    size: int
+    files: int
+    added: int = 0
+    run: str = ""
+    workflow: str = ""
+    task: str = ""
+    author: str = ""
+    restored: int = 0
+    trial: str = ""
+    readers: tuple[DatasetTask, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.name}@{self.version}"
+
+
+class DatasetInfo(Struct, frozen=True, kw_only=True):
+    """A dataset.
+
+    `count`: how many versions are kept.
+    `writer`: the task that is writing it now, or None.
+    `versions`: the newest first, at most 500. Only `Datasets.show` fills them in.
+    """
+
+    name: str
+    latest: DatasetVersion
+    count: int
+    writer: DatasetTask | None = None
+    versions: tuple[DatasetVersion, ...] = ()
+
+
+class DatasetFile(Struct, frozen=True, kw_only=True):
+    """A file of a version. If `kind` is "link", it points to `target`."""
+
+    path: str
+    kind: str = "file"
+    size: int = 0
+    target: str = ""
+
+
+class DatasetPut(Struct, frozen=True, kw_only=True):
+    """The version that has what you put.
+
+    `created`: False if the latest version had this content already.
+    `trial`: the trial whose private copy got it, or "".
+    """
+
+    name: str
+    version: int
+    created: bool
+    trial: str = ""
+
+
+class DatasetUse(Struct, frozen=True, kw_only=True):
+    """A version that a task of a run has got.
+
+    `task`: "" if some task has read it with the client.
+    `version`: 0 if a writer began with an empty folder.
+    `trial`: the trial that `version` is private to, or "".
+    `wrote`: the version that the task added, or None. In a trial, it is private.
+    """
+
+    task: str
+    name: str
+    version: int
+    trial: str = ""
+    writes: bool = False
+    wrote: int | None = None

@@ -1,0 +1,1 @@
+"""Lists, downloads and uploads datasets. See `Client().datasets`."""

@@ -1,0 +1,133 @@
+"""Checks the folder that you upload, and puts a download in place only when it is whole."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from grampus.datasets.blobs import Fetch
+from grampus.datasets.commit import commit
+from grampus.datasets.index import Index
+from grampus.datasets.progress import Progress
+from grampus.datasets.restore import restore
+from grampus.errors import Refused, TooLarge, UsageError
+from grampus.system.portable import IS_WINDOWS, lock_file
+
+#: The endings of write-ahead logs, each with the code that merges one into its database.
+_LOGS = {
+    "-wal": "import sqlite3; sqlite3.connect({!r}).execute('pragma wal_checkpoint(truncate)')",
+    ".wal": "import duckdb; duckdb.connect({!r}).close()",
+}
+
+
+def check_source(folder: Path) -> None:
+    """Raises UsageError unless `folder` is a folder whose databases are closed."""
+    if not folder.exists():
+        raise UsageError(f"there is no folder {folder}")
+    if not folder.is_dir():
+        raise UsageError(
+            f"{folder} is a file, but a dataset is a folder, because databases keep logs beside"
+            " their file. Move it into a folder of its own, and put that"
+        )
+    for parent, _, names in os.walk(folder):
+        for log in (Path(parent, name) for name in names if name[-4:] in _LOGS):
+            database = str(log)[:-4]
+            # Reading an open database would also release this process's locks on it.
+            if os.path.isfile(database) and os.path.isfile(log) and log.stat().st_size:
+                raise UsageError(
+                    f"{database} is open, or wasn't closed: some of its changes are in {log.name}."
+                    " Close the program or connection that uses it. If there is none, run this in"
+                    f" Python: {_LOGS[log.name[-4:]].format(database)}"
+                )
+
+
+def download(folder: Path, index: Index, fetch: Fetch, replace: bool, progress: Progress) -> None:
+    """Builds the version in a hidden folder beside `folder`, and then swaps the two. After an
+    error, `folder` is as it was, and the next call continues with what has arrived."""
+    target = Path(os.path.realpath(folder))
+    try:
+        has_files = _check_target(folder, target)
+        if has_files and _is_same(target, index, progress):
+            return
+        if has_files and not replace:
+            raise Refused(
+                f"{folder} isn't empty. Name a new folder, or pass --replace (in Python,"
+                " replace=True) to overwrite it, which deletes the files that the dataset lacks"
+            )
+        with _work_folder(target) as work:
+            new, old = work / "new", work / "old"
+            if has_files and not new.exists():
+                with suppress(shutil.Error):  # What can't be copied is downloaded.
+                    shutil.copytree(target, new, symlinks=True)
+            restore(new, index, fetch, progress=progress)
+            _sync(new, index)
+            _remove(old, fetch)
+            if has_files:
+                target.rename(old)
+            elif target.exists():
+                shutil.copymode(target, new)
+                target.rmdir()  # This fails if something was saved there meanwhile.
+            new.rename(target)
+            _remove(old, fetch)
+    except OSError as error:
+        raise Refused(f"{folder} cannot be written: {error.strerror or error}") from error
+
+
+def _check_target(folder: Path, target: Path) -> bool:
+    """Returns True if it has anything in it."""
+    if not target.exists():
+        return False
+    if not target.is_dir():
+        raise UsageError(f"{folder} is a file, but a dataset is a folder: name another path")
+    if Path.cwd().is_relative_to(target) or os.path.ismount(target):
+        why = "is a mount point" if os.path.ismount(target) else "has your working directory"
+        raise UsageError(f"{folder} {why}, so it can't be swapped: name a subfolder, such as data")
+    return any(target.iterdir())
+
+
+class _Differs(Exception):
+    pass
+
+
+def _is_same(folder: Path, index: Index, progress: Progress) -> bool:
+    def store(hash: str, data: bytes) -> None:
+        raise _Differs
+
+    try:
+        return commit("", folder, index, store, progress=progress).change.content is None
+    except (_Differs, UsageError, TooLarge):
+        return False
+
+
+@contextmanager
+def _work_folder(target: Path) -> Iterator[Path]:
+    """Yields the folder for one download at a time. It is deleted only after a success."""
+    work = target.with_name(f".{target.name}.partial")
+    work.mkdir(parents=True, exist_ok=True)
+    with (work / "lock").open("w") as lock:
+        try:
+            if not IS_WINDOWS:
+                lock_file(lock.fileno(), is_shared=False)
+        except BlockingIOError:
+            raise Refused(f"another download is writing {target}: wait for it to end") from None
+        yield work
+    with suppress(OSError):  # The next download may have begun.
+        (work / "lock").unlink()
+        work.rmdir()
+
+
+def _sync(folder: Path, index: Index) -> None:
+    """Without this, a power cut could leave files with the right sizes and the wrong bytes."""
+    for entry in index.entries.values():
+        if entry.size and not IS_WINDOWS:
+            with suppress(PermissionError), (folder / os.fsdecode(entry.path)).open("rb") as file:
+                os.fsync(file.fileno())
+
+
+def _remove(folder: Path, fetch: Fetch) -> None:
+    if folder.exists():
+        restore(folder, None, fetch)
+        folder.rmdir()

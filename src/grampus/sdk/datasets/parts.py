@@ -1,0 +1,107 @@
+"""Sends and fetches the parts in which the versions of a dataset are stored."""
+
+from __future__ import annotations
+
+import io
+import time
+from collections.abc import Callable, Iterable
+from typing import IO, Any, TypeVar, cast
+
+from msgspec import Struct
+
+from grampus.datasets.blobs import MISSING, Damaged
+from grampus.domain.datasets.versions import MAX_RANGE_BYTES
+from grampus.errors import GrampusError, NotFound
+from grampus.http_client.attempt_client import AttemptClient, is_outage
+from grampus.http_client.transport import Transport
+from grampus.sdk.http.documents import API, Documents
+from grampus.sdk.http.naming import segment
+
+T = TypeVar("T")
+
+#: Seconds that a server may need to get a part from another server or from the bucket.
+WORK_S = 120
+#: Seconds to wait before each repetition. Together they outlast an election or a restart.
+_PAUSES_S = (0.2, 1, 2, 4, 8)
+
+
+class _Missing(Struct):
+    missing: list[str]
+
+
+def dataset_path(name: str) -> str:
+    return f"/datasets/{segment(name)}"
+
+
+class Parts:
+    """The parts of one dataset. `run` is the trial whose private versions they belong to."""
+
+    def __init__(self, transport: Transport, name: str, run: str | None = None) -> None:
+        self._transport, self._path, self._run = transport, dataset_path(name), run
+
+    def fetch(self, hash: str) -> IO[bytes]:
+        """Opens a part as a file that downloads only what is read."""
+
+        def read(offset: int, length: int) -> bytes:
+            query = {"offset": offset, "length": length, "run": self._run}
+            try:
+                return self._request("GET", hash, query=query)
+            except NotFound:
+                raise Damaged(hash, MISSING) from None
+
+        return cast("IO[bytes]", _RemoteFile(read))
+
+    def store(self, hash: str, data: bytes) -> None:
+        """Uploads a part, unless an interrupted `put` has done so."""
+        if self.missing([hash]):
+            headers = {"Content-Type": "application/octet-stream"}
+            self._request("PUT", hash, content=data, headers=headers)
+
+    def missing(self, hashes: Iterable[str]) -> list[str]:
+        api, path = Documents(self._transport), f"{self._path}/missing-parts"
+        body = {"hashes": sorted(hashes)}
+        return self.patiently(lambda: api.post(path, _Missing, body, work=WORK_S)).missing
+
+    def patiently(self, send: Callable[[], T]) -> T:
+        """Repeats a request through a short outage, so that a long transfer survives it."""
+        for pause in () if isinstance(self._transport, AttemptClient) else _PAUSES_S:
+            try:
+                return send()
+            except GrampusError as error:
+                if not is_outage(error):
+                    raise
+            time.sleep(pause)
+        return send()
+
+    def _request(self, method: str, hash: str, **options: Any) -> bytes:
+        path = f"{API}{self._path}/parts/{hash}"
+        return self.patiently(
+            lambda: self._transport.request(method, path, work=WORK_S, **options).content
+        )
+
+
+class _RemoteFile(io.RawIOBase):
+    """Reads further ahead the longer it is read in order, but never more than it has delivered."""
+
+    def __init__(self, read: Callable[[int, int], bytes]) -> None:
+        self._read = read
+        self._position, self._start, self._buffer = 0, 0, b""
+        #: How many bytes were downloaded since the last jump.
+        self._in_order = 0
+
+    def seek(self, offset: int, whence: int = 0, /) -> int:
+        self._position = offset
+        return offset
+
+    def read(self, size: int = -1, /) -> bytes:
+        assert 0 <= size <= MAX_RANGE_BYTES
+        at, end = self._position, self._start + len(self._buffer)
+        if at < self._start or at + size > end:
+            if not self._start <= at <= end:
+                self._in_order = 0
+            length = min(max(size, self._in_order), MAX_RANGE_BYTES)
+            self._start, self._buffer = at, self._read(at, length)
+            self._in_order += len(self._buffer)
+        data = self._buffer[at - self._start : at - self._start + size]
+        self._position += len(data)
+        return data
