@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Mapping
-from itertools import count
+from itertools import count, filterfalse
 
 from grampus.datasets.entries import Entry
 from grampus.datasets.listing import kind_of
@@ -58,7 +58,7 @@ def _remove(top: bytes, status: os.stat_result, meter: Meter) -> None:
         unlink(top, status)
         return
     grant(top, status, stat.S_IRWXU)
-    spare = (path for n in count() if not os.path.lexists(path := b"%s/%d" % (top, n)))
+    spare = filterfalse(os.path.lexists, (b"%s/%d" % (top, n) for n in count()))
     pending = [top]
     while pending:
         folder = pending.pop()

@@ -93,6 +93,6 @@ def check_names(entry: Entry, before: Entry | None, secrets: Secrets) -> None:
 def _refuse_secret(secrets: Secrets, data: bytes, where: str) -> None:
     if name := secrets.find_secret([data]):
         raise UsageError(
-            f"{where} contains the value of the secret {name}, and everybody who reads the dataset"
+            f"{where} contains the value of {name}, and everybody who reads the dataset"
             " would see it. Write it to another folder, or remove it before the task ends"
         )

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import os
 import re
-import time
 from collections.abc import Iterable
 from hashlib import sha256
+from time import sleep, time_ns
 
 from msgspec import Struct
 
@@ -59,11 +59,11 @@ class Scan:
     def settle(self, stamps: Iterable[Stamp]) -> None:
         """Fixes the moment from which `add` vouches for files. If many of them have only just
         changed, it first waits until another change would show."""
-        now = time.time_ns()
+        now = time_ns()
         fresh = sum(s.size + _FILE_COST for s in stamps if s.ctime_ns + _TICK >= now)
         if self._boot and fresh >= _WORTH_WAITING:
-            time.sleep(_TICK / 1e9)
-        self._now = time.time_ns()
+            sleep(_TICK / 1e9)
+        self._now = time_ns()
 
     def add(self, stamp: Stamp, digests: bytes) -> None:
         """Notes that the file had these chunks at the moment of `settle`, or later."""
