@@ -142,6 +142,7 @@ def test_the_last_retry_waits_longer_for_a_worker_that_its_run_is_using(takes, l
     world.map(3)  # Too few failures to make a suspect.
     world.wait(70_000)
     world.publish(task(), name="other")
+    world.pending.append(OwnerLoaded("other", "ml.*"))
     world.submit("other", "other")
     world.wait(70_000)
     assert world.workers_of("other") == ["w1"] * 3
@@ -173,6 +174,26 @@ def test_a_retry_waits_briefly_and_delays_nobody(fields):
     assert (world.workers_of("r"), world.reasons("r")) == (["w1"], {"other-worker": text})
     world.wait(2_000)
     assert world.workers_of("r") == ["w1", "w1"]
+
+
+@pytest.mark.parametrize("runs", [2, 20], ids=["too few to suspect it", "a suspect"])
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_retries_do_not_run_out_on_a_broken_worker_while_the_other_is_full(runs, is_repaired):
+    world = FailingWorld(takes=600_000, fails=never)
+    world.publish(task(slots=4), name="long")
+    for run, takes in (("short", 1), ("long", 600_000)):
+        world.takes = takes
+        world.submit(run, "long")
+    world.wait(100)
+    world.takes, world.fails = 1_000, lambda worker, _: worker == "w1"
+    world.publish(task())
+    single_runs(world, runs, pause=10)
+    world.wait(200_000)
+    if is_repaired:
+        world.fails = never
+        single_runs(world, 1)
+    assert world.finish() == 0
+    assert (world.shares()["w2"] == 1) == is_repaired
 
 
 def test_a_booked_retry_keeps_its_room_while_it_waits():

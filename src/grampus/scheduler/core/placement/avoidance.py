@@ -18,7 +18,7 @@ from grampus.scheduler.core.ready_queue import ReadyQueue
 #: How long a retry leaves a free slot unused, because it has failed on that worker. Tasks keep away
 #: from a suspect for as long, if nothing runs elsewhere that could settle the matter.
 PATIENCE_MS = 30_000
-#: How long the last of several retries waits for a worker that its own run is keeping busy.
+#: How long the last of several retries may wait for a worker on which it hasn't failed.
 LAST_PATIENCE_MS = 30 * 60_000
 #: How often waiting tasks are looked at again, and how often the evidence is weighed.
 RECHECK_MS, REVIEW_MS = 1_000, 2_000
@@ -166,9 +166,10 @@ class Avoidance:
             # It takes the workers in turn, or a broken one would get all its remaining retries.
             avoided = suspects or frozenset(tried[len(tried) - spare :])
         waited = self._now - self._waits_since.get(task.run, {}).get(task.index, self._now)
-        is_overdue = waited >= PATIENCE_MS and bool(failed - suspects)
-        waits_longer = is_overdue and self._may_wait_longer(task, set(able) - avoided)
-        patience = LAST_PATIENCE_MS if waits_longer else PATIENCE_MS
+        longer: tuple[object, ...] = ()
+        if waited >= PATIENCE_MS and failed:
+            longer = self._reason_to_wait_longer(task, failed, set(able) - avoided - set(tried))
+        patience = LAST_PATIENCE_MS if longer else PATIENCE_MS
         barred = set(failed) if waited < patience else set()
         probes: list[WorkerCapacity] = []
         detour: dict[object, None] = {}
@@ -189,9 +190,8 @@ class Avoidance:
             )
             if is_worth_waiting and not (may_probe and streak.is_pause_over(self._now)):
                 barred.add(worker)
-        name = tuple(detour or sorted(self.failed_on(task)))
-        if waits_longer:
-            name = (*name, LAST_PATIENCE_MS)  # It must not hold up retries with less patience.
+        # A task that waits longer must not hold up retries with less patience.
+        name = (*(detour or sorted(self.failed_on(task))), *longer)
         return Preference(probes, avoided, frozenset(barred), suspects, name, patience)
 
     def on_placed(self, task: ReadyTask, worker: WorkerCapacity) -> None:
@@ -253,18 +253,26 @@ class Avoidance:
             if is_coming and worker not in known:
                 yield worker
 
-    def _may_wait_longer(self, task: ReadyTask, others: set[WorkerCapacity]) -> bool:
-        """Returns True for the last of several retries, once its run has had a slot on one of
-        `others`. A booked task may not, because it would hold unused room all that time."""
-        if LAST_PATIENCE_MS in task.detour:
-            return True
-        if task.books or (plan := self.plans.get(task.run)) is None:
-            return False
-        return task.attempt > plan.tasks[task_index(task.index)].retry.max > 1 and any(
+    def _reason_to_wait_longer(
+        self, task: ReadyTask, failed: set[WorkerCapacity], untried: set[WorkerCapacity]
+    ) -> tuple[object, ...]:
+        """Returns what sets its detour apart if the task waits longer for an untried worker, or ().
+
+        Only the last of several retries does: once its run has had a slot on such a worker, or
+        while others fail where it has failed. A booked task would hold unused room all that time.
+        """
+        if task.books or not untried or (scope := self._scope_of(task)) is None:
+            return ()
+        if not task.attempt > self.plans[task.run].tasks[task_index(task.index)].retry.max > 1:
+            return ()
+        if LAST_PATIENCE_MS in task.detour or any(
             attempt.run == task.run and attempt.slots
-            for worker in others
+            for worker in untried
             for attempt in self._live.get(worker.session, {}).values()
-        )
+        ):
+            return (LAST_PATIENCE_MS,)
+        is_doubted = all(self.streaks.fails_several(worker, scope) for worker in failed)
+        return (scope,) if is_doubted else ()
 
     def _has_retries(self, task: ReadyTask) -> bool:
         """Returns True if the task is certain to get another attempt, should this one fail."""

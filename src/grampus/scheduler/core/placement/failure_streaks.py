@@ -175,6 +175,13 @@ class FailureStreaks:
             elif worker in tally.streaks:
                 self._end(worker, each)
 
+    def fails_several(self, worker: WorkerCapacity, scope: Scope) -> bool:
+        """Returns True if the task hasn't succeeded there since it failed, and another task run or
+        another task of its owner has failed there too."""
+        tallies = [self.tallies.get(each) for each in (scope, scope.wider)]
+        own, wider = (tally.streaks.get(worker) if tally else None for tally in tallies)
+        return own is not None and any(len(each.failures) > 1 for each in (own, wider) if each)
+
     def review(self, now: int) -> list[Scope]:
         """Blames workers, and forgets old streaks. Returns the scopes that have suspects."""
         for scope, tally in list(self.tallies.items()):
