@@ -261,6 +261,29 @@ def test_most_of_a_group_is_not_avoided():
     assert len(set(world.workers_of("r"))) == 2
 
 
+@pytest.mark.parametrize(
+    ("workers", "shape", "retries"),
+    [(3, "map", 2), (4, "map", 3), (3, "single runs", 0), (4, "single runs", 2)],
+)
+def test_workers_are_named_even_if_most_of_the_group_is_broken(workers, shape, retries):
+    world = FailingWorld(workers, fails=lambda worker, _: worker != f"w{workers}")
+    if shape == "map":
+        world.map(50, parallel=12, retries=retries)
+        world.finish()
+        world.submit(elements=50)
+    else:
+        world.publish(task(retries=retries))
+        single_runs(world, 100)
+    world.finish()
+    assert world.failing() == world.ever_listed == {f"w{n}" for n in range(1, workers)}
+
+
+def test_a_task_that_needs_three_tries_blames_no_worker():
+    world = FailingWorld(3, fails=lambda _, sent: sent.attempt < 3)
+    world.map(100, parallel=12)
+    assert (world.finish(), world.ever_listed) == (0, set())
+
+
 def test_other_tasks_and_other_teams_still_use_it():
     world = blamed(retries=0)
     world.submit(elements=20)

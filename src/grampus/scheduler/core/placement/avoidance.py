@@ -22,6 +22,8 @@ PATIENCE_MS = 30_000
 LAST_PATIENCE_MS = 30 * 60_000
 #: How often waiting tasks are looked at again, and how often the evidence is weighed.
 RECHECK_MS, REVIEW_MS = 1_000, 2_000
+#: If most workers are suspects, tasks still prefer the others, unless there are more than this.
+MAX_RANKED_LAST = 32
 
 
 class Preference(NamedTuple):
@@ -90,10 +92,10 @@ class Avoidance:
     ) -> None:
         """Call it for each attempt that has ended by itself, except those of endpoints."""
         if event.state == AttemptState.SUCCEEDED or event.not_yet is True:
-            if attempt.run in self._failed_on:
-                self._failed_on[attempt.run].pop(attempt.index, None)
+            failed_on = self._failed_on.get(attempt.run)
+            has_failed = bool(failed_on and failed_on.pop(attempt.index, None))
             if self.streaks.tallies and (scope := self._scope_of(attempt)):
-                self.streaks.on_success(worker, scope)
+                self.streaks.on_success(worker, scope, has_failed)
         elif event.state in (AttemptState.FAILED, AttemptState.TIMED_OUT):
             self._on_failure(worker, attempt, now)
 
@@ -110,7 +112,7 @@ class Avoidance:
             return
         if len(names) == 1:
             self.streaks.on_failure(worker, scope, attempt.key, now)
-        elif first := self._workers.get(names[0]):
+        elif (first := self._workers.get(names[0])) and self.streaks.is_proven(worker, scope):
             self.streaks.excuse(first, scope, attempt.key)
 
     def advance(self, now: int) -> bool:
@@ -158,7 +160,7 @@ class Avoidance:
         tried = [worker for worker in self._tried(task) if worker in able]
         failed = set(tried)
         spare = len(able) - (task.needs.nodes if task.needs else 1)
-        found = self._suspects(task, able, spare)
+        found, closed = self._suspects(task, able, spare)
         suspects = frozenset(worker for worker, _, _ in found)
         avoided = suspects | failed
         if len(avoided) > spare and not any(self._expected(task, self._tried(task))):
@@ -183,7 +185,7 @@ class Avoidance:
             detour[scope, may_probe] = None
             if may_probe and streak.is_probe_due(self._now, is_blamed):
                 probes.append(worker)
-            is_worth_waiting = (
+            is_worth_waiting = worker in closed and (
                 is_blamed
                 or scope in self._running_elsewhere
                 or self._now - streak.suspected_at < PATIENCE_MS
@@ -224,25 +226,30 @@ class Avoidance:
 
     def _suspects(
         self, task: ReadyTask, able: Collection[WorkerCapacity], spare: int
-    ) -> list[tuple[WorkerCapacity, Scope, Streak]]:
-        """Returns the streaks of at most half of the workers, and of at most `spare`. If there are
-        more suspects, the task is probably at fault, so only blamed workers count."""
+    ) -> tuple[list[tuple[WorkerCapacity, Scope, Streak]], set[WorkerCapacity]]:
+        """Returns the streaks of the workers that come last, and the workers that the task may
+        leave unused. Those are at most half of all, and at most `spare`. If there are more
+        suspects, the task may be at fault, so they are only blamed ones."""
         most = max(min(len(able) // 2, spare), 0)
+        most_last = max(most, min(spare, MAX_RANKED_LAST))
         tallies, unable = self._tallies_with_suspects(task), len(self._workers) - len(able)
-        is_everywhere = any(len(tally.suspects) - unable > most for _, tally in tallies)
+        is_everywhere = any(len(tally.suspects) - unable > most_last for _, tally in tallies)
         if is_everywhere and not any(tally.blamed for _, tally in tallies):
-            return []  # Without looking at each worker of a large cluster.
+            return [], set()  # Without looking at each worker of a large cluster.
         found = [
             (w, s, streak) for s, t in tallies for w, streak in t.suspects.items() if w in able
         ]
-        if len({worker for worker, _, _ in found}) <= most:
-            return found
+        suspects = {worker for worker, _, _ in found}
+        if len(suspects) <= most:
+            return found, suspects
         blamed = dict.fromkeys(w for _, tally in tallies for w in tally.blamed if w in able)
         if len(blamed) > most:
             expected = sum(1 for _ in self._expected(task, able))
             most = max(min((len(able) + expected) // 2, spare + expected), 0)
-        chosen = set(list(blamed)[:most])
-        return [each for each in found if each[0] in chosen]
+        closed = set(list(blamed)[:most])
+        if len(suspects) > most_last:
+            found = [each for each in found if each[0] in closed]
+        return found, closed
 
     def _expected(
         self, task: ReadyTask, known: Container[WorkerCapacity]

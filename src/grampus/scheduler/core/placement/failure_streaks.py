@@ -29,6 +29,8 @@ MAX_PROBE_DISTANCE = 20
 FORGET_AFTER_MS = 25 * 3_600_000
 #: How many scopes are watched, and how many failures of a streak are kept.
 MAX_SCOPES, MAX_FAILURES = 10_000, 64
+#: Once a task has succeeded on this many workers, it is taken to succeed on all.
+MAX_PROVEN = 64
 
 
 class Scope(NamedTuple):
@@ -50,6 +52,10 @@ class Tally:
 
     def __init__(self) -> None:
         self.successes = self.failures = 0
+        #: The successes of task runs that had not failed, and the failures of streaks that ended.
+        self.first_successes = self.ended_failures = 0
+        #: Workers that have had a success, and no streak since.
+        self.proven: set[WorkerCapacity] = set()
         self.streaks: dict[WorkerCapacity, Streak] = {}
         self.suspects: dict[WorkerCapacity, Streak] = {}
         self.blamed: dict[WorkerCapacity, Streak] = {}
@@ -75,12 +81,16 @@ class Streak:
         self.failed_at = self.suspected_at = self._probed_at = now
         #: What the tally has counted before the streak, or on this worker.
         self._own_successes, self._own_failures = tally.successes, tally.failures
+        self._first_successes, self._ended_failures = tally.first_successes, tally.ended_failures
+        #: How many failures it has had, including those that are no longer in `failures`.
+        self.length = 0
         self._failed_probes = self._outcomes_at_probe = 0
         self._is_probing = False
 
     def add(self, key: tuple[str, int] | Scope, task: Tally, now: int) -> None:
         self._tally.failures += 1
         self._own_failures += 1
+        self.length += 1
         self._failed_probes += self._is_probing
         self.failed_at, self._is_probing = now, False
         self.failures.setdefault(key, _Failure(self._tally.successes, task, task.successes))
@@ -93,7 +103,22 @@ class Streak:
         return failed, failed + self._tally.successes - self._own_successes
 
     def deserves_blame(self) -> bool:
-        failed, ended = self._elsewhere()
+        """Compares the worker with all others or, as most of them may be broken too, with those
+        whose streaks have ended. Tasks have to succeed there at the first try, because a task that
+        always needs three would otherwise blame the workers of the first two."""
+        tally = self._tally
+        at_once = tally.first_successes - self._first_successes
+        if at_once < SUSPECT_AFTER:
+            return False
+        if self._stands_out(*self._elsewhere()):
+            return True
+        failed = tally.ended_failures - self._ended_failures
+        if failed > (failed + at_once) * MAX_FAILED_ELSEWHERE:
+            return False
+        return self._stands_out(failed, failed + tally.successes - self._own_successes)
+
+    def _stands_out(self, failed: int, ended: int) -> bool:
+        """The arguments count the attempts of the workers that it is compared with."""
         if failed > ended * MAX_FAILED_ELSEWHERE:
             return False
         rounds = [f.round for f in self.failures.values() if f.task.successes > f.successes]
@@ -136,6 +161,7 @@ class FailureStreaks:
             tally = self.tallies.pop(each) if each in self.tallies else Tally()
             self.tallies[each] = tally
             streak = tally.streaks.setdefault(worker, Streak(tally, now))
+            tally.proven.discard(worker)
             streak.latest = (*key, scope.task)
             streak.add(name, self.tallies[scope], now)
             if len(streak.failures) >= SUSPECT_AFTER and worker not in tally.suspects:
@@ -153,7 +179,7 @@ class FailureStreaks:
             tally.streaks[worker] = tally.suspects[worker] = tally.blamed[worker] = streak
 
     def excuse(self, worker: WorkerCapacity, scope: Scope, key: tuple[str, int]) -> None:
-        """Takes back a failure, because that task run has failed on another worker too."""
+        """Takes back a failure, because that task run has failed on a proven worker too."""
         for each, name in ((scope, key), (scope.wider, scope)):
             tally = self.tallies.get(each)
             if tally and worker in tally.streaks and worker not in tally.blamed:
@@ -164,16 +190,25 @@ class FailureStreaks:
                 elif len(failures) < SUSPECT_AFTER:
                     tally.suspects.pop(worker, None)
 
-    def on_success(self, worker: WorkerCapacity, scope: Scope) -> None:
+    def on_success(self, worker: WorkerCapacity, scope: Scope, has_failed: bool) -> None:
+        """`has_failed` is True if an earlier attempt of that task run has failed."""
         for each in (scope, scope.wider):
             if (tally := self.tallies.get(each)) is None:
                 continue
             tally.successes += 1
+            tally.first_successes += not has_failed
+            if len(tally.proven) < MAX_PROVEN:
+                tally.proven.add(worker)
             if each.task and worker in tally.blamed:
                 # It was repaired. Other tasks that failed there may never run again to prove it.
                 self.forget(worker, scope.owner)
             elif worker in tally.streaks:
                 self._end(worker, each)
+
+    def is_proven(self, worker: WorkerCapacity, scope: Scope) -> bool:
+        """Returns True if the task succeeds on this worker. Otherwise it may be broken too."""
+        tally = self.tallies.get(scope)
+        return tally is not None and (worker in tally.proven or len(tally.proven) == MAX_PROVEN)
 
     def fails_several(self, worker: WorkerCapacity, scope: Scope) -> bool:
         """Returns True if the task hasn't succeeded there since it failed, and another task run or
@@ -200,7 +235,7 @@ class FailureStreaks:
 
     def _end(self, worker: WorkerCapacity, scope: Scope) -> None:
         tally = self.tallies[scope]
-        del tally.streaks[worker]
+        tally.ended_failures += tally.streaks.pop(worker).length
         tally.suspects.pop(worker, None)
         tally.blamed.pop(worker, None)
         if not tally.streaks:
