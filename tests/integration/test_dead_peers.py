@@ -6,7 +6,12 @@ import socket
 import struct
 from contextlib import closing, suppress
 
+import pytest
+
 from grampus.cli.console import relay
+from grampus.gateway import proxy
+from grampus.gateway.connections.client_connection import ClientConnection
+from grampus.gateway.relay_router import RelayRouter
 from grampus.http_client.address import Address
 from grampus.rpc import limits
 from grampus.system import dead_peers
@@ -14,7 +19,7 @@ from tests.looped import looped
 from tests.waiting import PATIENCE
 from tests.waiting_async import until
 
-SO_ATTACH_FILTER = 26
+SO_ATTACH_FILTER, TCP_RTO_MAX_MS = 26, 44
 
 
 def go_deaf(sock):
@@ -61,6 +66,46 @@ async def test_only_dead_peers_are_cut_off(monkeypatch):
         peer.close()
         with suppress(OSError):
             await writer.wait_closed()
+
+
+def test_a_peer_that_does_not_read_is_probed_often_enough_to_notice_its_death():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        try:
+            listener.getsockopt(socket.IPPROTO_TCP, TCP_RTO_MAX_MS)
+        except OSError:
+            pytest.skip("it needs Linux 6.15")
+        dead_peers.probe_when_idle(listener, 30)
+        with socket.create_connection(listener.getsockname()), listener.accept()[0] as accepted:
+            assert 2 * accepted.getsockopt(socket.IPPROTO_TCP, TCP_RTO_MAX_MS) < 30_000
+
+
+def test_an_older_kernel_still_probes_idle_connections(monkeypatch):
+    monkeypatch.setattr(dead_peers, "_TCP_RTO_MAX_MS", 9_999)
+    with socket.socket() as sock:
+        dead_peers.probe_when_idle(sock, 30)
+        assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+
+
+@looped
+async def test_a_relay_gives_a_dead_gateway_only_the_time_of_a_node(monkeypatch):
+    monkeypatch.setattr(proxy, "NODE_SILENCE_S", 1)
+    monkeypatch.setattr(proxy, "CHECK_EVERY_S", 0)
+    monkeypatch.setattr(ClientConnection, "check", lambda *_: None)  # No other limit applies.
+    async with asyncio.TaskGroup() as tasks:
+        near = proxy.Proxy(RelayRouter(), tasks, is_relay=True)
+        listener = socket.create_server(("127.0.0.1", 0))
+        checks = tasks.create_task(near.run())
+        async with await near.listen(listener):
+            with socket.create_connection(listener.getsockname()) as gateway:
+                await until(lambda: near.clients)
+                (client,) = near.clients
+                sock = client.transport.get_extra_info("socket")
+                assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == 1
+                go_deaf(gateway)
+                client.transport.write(b"x")
+                await until(lambda: not near.clients)
+            near.close()
+        checks.cancel()
 
 
 @looped

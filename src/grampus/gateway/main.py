@@ -198,7 +198,7 @@ class GatewayProcess(asyncio.Protocol):
         access_log = AccessLog(Path(file), SystemClock()) if file else None
         self._proxy = Proxy(
             self._router, self._tasks, max_clients=limit_connections(MAX_CLIENTS),
-            relay_tls=relay_tls, access_log=access_log,
+            relay_tls=relay_tls, access_log=access_log, is_relay=start.keys is None,
         )  # fmt: skip
         self._running.append(self._tasks.create_task(self._listen(self._proxy)))
 

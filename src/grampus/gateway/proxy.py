@@ -79,9 +79,12 @@ class Proxy:
         patience: float = PATIENCE_S,
         relay_tls: RelayTls | None = None,
         access_log: AccessLog | None = None,
+        is_relay: bool = False,
     ) -> None:
         """`patience` is how long a request waits for a service that has just lost its last replica,
-        in s. `relay_tls` is None if the relays do not use TLS."""
+        in s. `relay_tls` is None if the relays do not use TLS. The clients of a relay are
+        other nodes, which count as dead sooner."""
+        self._client_silence_s = NODE_SILENCE_S if is_relay else CLIENT_SILENCE_S
         self._loop = asyncio.get_running_loop()
         self._tasks = tasks
         self._max_clients = max_clients
@@ -111,6 +114,7 @@ class Proxy:
     async def listen(
         self, listener: socket.socket, tls: ssl.SSLContext | None = None
     ) -> asyncio.Server:
+        probe_when_idle(listener, self._client_silence_s)
         return await self._loop.create_server(
             lambda: ClientConnection(self), sock=listener, ssl=tls, backlog=512,
             ssl_handshake_timeout=HANDSHAKE_TIMEOUT_S if tls else None,
@@ -144,12 +148,12 @@ class Proxy:
 
     def _abort_dead_peers(self) -> None:
         for client in list(self.clients):
-            abort_if_dead(client.transport, CLIENT_SILENCE_S)
+            abort_if_dead(client.transport, self._client_silence_s)
         for connection in list(self._connections):
             abort_if_dead(connection.transport, NODE_SILENCE_S)
         for tunnel in list(self._tunnels):
             to_client, to_endpoint = tunnel.ends
-            abort_if_dead(to_client.transport, CLIENT_SILENCE_S)
+            abort_if_dead(to_client.transport, self._client_silence_s)
             abort_if_dead(to_endpoint.transport, NODE_SILENCE_S)
 
     def end_forbidden(self) -> None:

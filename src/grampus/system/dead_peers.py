@@ -12,6 +12,7 @@ import asyncio
 import socket
 import struct
 import sys
+from contextlib import suppress
 
 #: Seconds of silence after which another node counts as dead.
 NODE_SILENCE_S = 30
@@ -20,18 +21,24 @@ CLIENT_SILENCE_S = 120
 #: Seconds between two checks of a connection.
 CHECK_EVERY_S = 5
 _PROBES = 3
+#: Limits the pause between retransmissions, and between probes of a peer that doesn't read. It is
+#: two minutes otherwise. Linux has this option since 6.15.
+_TCP_RTO_MAX_MS = 44
 #: The fields `retransmits`, `probes` and `last_ack_recv` of `struct tcp_info`.
 _TCP_INFO = struct.Struct("=2xBB52xI")
 
 
 def probe_when_idle(sock: socket.socket, silence_s: int) -> None:
-    """Makes the kernel close an idle connection whose peer is silent for `silence_s`. Connections
-    inherit this from their listener."""
+    """Makes the kernel close an idle connection whose peer is silent for `silence_s`, and
+    probe a blocked one in time for `abort_if_dead`. Connections inherit this from their listener.
+    """
     interval = max(1, silence_s // (2 * _PROBES))
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, max(1, silence_s // 2))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, interval)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, _PROBES)
+    with suppress(OSError):
+        sock.setsockopt(socket.IPPROTO_TCP, _TCP_RTO_MAX_MS, 2_000 * interval)
 
 
 def abort_if_dead(transport: asyncio.WriteTransport, silence_s: int) -> bool:
