@@ -1,4 +1,4 @@
-"""A small S3 server on loopback, with the bucket `team`. It can be given flaws and faults."""
+"""A small S3 server, with the bucket `team`. It can be given flaws and faults."""
 
 import base64
 import hashlib
@@ -41,7 +41,9 @@ class Handler(BaseHTTPRequestHandler):
             fault = store.fault(self)
         elif self.command == "GET" and "/blobs/" in self.key:
             store.read_by_servers += 1
-        if is_link and not self.is_signed() and "no signatures" not in store.flaws:
+        if store.is_down:
+            status, body = error(503, "ServiceUnavailable")
+        elif is_link and not self.is_signed() and "no signatures" not in store.flaws:
             status, body = error(403, "SignatureDoesNotMatch")
         elif fault in (403, 500, 503):
             # Like S3, it repeats the signature in the error.
@@ -148,14 +150,14 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def mock_s3(*flaws):
+def mock_s3(*flaws, host="127.0.0.1"):
     """Its `fault` gets each request that a worker makes, and may return a status, "cut" or
-    "garbled". Only signed URLs are authenticated."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as store:
+    "garbled". While `is_down`, it refuses everybody. Only signed URLs are authenticated."""
+    with ThreadingHTTPServer((host, 0), Handler) as store:
         store.objects, store.uploads, store.lock = {}, {}, threading.Lock()
-        store.flaws, store.fault = flaws, lambda request: None
+        store.flaws, store.fault, store.is_down = flaws, lambda request: None, False
         store.by_links, store.read_by_servers, store.failing_completions = [], 0, 0
-        store.url = f"http://127.0.0.1:{store.server_port}"
+        store.url = f"http://{host}:{store.server_port}"
         store.credentials = (
             f'endpoint = "{store.url}"\naccess_key_id = "{KEY}"\nsecret_access_key = "{SECRET}"\n'
         )

@@ -10,6 +10,7 @@ from grampus.domain.health import work_rules
 from grampus.domain.training.booking import Gpu
 from grampus.domain.workflow import Resources, Retry, Schedule, Shell, Task, Workflow
 from grampus.ledger.alerts.commands import AddAlertRule, MuteAlerts
+from grampus.ledger.bucket.commands import ReportBucket, SetBucket
 from grampus.ledger.runs.commands import (
     ApplyWorkflow,
     CancelRun,
@@ -219,6 +220,19 @@ def test_a_hung_run_makes_a_schedule_skip_ticks(fleet):
     assert fleet.after(20) == fleet.after(35) == []
     assert fleet.db.value("SELECT count(*) FROM run WHERE state = 'SUCCEEDED'")
     assert [text[:8] for text in fleet.alerts()[1:]] == ["resolved"]
+
+
+def test_a_bucket_outage_alerts_once_while_small_work_carries_on(fleet):
+    fleet.do(SetBucket, "s3://team")
+    for server in SERVERS:
+        fleet.do(ReportBucket, server, "it responded with 503", False)
+    fleet.submit()
+    assert fleet.after(20) == [("bucket", "")]
+    assert fleet.db.value("SELECT state FROM run") == "SUCCEEDED"
+    assert fleet.survives_a_failover()
+    fleet.do(ReportBucket, SERVERS[0], "", False)
+    assert fleet.after(45) == []
+    assert [text.startswith("resolved") for text in fleet.alerts()] == [False, True]
 
 
 def test_a_troubled_worker_has_not_recovered_by_vanishing(fleet, reported):

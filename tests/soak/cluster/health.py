@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 from collections import Counter
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -20,7 +20,7 @@ from tests.acceptance import wrong_machine
 from tests.receivers import WebReceiver
 from tests.soak.cluster.checks import check_all
 from tests.soak.cluster.faults import Faults
-from tests.soak.cluster.illnesses import Illnesses, alerts_of
+from tests.soak.cluster.illnesses import NAMES, Illnesses, alerts_of
 from tests.soak.cluster.setup import busy_cluster
 
 #: One attempt in ten fails at random, which is no machine's fault.
@@ -36,13 +36,12 @@ tasks:
 """
 
 
-def play_illnesses(faults: Faults, pager: WebReceiver, chance: random.Random) -> None:
-    illnesses = Illnesses(faults, pager)
-    for illness in chance.sample(illnesses.all(), len(illnesses.all())):
-        print(illness.__name__, flush=True)
-        faults.work.add_work()
-        illness()
-        faults.heal()
+def play_illnesses(illnesses: Illnesses, names: list[str]) -> None:
+    for name in names:
+        print(name, flush=True)
+        illnesses.work.add_work()
+        getattr(illnesses, name)()
+        illnesses.faults.heal()
     illnesses.check_alerts()
 
 
@@ -67,6 +66,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.soak.cluster.health")
     parser.add_argument("--seed", type=int, default=random.randrange(10_000))
     parser.add_argument("--healthy", type=float, metavar="MINUTES")
+    parser.add_argument("--only", nargs="+", choices=NAMES, default=NAMES, metavar="ILLNESS")
     options = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="grampus-soak-"))
     print(f"seed {options.seed}; after a failure, the logs stay in {folder}", flush=True)
@@ -77,6 +77,7 @@ def main() -> None:
 
     try:
         with (
+            ExitStack() as mocks,
             busy_cluster(folder, server) as faults,
             closing(WebReceiver(host=faults.lan.host)) as pager,
         ):
@@ -87,7 +88,8 @@ def main() -> None:
             if options.healthy:
                 play_load(faults, pager, 60 * options.healthy)
             else:
-                play_illnesses(faults, pager, random.Random(options.seed))
+                names = random.Random(options.seed).sample(options.only, len(options.only))
+                play_illnesses(Illnesses(faults, pager, mocks), names)
             print(dict(check_all(faults.work)), "\nall is well")
     except pytest.skip.Exception as reason:
         print(f"skipped: {reason}")

@@ -7,13 +7,19 @@ import json
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from tests.acceptance.lan import ip
 from tests.acceptance.node import until
+from tests.integration.mock_s3 import mock_s3
 from tests.receivers import WebReceiver
-from tests.soak.cluster.faults import Faults
+from tests.soak.cluster.faults import SERVERS, Faults
 
+#: The methods of `Illnesses` that each play one.
+NAMES = (
+    "wrong_clock", "slow_disk", "hanging_disk", "short_disk", "dead_server", "missing_worker",
+    "broken_worker", "hung_run", "new_address", "lagging_server", "bucket_outage",
+)  # fmt: skip
 HOUR = 3_600_000
 #: Seconds for a condition or an alert. Recoveries are held back on purpose.
 WITHIN = 300
@@ -21,6 +27,9 @@ _FLOWS = """
 workflow: timed
 timeout: 45m
 tasks: {one: {shell: 'until [ -e PLACE/$GRAMPUS_RUN.go ]; do sleep 0.3; done', max_lost: 1000}}
+---
+workflow: quick
+tasks: {one: {shell: 'true'}}
 ---
 workflow: homeless
 tasks: {one: {shell: 'true', group: nowhere}}
@@ -48,6 +57,21 @@ def one():
 def fetches():
     one()
 """
+_LARGE = """
+from grampus import task, workflow
+
+@task
+def make():
+    return b"large" * 400_000
+
+@task(group="far")
+def read(data):
+    assert data == b"large" * 400_000
+
+@workflow
+def large():
+    read(make())
+"""
 
 
 def alerts_of(web: WebReceiver) -> list[dict]:
@@ -57,15 +81,11 @@ def alerts_of(web: WebReceiver) -> list[dict]:
 
 
 class Illnesses:
-    def __init__(self, faults: Faults, pager: WebReceiver) -> None:
+    def __init__(self, faults: Faults, pager: WebReceiver, mocks: ExitStack) -> None:
+        """`mocks` has to stay open for as long as the cluster runs."""
+        self._mocks = mocks
         self.faults, self.work, self.ground, self.pager = faults, faults.work, faults.ground, pager
         self._apply(_FLOWS)
-
-    def all(self) -> list:
-        return [
-            self.wrong_clock, self.slow_disk, self.hanging_disk, self.short_disk, self.dead_server,
-            self.missing_worker, self.broken_worker, self.hung_run, self.new_address,
-        ]  # fmt: skip
 
     def wrong_clock(self) -> None:
         run, leader = self.work.submit("timed", "timed"), self.ground.leader()
@@ -88,6 +108,34 @@ class Illnesses:
         self.ground.kill("c")
         with self._condition("server_down", "c"):
             self.faults.restart_servers("c")
+
+    def lagging_server(self) -> None:
+        """It gets heartbeats, but no entries. Its ledger is compared with the others at the end."""
+        late = self.ground.others(self.ground.leader())[0]
+        file = self.ground.folder / f"{late}.json"
+        file.write_text(json.dumps({"largest": 80}))
+        with self._condition("server_lagging", late):
+            self._succeeds(self.work.submit("quick", "lagging"))
+            file.write_text("{}")
+
+    def bucket_outage(self) -> None:
+        """Small work carries on. A large result waits for the bucket, and arrives intact."""
+        store = self._mocks.enter_context(mock_s3(host=self.ground.lan.host))
+        for server in SERVERS:
+            file = self.ground.folder_of(server) / "bucket.toml"
+            file.touch(0o600)
+            file.write_text(store.credentials)
+        self.work.ask(lambda client: client.set_storage("s3://team/soak"))
+        self._apply(_LARGE, "large.py")
+        store.is_down = True
+        run = self.work.submit("large", "large")
+        with self._condition("bucket", ""):
+            self._succeeds(self.work.submit("quick", "bucket"))
+            assert not self.work.ask(lambda client: client.run(run).final)
+            store.is_down = False
+        self._succeeds(run)
+        assert [len(self.work.attempts(run, task)) for task in ("make", "read")] == [1, 1]
+        assert any(b"large" * 400_000 in data for data in list(store.objects.values()))
 
     def missing_worker(self) -> None:
         run = self.work.submit("homeless", "homeless")
