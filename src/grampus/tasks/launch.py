@@ -424,7 +424,7 @@ def _with_runner(
         raise TaskFailure("the templates of a model service have to be simple references")
     has_pickles = any(value.encoding == "pickle" for value in invocation.inputs.values())
     task = task_plan.task
-    if task.reads or task.writes:  # The runner of another interpreter may be too old for them.
+    if task.python and (task.reads or task.writes):  # Its runner may be too old for them.
         task = msgspec.structs.replace(task, reads={}, writes={})
     spec = Spec(
         run=invocation.run,
