@@ -126,14 +126,17 @@ def test_other_options_work_with_datasets(ground):
         "each": {"shell": "echo {{ item }} >> log/items", "map": [1, 1], "writes": {"log": "log"}},
         "count": {"shell": "cat log/items", "reads": {"log": "log"}, "after": "each"},
         "plain": {"shell": f"test ! -e {WORK_PATH}", "after": "count"},
+        "hidden": {"shell": f"test ! -e {ground.data}/token", **shop},
     }  # fmt: skip
     with ground.up(slots=2), ground.client(60) as client:
         client.secrets.put("token", TOKEN)
+        client.users.add("anna", "author")
         deploy(ground, client, "all", tasks, {"sub/note": "note\n"})
         run = succeed(client, "all")
         assert {name: printed(client, run, name) for name in tasks if name != "each"} == {
             "fill": f"{WORK_PATH}/sub\n", "secret": f"1\n{len(TOKEN)}\n", "booked": "1\n",
             "rendered": "1\n", "cached": "1\nnote\n", "count": "1\n1\n", "plain": "",
+            "hidden": "",
         }  # fmt: skip
         assert warnings_of(client, run) == []
         kept = ground.cli("run", "files", run.id, "fill").stdout
@@ -158,15 +161,16 @@ REFUSED = {
 
 def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
     writes = {"writes": {"shop": "data"}, "after": "fill", "env": {"T": "{{ secrets.token }}"}}
-    damage = "echo bad >> data/rows; touch data/new; "
+    shop, damage = {"shop": "data"}, "echo bad >> data/rows; touch data/new; "
     tasks = {
-        "fill": {"shell": "mkdir new; echo good > new/rows; rmdir data; mv new data", "writes": {"shop": "data"}},
+        "fill": {"shell": "mkdir x; echo good > x/rows; rmdir data; mv x data", "writes": shop},
         "fails": {"shell": f"{damage}exit 1", **writes},
         "late": {"shell": f"{damage}sleep 600", "timeout": "1s", **writes},
         "unkept": {"shell": f"{damage}echo $T > x", "files": ["x"], **writes},
-        "reader": {"shell": f"{damage}touch state.json", "reads": {"shop": "data"}, "after": "fill"},
-        **{name: {"shell": damage + code, "retry": 2, **writes} for name, (code, _) in REFUSED.items()},
-    }  # fmt: skip
+        "reader": {"shell": f"{damage}touch state.json", "reads": shop, "after": "fill"},
+    }
+    for name, (command, _) in REFUSED.items():
+        tasks[name] = {"shell": damage + command, "retry": 2, **writes}
     ground.write("tmp/precious", "")
     with ground.up(), ground.client(60) as client:
         client.secrets.put("token", TOKEN)
@@ -186,7 +190,7 @@ def test_only_a_success_that_can_be_saved_changes_a_dataset(ground):
         look = {"shell": "ls data; cat data/rows; rm data/*", "writes": {"shop": "data"}}
         trial = client.start(deploy(ground, client, "look", {"look": look}), wait=True, trial=True)
         run = succeed(client, "look")
-        assert printed(client, run, "look") == "rows\ngood\n"
+        assert printed(client, trial, "look") == printed(client, run, "look") == "rows\ngood\n"
         (emptied,) = warnings_of(client, run)
         assert emptied.endswith("grampus dataset put shop shop@1")
     assert (ground.tmp / "precious").exists()
@@ -211,7 +215,10 @@ def test_deployed_files_show_through_until_a_task_changes_them(ground):
         assert "it got data/raw/a from the dataset shop, which hides" in warning
 
 
-GATED = 'echo $GRAMPUS_ATTEMPT >> data/rows; touch "$TMPDIR/up"; until rm "$TMPDIR/go"; do sleep 0.02; done'
+GATED = (
+    'echo $GRAMPUS_ATTEMPT >> data/rows; touch "$TMPDIR/up";'
+    ' until rm "$TMPDIR/go"; do sleep 0.02; done'
+)
 
 
 @pytest.mark.rotates("containment", always=["pid-namespace"])

@@ -103,6 +103,7 @@ CASES = {
     "cache": with_env("libraries", {"cache": True}, TARGET=TOKEN, TZ=ZONE),
     "python": with_env("cold", {"python": sys.executable}, TARGET=TOKEN, TZ=ZONE),
     "mlflow": with_env("cold", {"mlflow": True}, TARGET=TOKEN, TZ=ZONE),
+    "dataset": with_env("cold", {"writes": {"shop": "data"}, "cwd": "sub"}, TARGET=TOKEN, TZ=ZONE),
     "harmless-code": Case({"stall": "9m"}, "libraries", before="os.environ.update(TARGET='x')"),
     "harmful-code": Case({}, "module", before="os.environ.update(NUMPY_MADVISE_HUGEPAGE='0')"),
     "untested-library": Case({}, "libraries", before="import iniconfig"),
@@ -114,7 +115,7 @@ ELSEWHERE = {
         "either failed ended when optional cleanup map max_parallel max_failed pool pools labels"
     ),
     "they never fork (test_worker_staging_launching.py)": "endpoint model nodes image mounts",
-    "they start cold (test_datasets.py)": "reads writes",
+    "it starts like `writes` (test_datasets.py)": "reads",
     "they only add variables or secrets": "spark connections",
     "they call another function (test_dynamic_workflows.py, test_airflow_*.py)": "dynamic airflow",
 }

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
+from grampus.domain.datasets.versions import MAX_BLOBS, MAX_TASK_DATASETS, Change, Content
 from grampus.domain.run import INLINE_LIMIT, AttemptState, Value
+from grampus.domain.training.outcome import MAX_ARCHIVE_PARTS
 from grampus.protocol import CONTROL_FRAME, Report
 from grampus.worker.core.reports.outbox import (
     MAX_REPORTS_PER_MESSAGE,
@@ -34,6 +36,16 @@ def test_small_reports_share_a_message_and_large_ones_do_not() -> None:
     for message in batches:
         assert len(msgspec.msgpack.encode(message)) < CONTROL_FRAME - 500
     assert split_into_messages([]) == []
+
+
+def test_reports_with_the_largest_datasets_fit_into_frames() -> None:
+    content = Content("0" * 64, bytes(INLINE_LIMIT), 2**40, 2**20, "p" * 1_000)
+    blobs = bytes(32 * (MAX_BLOBS // MAX_TASK_DATASETS))
+    changes = (Change("d" * 64, content, blobs, 2**40),) * MAX_TASK_DATASETS
+    full = report(1, "ä" * 100_000, b"x" * INLINE_LIMIT)
+    full = msgspec.structs.replace(full, datasets=changes, parts=bytes(32 * MAX_ARCHIVE_PARTS))
+    for message in split_into_messages([full] * 3):
+        assert len(msgspec.msgpack.encode(message)) < CONTROL_FRAME - 150_000  # For its summary.
 
 
 def test_a_long_error_keeps_its_beginning_and_its_end() -> None:

@@ -39,6 +39,19 @@ def test_unused_blobs_are_removed_and_those_given_to_an_attempt_are_kept(
     assert [blobs.size(hash) for hash in (old, wanted, young)] == [-1, 6, 5]
 
 
+def test_packs_of_datasets_stay_only_briefly(tmp_path: Path) -> None:
+    blobs = LocalBlobStore(tmp_path)
+    cleanup = BlobCleanup(blobs, Clock())
+    idle, in_use, recent, other = (blobs.put(bytes([n]) * 300_000) for n in range(4))
+    small = blobs.put(b"a piece of an index")
+    for hash in (idle, in_use, recent, other, small):
+        os.utime(blobs.path(hash), (NOW - (1 if hash == recent else 600),) * 2)
+        if hash != other:
+            cleanup.evict_soon(hash)
+    cleanup.remove_unused({in_use})
+    assert {hash for hash, _ in blobs.hashes()} == {in_use, recent, other, small}
+
+
 def test_a_full_disk_leaves_the_blobs_that_are_in_use_or_were_just_used(tmp_path: Path) -> None:
     blobs = LocalBlobStore(tmp_path)
     idle, in_use, recent = (blobs.put(data) for data in (b"idle", b"in use", b"recent"))

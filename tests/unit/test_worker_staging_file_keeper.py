@@ -206,6 +206,30 @@ def test_a_result_that_points_to_a_file_of_its_own_folder_fails(attempt, path, f
     assert (read.broken, read.error.startswith("its result points to model.pt")) == (fails, fails)
 
 
+@pytest.mark.parametrize(
+    ("file", "datasets", "advice"),
+    [
+        ("db/shop.duckdb", (), 'make their folder a dataset: writes={"NAME": "db"}'),
+        ("state.json", (), 'write them to data/ and make that a dataset: writes={"NAME": "data"}'),
+        ("state.json", ("db",), "write them to a folder in `writes`"),
+        ("db/shop.duckdb", ("db",), None),
+    ],
+)
+def test_the_warning_about_deleted_files_points_to_writes(attempt, file, datasets, advice):
+    (attempt.folder / "db").mkdir()
+    (attempt.folder / "model.pt").rename(attempt.folder / file)
+    warnings = attempt.end(datasets=datasets).warnings
+    assert [each.partition("next run, ")[2] for each in warnings] == ([advice] if advice else [])
+
+
+@pytest.mark.parametrize(("file", "fails"), [("model.pt", True), ("db/shop.duckdb", False)])
+def test_a_result_may_point_into_a_dataset(attempt, file, fails):
+    (attempt.folder / "db").mkdir()
+    (attempt.folder / "db/shop.duckdb").touch()
+    flags = {"result_is_read": True, "shown": "/var/w", "datasets": ("db",)}
+    assert attempt.end(as_json(f"/var/w/{file}"), **flags).broken == fails
+
+
 def test_files_that_the_result_carries_are_no_leftovers(attempt):
     (attempt.folder / "out").mkdir()
     for name in ("out/a", "outer"):

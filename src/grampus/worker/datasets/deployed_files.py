@@ -12,7 +12,7 @@ import os
 import shutil
 import stat
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -71,9 +71,11 @@ class DeployedFiles:
         """Completes a folder that is equal to the version."""
         (folder / REPLACED_FILE).unlink(missing_ok=True)
         for path in self.folders:
-            (folder / path).mkdir(exist_ok=True)
+            with _writable((folder / path).parent):
+                (folder / path).mkdir(exist_ok=True)
         for path in self.shown:
-            shutil.copy2(os.path.join(self._source, path), folder / path)
+            with _writable((folder / path).parent):
+                shutil.copy2(os.path.join(self._source, path), folder / path)
 
     def is_unchanged(self, folder: str, path: str) -> bool:
         """Returns True if `folder` has this deployed file."""
@@ -96,10 +98,11 @@ class DeployedFiles:
         if replaced != self._replaced:
             listed = msgspec.json.encode(replaced, order="sorted") if replaced else b""
         file = Path(folder, REPLACED_FILE)
-        file.unlink(missing_ok=True)
-        if listed:
-            file.write_bytes(listed)
-            file.chmod(0o644)
+        with _writable(file.parent):
+            file.unlink(missing_ok=True)
+            if listed:
+                file.write_bytes(listed)
+                file.chmod(0o644)
         return [*self.folders, *unchanged.intersection(self.shown)]
 
     def _entry(self, path: str) -> Entry | None:
@@ -109,3 +112,14 @@ class DeployedFiles:
         with open(os.path.join(self._source, path), "rb") as file:
             chunks = iter(partial(file.read, CHUNK_BYTES), b"")
             return sha256(b"".join(map(digest_of, chunks))).hexdigest()
+
+
+@contextmanager
+def _writable(folder: Path) -> Iterator[None]:
+    """A task may have made its folders read-only."""
+    mode = stat.S_IMODE(folder.stat().st_mode)
+    folder.chmod(mode | stat.S_IRWXU)
+    try:
+        yield
+    finally:
+        folder.chmod(mode)

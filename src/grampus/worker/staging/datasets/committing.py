@@ -37,6 +37,8 @@ T = TypeVar("T")
 #: How often a writer asks whether the servers still have the blobs of its base, and how long that
 #: may take, in seconds.
 CHECK_INTERVAL_S, _CHECK_TIMEOUT_S = 3600.0, 30.0
+#: The limit of `Content.path`.
+_MAX_PATH = 1_000
 
 
 class DatasetCommitter:
@@ -113,7 +115,7 @@ class DatasetCommitter:
                 opened.index,
                 lambda hash, data: thread.call(self._store(hash, data)),
                 scan=copy.record.scan,
-                path=loan.path,
+                path=loan.path[:_MAX_PATH],
                 leave_out=thread.call(self._patiently(partial(opened.deployed.settle, folder))),
                 lost=thread.call(self._find_lost(copy, opened.index)) if opened.index else (),
                 secrets=staged.masks,

@@ -19,6 +19,7 @@ from grampus.datasets.restore import restore
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.errors import Refused
+from grampus.system.disk_space import FULL_DISK
 from grampus.tasks.failure import TaskFailure
 from grampus.tasks.launch import plan
 from grampus.tasks.tracking.file_archive import name_files
@@ -99,7 +100,12 @@ class DatasetLending:
             deployed = _find_deployed(bundle, name, folder)
             part = _Part(given[name], state.copies[name], folder, name in task.writes, deployed)
             if name not in state.opened:
-                state.opened[name] = await self._fill(staged, part, fetch, on_progress)
+                try:
+                    state.opened[name] = await self._fill(staged, part, fetch, on_progress)
+                except OSError as error:
+                    if error.errno not in FULL_DISK:  # Perhaps it has another user's files.
+                        self.copies.discard(state.copies.pop(name))
+                    raise
             parts.append(part)
         if not state.shown:
             await self._choose_path(state, parts, on_progress)

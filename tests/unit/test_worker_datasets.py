@@ -1,0 +1,332 @@
+"""A worker lends its copies of datasets to attempts, and commits what they write."""
+
+import asyncio
+import os
+import sqlite3
+import threading
+from functools import wraps
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from grampus.domain.datasets.damage import find_damage
+from grampus.domain.datasets.versions import GivenDataset, unpack_hashes
+from grampus.domain.run import OUTPUT_NOT_KEPT
+from grampus.domain.workflow import Shell, Task
+from grampus.errors import NotFound, Refused
+from grampus.protocol import Invocation
+from grampus.storage.blob_store import DiskFull, LocalBlobStore
+from grampus.worker.core.inputs import ResultRead
+from grampus.worker.core.journal_state import FolderRecord
+from grampus.worker.datasets import copies, copy_thread
+from grampus.worker.datasets.work_paths import WORK_PATH
+from grampus.worker.staging.blob_transfer import BlobTransfer
+from grampus.worker.staging.booked.process import CannotStartHere
+from grampus.worker.staging.datasets import committing, lending
+from grampus.worker.staging.needed_blobs import BlobLost, NeededBlobs
+from grampus.worker.staging.staged_attempt import StagedAttempt
+from tests.waiting_async import until
+
+BIG = os.urandom(200_000)
+
+
+def in_loop(test):
+    return wraps(test)(lambda **fixtures: asyncio.run(test(**fixtures)))
+
+
+class Transfer(BlobTransfer):
+    """Its servers are a dictionary."""
+
+    def __init__(self, folder, stored):
+        super().__init__(LocalBlobStore(folder), None)
+        self.stored, self.fetched, self.errors = stored, [], []
+
+    async def fetch(self, hash):
+        if self.errors:
+            raise self.errors.pop()
+        if self.blobs.size(hash) < 0:
+            if hash not in self.stored:
+                raise NotFound(hash)
+            self.fetched.append(self.blobs.put(self.stored[hash]))
+
+    async def is_stored(self, hash):
+        return hash in self.stored
+
+    async def send(self, hash):
+        self.stored[hash] = self.blobs.path(hash).read_bytes()
+        self.blobs.path(hash).unlink()
+        return True
+
+
+class Machine:
+    def __init__(self, folder, stored, has_mounts=True):
+        self.folder, self.now, self.count, self.said = folder, 0, 0, []
+        self.transfer, self.has_mounts = Transfer(folder / "blobs", stored), has_mounts
+        self.restart()
+
+    def restart(self):
+        self.lending = lending.DatasetLending(
+            self.folder, self.transfer, lambda: self.now, lambda: self.has_mounts
+        )
+
+    async def start(self, content=None, option="writes", folder="data", trial="", names=("shop",)):
+        self.count += 1
+        folders = {name: folder if name == "shop" else name for name in names}
+        spec = msgspec.json.encode(Task("t", Shell("true"), **{option: folders}))
+        given = tuple(GivenDataset(name, int(bool(content)), content, trial) for name in names)
+        invocation = Invocation(
+            run="r", workflow="w", version=1, task="t", attempt=self.count, fencing_token=1,
+            spec=spec, params=b"{}", tick=0, tz="UTC", bundle=None, inputs={}, datasets=given,
+        )  # fmt: skip
+        (work := self.folder / f"copies/{self.count}").mkdir(parents=True)
+        staged = StagedAttempt(self.count, invocation, f"r/t.{self.count}", True, folder=str(work))
+        needed = NeededBlobs(self.transfer, lambda n, what: None)
+        await self.lending.lend(
+            staged, None, f"{work}.held", lambda blob: needed.fetch_for(0, blob), self.said.append
+        )
+        state = staged.datasets
+        staged.folder_record = FolderRecord(state.work, shown=state.shown, datasets=state.folders)
+        return staged
+
+    async def finish(self, staged):
+        committer = committing.DatasetCommitter(
+            self.lending, self.transfer, staged, self.transfer.send, lambda n, what: None
+        )
+        read = await committer.finish(ResultRead(staged.n))
+        self.lending.release(staged)
+        return read
+
+    async def write(self, content=None, **files):
+        staged = await self.start(content)
+        for name, text in files.items():
+            (data(staged) / name).write_bytes(text)
+        return (await self.finish(staged)).datasets[0]
+
+
+def data(staged):
+    return Path(staged.datasets.work, staged.datasets.folders[0])
+
+
+def files_in(folder):
+    return {each.name: each.read_bytes() for each in folder.iterdir()}
+
+
+@pytest.fixture
+def one(tmp_path):
+    return Machine(tmp_path.resolve() / "one", {})
+
+
+@pytest.fixture
+def two(tmp_path, one):
+    return Machine(tmp_path.resolve() / "two", one.transfer.stored)
+
+
+@in_loop
+async def test_a_cursor_needs_no_blob_and_no_change_no_version(one, two):
+    first = await one.write(cursor=b"1")
+    assert (first.blobs, one.transfer.stored, first.content.path) == (b"", {}, f"{WORK_PATH}/data")
+    assert (await two.write(first.content, cursor=b"1")).content is None
+    assert (await two.write()).content.files == 0
+
+
+@in_loop
+async def test_a_second_attempt_gets_a_clone_without_the_changes_of_the_first(one):
+    content = (await one.write(big=BIG, other=BIG[::-1] * 12)).content
+    writer = await one.start(content)
+    (data(writer) / "new").touch()
+    reader = await one.start(content, "reads")
+    assert one.transfer.fetched == []
+    (data(writer) / "big").write_bytes(b"changed")
+    second = await one.start(content, "reads")
+    for each in (reader, second):
+        assert files_in(data(each)) == {"big": BIG, "other": BIG[::-1] * 12}
+    assert len(one.transfer.fetched) == 1
+
+
+@in_loop
+async def test_the_closest_copy_serves_and_spare_ones_go_first(one):
+    old = (await one.write(big=BIG)).content
+    reader = await one.start(old, "reads")
+    new = (await one.write(old, big=BIG[::-1])).content
+    one.now += 1
+    await one.finish(reader)
+    one.transfer.errors.append(AssertionError("nothing needs a download"))
+    one.now += 1
+    await one.finish(await one.start(new))
+    for later, left in ((copies.KEEP_SPARE_MS - 1, 2), (2, 1), (copies.KEEP_MS, 0)):
+        one.now += later
+        one.lending.evict()
+        assert len(one.lending.copies) == left
+
+
+@in_loop
+async def test_unused_copies_make_room(one, two, monkeypatch):
+    content = (await two.write(big=BIG)).content
+    await one.finish(await one.start(names=["other"]))
+    user = await one.start(names=["busy"])
+    monkeypatch.setattr(one.transfer.blobs, "spare_bytes", lambda: 1000)
+    with pytest.raises(DiskFull):
+        await one.start(content)
+    assert len(one.lending.copies) == 2
+    assert (await one.finish(user)).datasets[0].content is not None
+
+
+@in_loop
+async def test_the_copy_of_an_attempt_that_may_still_write_is_not_used_again(one):
+    content = (await one.write(cursor=b"1")).content
+    lost = await one.start(content)
+    with open(data(lost) / "cursor", "r+b", buffering=0) as file:  # noqa: ASYNC230
+        lost.slot = 0
+        one.lending.release(lost)
+        staged = await one.start(content)
+        file.write(b"2")
+    assert files_in(data(staged)) == {"cursor": b"1"}
+
+
+@in_loop
+async def test_a_missing_part_is_damage_and_an_outage_is_not(one, two):
+    change = await one.write(big=BIG)
+    two.transfer.errors.append(Refused("no leader"))
+    assert files_in(data(await two.start(change.content))) == {"big": BIG}
+    one.transfer.stored.clear()
+    with pytest.raises(BlobLost) as raised:
+        await Machine(two.folder / "three", {}).start(change.content)
+    assert find_damage(str(raised.value)) == ("shop", *unpack_hashes(change.blobs))
+
+
+@in_loop
+async def test_a_root_that_the_leader_made_for_the_assignment_is_no_damage(one):
+    content = msgspec.structs.replace((await one.write(cursor=b"1")).content, data=None)
+    with pytest.raises(BlobLost):
+        await one.start(content)
+    staged = await one.start(names=["a", "b", "c"])
+    third = GivenDataset("c", 1, content)
+    assert lending._may_be_temporary(staged, third, content.hash)
+    assert not lending._may_be_temporary(staged, third, "0" * 64)
+
+
+@in_loop
+async def test_the_next_process_commits_a_held_folder_or_fails_without_its_record(one):
+    content = (await one.write(big=BIG)).content
+    before, gone = await one.start(content), await one.start(names=["other"])
+    (data(before) / "new").write_bytes(b"1")
+    os.rename(before.folder, f"{before.folder}.held")
+    (gone.datasets.copies["other"].home / "record").write_bytes(b"")
+    one.restart()
+    adopted = [
+        StagedAttempt(each.n, None, each.stem, True, folder_record=each.folder_record)
+        for each in (before, gone)
+    ]
+    for each in adopted:
+        one.lending.adopt(each)
+    one.lending.recover({before.stem, gone.stem})
+    assert (await one.finish(adopted[0])).datasets[0].content.files == 2
+    assert "lost track" in (await one.finish(adopted[1])).error
+
+
+@in_loop
+async def test_the_datasets_of_an_attempt_share_a_limit(one, monkeypatch):
+    monkeypatch.setattr(committing, "MAX_BLOBS", 1)
+    staged = await one.start(names=["a", "b"])
+    for name in "ab":
+        Path(staged.folder, name, "big").write_bytes(BIG)  # noqa: ASYNC240
+    read = await one.finish(staged)
+    assert (read.broken, read.exception, read.datasets) == (True, (OUTPUT_NOT_KEPT,), ())
+
+
+@in_loop
+async def test_secrets_that_are_unknown_stop_a_commit(one):
+    staged = await one.start()
+    staged.has_secrets = True
+    assert "could not check it for secrets" in (await one.finish(staged)).error
+
+
+@in_loop
+async def test_without_mounts_attempts_take_turns_only_if_files_name_the_path(one, monkeypatch):
+    one.has_mounts, fixed = False, f"{one.folder}/datasets/work/shop"
+    monkeypatch.setattr(lending, "FOLDER_TIMEOUT_S", 0.1)
+    plain = (await one.write(state=f"{fixed}_2".encode())).content
+    naming = (await one.write(plain, state=f'"{fixed}"'.encode())).content
+    writer = await one.start(naming)
+    assert (writer.datasets.work, writer.datasets.mounts) == (fixed, ())
+    assert (await one.start(plain, trial="r")).datasets.work == f"{fixed}.r"
+    assert not (await one.start(plain, "reads")).datasets.warnings
+    for options in ({"option": "reads"}, {"trial": "r"}):
+        with pytest.raises(CannotStartHere):
+            await one.start(naming, **options)
+    await one.finish(writer)
+    assert (await one.start(naming, trial="r")).datasets.work == fixed
+
+
+@pytest.mark.parametrize(
+    ("text", "has_mounts", "folder", "advice"),
+    [
+        (WORK_PATH, False, "data", "containment is pid-namespace"),
+        ("no path", False, "data", ""),
+        (f"{WORK_PATH}/data/x", True, "data", ""),
+        (f"{WORK_PATH}/data/x", True, "input", "the same folder in all tasks"),
+        (WORK_PATH, True, "input", ""),
+    ],
+)
+@in_loop
+async def test_another_path_gets_a_warning_where_it_matters(one, text, has_mounts, folder, advice):
+    content = (await one.write(state=text.encode())).content
+    one.has_mounts = has_mounts
+    warnings = (await one.start(content, folder=folder)).datasets.warnings
+    assert [advice in each for each in warnings] == ([True] if advice else [])
+
+
+@pytest.mark.parametrize("leaves_log", [False, True])
+@pytest.mark.parametrize("closes", [False, True])
+@in_loop
+async def test_querying_a_database_is_no_change(one, leaves_log, closes):
+    staged = await one.start()
+    db = sqlite3.connect(one.folder / "x.db", isolation_level=None)
+    db.executescript("pragma journal_mode = wal; create table t (n)")
+    if not leaves_log:
+        db.close()
+    for file in list(one.folder.glob("x.db*")):
+        (data(staged) / file.name).write_bytes(file.read_bytes())
+    db.close()
+    reader = await one.start((await one.finish(staged)).datasets[0].content, "reads")
+    db = sqlite3.connect(data(reader) / "x.db")
+    assert db.execute("select * from t").fetchall() == []
+    if closes:
+        db.close()
+    assert (await one.finish(reader)).warnings == ()
+    db.close()
+
+
+@in_loop
+async def test_a_reader_is_told_which_changes_are_dropped(one):
+    reader = await one.start((await one.write(a=b"1", b=b"1", c=b"1")).content, "reads")
+    (data(reader) / "a").unlink()
+    for name, text in (("b", "1"), ("c", "2")):
+        (data(reader) / name).write_text(text)
+        os.utime(data(reader) / name, (1, 1))
+    read = await one.finish(reader)
+    assert read.datasets == ()
+    assert read.warnings[0].startswith("its changes to data/a, data/c were dropped")
+
+
+@in_loop
+async def test_long_work_reports_progress_and_keeps_its_copy_until_it_ends(one, monkeypatch):
+    monkeypatch.setattr(copy_thread, "REPORT_INTERVAL_S", 0)
+    copy, gate = one.lending.copies.take(GivenDataset("shop", 0, None)), threading.Event()
+    reported = asyncio.get_running_loop().create_future()
+    thread = copy_thread.CopyThread(copy, reported.set_result)
+
+    def work():
+        thread.progress("fetching", 1 << 20, 4 << 20)
+        gate.wait(60)
+        thread.call(asyncio.sleep(600))
+
+    running = asyncio.create_task(thread.run(work))
+    assert await reported == "dataset shop: fetched 1 MiB of 4 MiB"
+    running.cancel()
+    await asyncio.wait([running])
+    one.lending.copies.give_back(copy)
+    assert one.lending.copies.take(GivenDataset("shop", 0, None)) is not copy
+    gate.set()
+    await until(lambda: copy.is_free)
