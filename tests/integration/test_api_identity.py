@@ -171,6 +171,11 @@ def test_a_server_without_a_leader_accepts_users_for_ten_minutes(tmp_path):
             return (await node.client.get(f"{WORKFLOWS}?stale=true", headers=headers)).status_code
 
         anna = await add_user(node, "anna", "admin")
+        narrow, revoked = (
+            await add_user(node, "ben", "viewer a*"),
+            await add_user(node, "cy", "admin"),
+        )
+        await node.client.delete(f"/api/v1/tokens/{token_id(revoked)}")
         node.status.cut_off = True
         assert await status(590_000, anna) == 200
         assert await status(610_000, anna) == 503
@@ -180,6 +185,8 @@ def test_a_server_without_a_leader_accepts_users_for_ten_minutes(tmp_path):
         assert "grampus_has_leader" in metrics
         assert "grampus_runs" not in metrics
         assert "grampus_condition" not in metrics
+        assert (await node.client.get("/metrics", headers=revoked)).status_code == 401
+        assert (await node.client.get("/metrics", headers=narrow)).status_code == 403
         assert "grampus_runs" in (await node.client.get("/metrics")).text
         await status(590_000, anna)
         assert "grampus_runs" in (await node.client.get("/metrics", headers=anna)).text
