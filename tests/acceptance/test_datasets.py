@@ -315,10 +315,12 @@ def test_a_task_in_an_image_has_the_same_path(ground):
         "plain": {"shell": "pwd > data/log"},
         "rendered": {"shell": "cat /etc/{{ 'MARKER' | lower }} >> data/log", "after": "plain"},
         "function": {"python": "boxed:look", "after": "rendered"},
+        "keeps": {"shell": "touch plot.txt", "cwd": "sub", "files": ["plot.txt"]},
     }
     module = "def look():\n    return [__file__, *open('data/log').read().split()]"
     defaults = {"image": "acme/train:7", "writes": {"shop": "data"}}
     with ground.up(), ground.client(60) as client:
         deploy(ground, client, "boxed", tasks, {"boxed.py": module}, defaults=defaults)
-        result = client.result(succeed(client, "boxed"), "function")
+        result = client.result(run := succeed(client, "boxed"), "function")
+        assert warnings_of(client, run) == []
     assert result == [f"{WORK_PATH}/boxed.py", WORK_PATH, "inside"]

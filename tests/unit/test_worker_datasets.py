@@ -256,7 +256,8 @@ async def test_without_mounts_attempts_take_turns_only_if_files_name_the_path(on
         with pytest.raises(CannotStartHere):
             await one.start(naming, **options)
     await one.finish(writer)
-    assert (await one.start(naming, trial="r")).datasets.work == fixed
+    moved = msgspec.structs.replace(naming, path="/elsewhere/datasets/work/shop/data")
+    assert (await one.start(moved, trial="r")).datasets.work == fixed
 
 
 @pytest.mark.parametrize(

@@ -203,9 +203,10 @@ class DatasetLending:
         # A reader or a trial that follows such a path must find its own copy there.
         for part in reversed(parts):
             before = work_path_of(part.given.content.path) if part.given.content else ""
-            is_ours = os.path.dirname(before) == str(self._fixed)
-            if is_ours and (before == wanted or await _find_mention(state, part, before)):
-                wanted = before
+            for path in dict.fromkeys((str(self._fixed / part.given.dataset), before)):
+                is_other = os.path.dirname(path) == str(self._fixed) and path != wanted
+                if is_other and await _find_mention(state, part, path):
+                    wanted = path
         if wanted:
             await self._wait_for(wanted, on_progress)
             self._fixed.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from functools import cache
 from pathlib import Path
 
@@ -36,7 +36,7 @@ def prepare_in_image(
     image: Image,
     folder: str,
     shared: Iterable[Path],
-    moved: Iterable[tuple[str, str]] = (),
+    moved: Sequence[tuple[str, str]] = (),
 ) -> Process:
     """Returns the process that `prepare` builds, in the image.
 
@@ -65,7 +65,8 @@ def prepare_in_image(
     else:
         # The worker's Python renders the command and then enters the image, which may have none.
         argv, env = process.argv, {**env, WRAPPER: json.dumps(argv)}
-    return Process(argv, env, process.cwd if os.path.isdir(process.cwd) else folder, process.spec)
+    cwd = process.cwd if moved or os.path.isdir(process.cwd) else folder
+    return Process(argv, env, cwd, process.spec)
 
 
 def _find_python(image: Image, programs: list[str]) -> str:
