@@ -215,7 +215,7 @@ def test_a_secret_is_found_across_chunks_even_if_one_of_them_is_old(shelf, data,
     shelf.commit(data, secrets=masks)
     for half in halves:
         patch(data / "db", *half)
-    with pytest.raises(UsageError, match=r"^db contains the value of secrets\.TOKEN"):
+    with pytest.raises(UsageError, match=r"^db contains the value of the secret TOKEN"):
         shelf.commit(data, secrets=masks)
     assert shelf.sent == 0
 
@@ -223,7 +223,7 @@ def test_a_secret_is_found_across_chunks_even_if_one_of_them_is_old(shelf, data,
 @pytest.mark.parametrize(("name", "target"), [(SECRET, "db"), ("link", SECRET)])
 def test_a_secret_in_a_name_is_found_but_not_shown(shelf, data, name, target):
     (data / name).symlink_to(target)
-    with pytest.raises(UsageError, match=r"secrets\.TOKEN") as caught:
+    with pytest.raises(UsageError, match="the secret TOKEN") as caught:
         shelf.commit(data, secrets=Masks({"secrets.TOKEN": SECRET}))
     assert SECRET not in str(caught.value)
 

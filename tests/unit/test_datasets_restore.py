@@ -253,7 +253,7 @@ FOLDER, HERE = Entry(b"d", "folder", 0o755), Entry(b"d", "link", target=b".")
 @pytest.mark.parametrize(
     "rows",
     [
-        *([replace(FILE, path=path)] for path in (b"", b"/f", b"..", b".", b"../f", b"f\0", b"d/f")),
+        *([replace(FILE, path=path)] for path in (b"", b"/f", b"..", b".", b"../f", b"\0", b"d/f")),
         *([FOLDER, replace(FILE, path=path)] for path in (b"d/../f", b"d//f", b"d/", b"d", b"a")),
         [replace(FILE, path=b"n" * 1025)],
         [HERE, replace(FILE, path=b"d/f")],

@@ -11,6 +11,7 @@ from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.listing import Found, changed, unreadable
 from grampus.datasets.progress import Meter
 from grampus.datasets.scans import Stamp
+from grampus.domain.secrets.secret import SECRETS
 from grampus.errors import UsageError
 from grampus.system.portable import BINARY, NO_BLOCK, NO_FOLLOW
 
@@ -93,6 +94,7 @@ def check_names(entry: Entry, before: Entry | None, secrets: Secrets) -> None:
 def _refuse_secret(secrets: Secrets, data: bytes, where: str) -> None:
     if name := secrets.find_secret([data]):
         raise UsageError(
-            f"{where} contains the value of {name}, and everybody who reads the dataset"
-            " would see it. Write it to another folder, or remove it before the task ends"
+            f"{where} contains the value of the secret {name.removeprefix(SECRETS)}, and everybody"
+            " who reads the dataset would see it. Write it to another folder, or remove it before"
+            " the task ends"
         )
