@@ -53,10 +53,12 @@ NAMES = (
     "metrics",
     "experiments",
     "experiment_pages",
+    "datasets",
 )
 BRIEF = {
     "rerun_plans": ["--rounds", "1"],
     "repairs": ["--runs", "5"],
+    "datasets": ["--mib", "128", "--commits", "50"],
     "burst": ["--requests", "8", "--seconds", "0.2"],
     "suspended": ["--runs", "50", "--calls", "50"],
     "dynamic": ["--rounds", "1", "--replayed", "500"],
