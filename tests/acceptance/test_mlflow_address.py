@@ -649,6 +649,64 @@ def test_a_job_that_resumes_the_run_of_another_is_its_source(ground, laptop, tmp
     }
 
 
+PREPARE = """
+import mlflow
+
+with mlflow.start_run():
+    for name in "ab":
+        mlflow.log_text(name, f"features/{name}.csv")
+"""
+SWEEP = """
+import json, pathlib, sys, grampus, mlflow
+from mlflow.entities import Dataset, DatasetInput
+
+rate, earlier = float(sys.argv[1]), sys.argv[2]
+mlflow.artifacts.download_artifacts(f"runs:/{earlier}/features")
+grampus.fetch_folder("shared/prices")
+source = json.dumps({"uri": "postgresql://ann:hunter2@db/shop?token=abc"})
+with mlflow.start_run() as run:
+    declared = DatasetInput(Dataset("orders", "d1", "code", source))
+    mlflow.MlflowClient().log_inputs(run.info.run_id, [declared])
+    mlflow.log_text("own", "own.txt")
+    mlflow.artifacts.download_artifacts(f"runs:/{run.info.run_id}/own.txt")
+    mlflow.log_metric("loss", rate / 2)
+pathlib.Path("model").mkdir()
+pathlib.Path("model/weights.bin").write_text(str(rate))
+"""
+
+
+def test_the_winner_of_a_sweep_keeps_its_run_and_its_data(ground, tmp_path):
+    (tmp_path / "prepare.py").write_text(PREPARE)
+    (tmp_path / "sweep.py").write_text(SWEEP)
+
+    def submit(*words):
+        options = "--mlflow", "--detach", "--name", "pipeline", "--folder", tmp_path
+        job = cli(ground, "submit", *options, *words).strip()
+        assert until(lambda: (run := client.run(job)).final and run, 200).state == "SUCCEEDED"
+        return job
+
+    with ground.client() as client:
+        for name in ("2025/q1.csv", "all.csv"):
+            client.notes.put(f"shared/prices/{name}", "1")
+        first = submit("--", "python", "prepare.py")
+        (logged,) = client.experiments.runs("Default", filter=f"tags.grampus.run = '{first}'")
+        sweep = submit("--each", "rate=1,3", "--", "python", "sweep.py", "{rate}", logged.id)
+        unclear = ground.cli("model", "add", "winner", "model", "--from-run", sweep)
+        assert (unclear.returncode, f"such as {sweep}/job.0" in unclear.stderr) == (2, True)
+        cli(ground, "model", "add", "winner", "model/", "--from-run", f"{sweep}/job.1")
+        winner = client.models.show("winner")
+        assert (winner.origin.task, winner.metrics) == ("job.1", {"loss": 1.5})
+        client.models.download("winner", tmp_path / "got")
+        assert (tmp_path / "got/weights.bin").read_text() == "3.0"
+        assert [each.model for each in client.models.from_run(first)] == ["winner"]
+    lines = [line.strip(" │├└─") for line in cli(ground, "model", "show", "winner").splitlines()]
+    assert [line for line in lines if line.startswith(("read a", "read fo", "declared"))] == [
+        f"read artifact runs:/{logged.id}/features",
+        "declared orders (d1) from postgresql://ann:***@db/shop",
+        "read folder shared/prices",
+    ]
+
+
 JOB = """
 import os, mlflow
 

@@ -90,6 +90,33 @@ def test_from_a_service_to_its_data_and_back(ground, tabs):
     expect(page.get_by_text("churn@1, served by api")).to_be_visible()
 
 
+SWEEP = """
+import os, pathlib, grampus
+rate = float(os.environ["RATE"])
+pathlib.Path("model").mkdir()
+pathlib.Path("model/weights.gguf").write_text(f"GGUF {rate}")
+grampus.log_metrics({"loss": rate / 2})
+"""
+
+
+def test_the_files_of_a_task_are_registered_with_their_run(ground, tabs):
+    ground.write("sweep/train.py", SWEEP)
+    folder = ground.folder / "sweep"
+    started = ground.cli("submit", "--folder", folder, "--detach", "--", "RATE=3 python train.py")
+    run = started.stdout.strip()
+    with ground.client() as client:
+        until(lambda: client.run(run).final)
+        page = tabs.open(f"/runs/{run}/job?tab=files")
+        page.get_by_role("region", name="Files").get_by_role("button", name="Register").click()
+        dialog = page.get_by_role("dialog")
+        dialog.get_by_label("Model name").fill("best")
+        expect(dialog.get_by_label("File or folder")).to_have_value("model/weights.gguf")
+        dialog.get_by_role("button", name="Register").click()
+        dialog.get_by_role("link", name="best@1").click()
+        expect(page.get_by_role("region", name="Lineage")).to_contain_text(run)
+        assert client.models.show("best").metrics == {"loss": 1.5}
+
+
 def test_the_commands_follow_the_same_links_after_a_run_is_deleted(ground, site):
     orders = ground.runs["orders"]
     assert ground.cli("run", "delete", orders, "--yes").returncode == 0

@@ -9,6 +9,21 @@ export interface components {
     schemas: {
         /** @enum {string} */
         Action: "remove" | "replace" | "transfer";
+        AddDatasetVersionRequest: {
+            /** @default 0 */
+            added: number;
+            files: number;
+            hash: string;
+            /** @default null */
+            root: string | null;
+            size: number;
+        };
+        AddedDatasetVersion: {
+            created: boolean;
+            name: string;
+            trial: string;
+            version: number;
+        };
         AddedUser: {
             notices: string[];
             user: components["schemas"]["UserAnswer"];
@@ -293,6 +308,8 @@ export interface components {
             /** @default [] */
             groups: components["schemas"]["RepairGroup"][];
             last: string;
+            /** @default [] */
+            notes: string[];
             obstacle?: string | null;
             runs: number;
             ticks: number;
@@ -554,6 +571,66 @@ export interface components {
             data_interval_start: string | null;
             logical_date: string | null;
             run_id: string;
+        };
+        DatasetAnswer: {
+            count: number;
+            latest: components["schemas"]["DatasetVersionAnswer"];
+            name: string;
+            writer: components["schemas"]["DatasetTask"] | null;
+        };
+        DatasetDetails: {
+            count: number;
+            latest: components["schemas"]["DatasetVersionAnswer"];
+            name: string;
+            versions: components["schemas"]["DatasetVersionAnswer"][];
+            writer: components["schemas"]["DatasetTask"] | null;
+        };
+        DatasetFile: {
+            /** @enum {string} */
+            kind: "file" | "link";
+            path: string;
+            size: number;
+            target: string;
+        };
+        DatasetFileList: {
+            items: components["schemas"]["DatasetFile"][];
+        };
+        DatasetList: {
+            items: components["schemas"]["DatasetAnswer"][];
+        };
+        DatasetParts: {
+            hashes: string[];
+        };
+        DatasetTask: {
+            /** Format: date-time */
+            at: string;
+            run: string;
+            task: string;
+            workflow: string;
+        };
+        DatasetUseAnswer: {
+            name: string;
+            task: string;
+            trial: string;
+            version: number;
+            writes: boolean;
+            wrote: number | null;
+        };
+        DatasetVersionAnswer: {
+            added: number;
+            /** Format: date-time */
+            at: string;
+            author: string;
+            files: number;
+            name: string;
+            readers: components["schemas"]["DatasetTask"][];
+            restored: number;
+            run: string;
+            size: number;
+            task: string;
+            trial: string;
+            version: number;
+            workflow: string;
         };
         Deadline: {
             /** @default null */
@@ -1113,6 +1190,7 @@ export interface components {
             periods: components["schemas"]["ServedPeriod"][];
             promotions: components["schemas"]["PromotionAnswer"][];
             runs: components["schemas"]["SourceRunAnswer"][];
+            source: string;
             version: number;
         };
         ListedLock: {
@@ -1314,6 +1392,9 @@ export interface components {
             least: number | ("NaN" | "Infinity" | "-Infinity");
             step: number | null;
         };
+        MissingDatasetParts: {
+            missing: string[];
+        };
         ModelAliasAnswer: {
             alias: string;
             author: string;
@@ -1447,7 +1528,10 @@ export interface components {
             /** @default null */
             base: number | null;
             /** @default null */
+            from_run: components["schemas"]["RunFilesRequest"] | null;
+            /** @default null */
             if_version: number | null;
+            /** @default null */
             manifest: components["schemas"]["Manifest"];
             /** @default {} */
             metrics: {
@@ -2089,6 +2173,8 @@ export interface components {
             /** @default [] */
             dependents: components["schemas"]["DependentRun"][];
             dynamic: boolean;
+            /** @default [] */
+            notes: string[];
             obstacle: string | null;
             omitted: number;
             source: string;
@@ -2287,6 +2373,7 @@ export interface components {
             /** Format: date-time */
             created: string;
             dag_run: components["schemas"]["DagRunAnswer"] | null;
+            datasets: components["schemas"]["DatasetUseAnswer"][];
             deadline: string | null;
             ended: string | null;
             failure: components["schemas"]["FailureAnswer"] | null;
@@ -2300,6 +2387,7 @@ export interface components {
             parent: string | null;
             parent_task: string;
             priority: number;
+            private_datasets: boolean;
             reason: string;
             replaced_by: string | null;
             seq: number;
@@ -2310,9 +2398,17 @@ export interface components {
             tick: string;
             tick_local: string | null;
             trial: boolean;
+            undone_writes: boolean;
             version: number;
             warnings: components["schemas"]["RunWarningAnswer"][];
             workflow: string;
+        };
+        RunFilesRequest: {
+            /** @default null */
+            attempt: number | null;
+            path: string;
+            run: string;
+            task: string;
         };
         RunPage: {
             items: components["schemas"]["RunAnswer"][];
@@ -2745,6 +2841,13 @@ export interface components {
             stored: boolean;
             version: number;
         };
+        SourceInputAnswer: {
+            digest: string;
+            /** @enum {string} */
+            kind: "artifact" | "folder" | "declared";
+            name: string;
+            source: string;
+        };
         SourceMember: {
             bundle: string | null;
             file: string;
@@ -2755,9 +2858,11 @@ export interface components {
             commit: string;
             /** Format: date-time */
             created: string;
+            datasets: string[];
             dirty: boolean;
             feeds: string;
             image: string;
+            inputs: components["schemas"]["SourceInputAnswer"][];
             is_cut: boolean;
             is_deleted: boolean;
             models: string[];
@@ -2768,6 +2873,7 @@ export interface components {
             tasks: components["schemas"]["SourceTaskAnswer"][];
             version: number;
             workflow: string;
+            wrote: string[];
         };
         SourceTaskAnswer: {
             hash: string;
@@ -2868,6 +2974,24 @@ export interface components {
         StorageRequest: {
             url: string;
         };
+        StoredDatasetVersion: {
+            added: number;
+            /** Format: date-time */
+            at: string;
+            author: string;
+            files: number;
+            hash: string;
+            name: string;
+            readers: components["schemas"]["DatasetTask"][];
+            restored: number;
+            root: string | null;
+            run: string;
+            size: number;
+            task: string;
+            trial: string;
+            version: number;
+            workflow: string;
+        };
         StoryLineAnswer: {
             /** Format: date-time */
             at: string;
@@ -2963,6 +3087,10 @@ export interface components {
             priority: number;
             /** @default null */
             python: string | null;
+            /** @default {} */
+            reads: {
+                [key: string]: string;
+            };
             /** @default [] */
             requires: string[];
             /** @default {} */
@@ -2987,6 +3115,10 @@ export interface components {
             timeout: number | null;
             /** @default null */
             when: string | null;
+            /** @default {} */
+            writes: {
+                [key: string]: string;
+            };
         };
         TaskAnswer: {
             after: string[];
@@ -3381,6 +3513,8 @@ export interface components {
             deadline: components["schemas"]["Deadline"] | null;
             /** @default  */
             description: string;
+            /** @default false */
+            is_job: boolean;
             /** @default null */
             max_active_runs: number | null;
             /** @default null */

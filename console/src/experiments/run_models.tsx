@@ -1,8 +1,7 @@
 import { useState } from "react"
 import { address, Problem, send } from "../api/http"
 import { useMayAs } from "../api/me"
-import { useRead } from "../api/queries"
-import type { Model } from "../api/types"
+import { ModelNameField } from "../models/name_field"
 import { PromoteButton } from "../models/promote"
 import { FormDialog } from "../people/form_dialog"
 import { href, lineagePath } from "../routes/hash"
@@ -61,7 +60,6 @@ async function register(name: string, run: string, model: string): Promise<null>
 function RegisterButton({ run, model }: { run: LoggedRun; model: Link }) {
   const [isOpen, setOpen] = useState(false)
   const mayChange = useMayAs("author", run.experiment.name)
-  const known = useRead<{ items: Model[] }>(isOpen ? address(["models"], { limit: 100 }) : null)
   const suggested = run.experiment.name.replace(/[^\w-]+/g, "_").replace(/^[_-]+|_+$/g, "")
   return (
     <>
@@ -81,24 +79,7 @@ function RegisterButton({ run, model }: { run: LoggedRun; model: Link }) {
           submit={(field) => register(field("name").trim(), run.row.id, model.id)}
           onClose={() => setOpen(false)}
         >
-          <label>
-            Model name
-            <input
-              className="field"
-              name="name"
-              list="known-models"
-              defaultValue={suggested}
-              onFocus={({ currentTarget }) => currentTarget.select()}
-              required
-              autoComplete="off"
-            />
-            <span className="quiet">If the model exists, this adds a version to it.</span>
-          </label>
-          <datalist id="known-models">
-            {known.data?.items.map(({ name }) => (
-              <option key={name} value={name} />
-            ))}
-          </datalist>
+          <ModelNameField suggested={suggested} />
         </FormDialog>
       )}
     </>

@@ -15,7 +15,7 @@ import {
   servicePath,
   useHashSearch,
 } from "../routes/hash"
-import { describeCommit, latestByService, RELATIONS } from "./present"
+import { describeCommit, describeData, latestByService, RELATIONS } from "./present"
 import "./lineage.css"
 
 const SHOWN_PROMOTIONS = 4
@@ -66,7 +66,7 @@ interface PictureProps {
 
 function Picture({ lineage, experimentRun }: PictureProps) {
   const now = useNow()
-  const { model, version, runs, hidden, promotions, periods } = lineage
+  const { model, version, source, runs, hidden, promotions, periods } = lineage
   const services = latestByService(periods)
   return (
     <>
@@ -84,6 +84,7 @@ function Picture({ lineage, experimentRun }: PictureProps) {
             <b>
               {model}@{version}
             </b>
+            {source && <span>Downloaded from {source}</span>}
             {experimentRun && (
               <a className="text" href={href(experimentRunPath(experimentRun))}>
                 Experiment run {experimentRun.slice(0, 8)}
@@ -99,7 +100,7 @@ function Picture({ lineage, experimentRun }: PictureProps) {
         </div>
       </div>
       {hidden > 0 && <p className="quiet">Your roles hide {count(hidden, "earlier run")}.</p>}
-      {hidden === 0 && runs.length === 0 && !experimentRun && (
+      {hidden === 0 && runs.length === 0 && !experimentRun && !source && (
         <p className="quiet">No run is recorded for this version.</p>
       )}
     </>
@@ -169,13 +170,16 @@ function RunCard({ run }: { run: SourceRun }) {
         ))}
       </ul>
       {run.models.length > 0 && <span>Used {run.models.join(", ")}</span>}
+      {describeData(run).map((line) => (
+        <span key={line}>{line}</span>
+      ))}
       {run.packages.length > 0 && (
         <details>
           <summary>{count(run.packages.length, "package")}</summary>
           <pre>{run.packages.join("\n")}</pre>
         </details>
       )}
-      {run.is_cut && <span className="quiet">More tasks or runs weren't recorded.</span>}
+      {run.is_cut && <span className="quiet">More tasks, data or runs weren't recorded.</span>}
     </div>
   )
 }

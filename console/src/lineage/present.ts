@@ -17,6 +17,18 @@ export function latestByService(periods: ServedPeriod[]): ServedPeriod[] {
   )
 }
 
+/** A line for each kind of data that a run has read or written. */
+export function describeData(run: Pick<SourceRun, "datasets" | "wrote" | "inputs">): string[] {
+  const inputs = run.inputs.map(({ kind, name, digest, source }) =>
+    kind === "declared"
+      ? `Declared ${name} (${digest})${source && ` from ${source}`}`
+      : `Read ${kind} ${name}`,
+  )
+  const versions = (verb: string, names: string[]) =>
+    names.length > 0 ? [`${verb} ${names.join(", ")}`] : []
+  return [...versions("Read", run.datasets), ...inputs, ...versions("Wrote", run.wrote)]
+}
+
 /** The commit of a run in a few words, or "". */
 export function describeCommit(run: Pick<SourceRun, "commit" | "branch" | "dirty">): string {
   if (!run.commit) return ""

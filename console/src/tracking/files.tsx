@@ -8,6 +8,7 @@ import { bytes } from "../parts/text"
 import { TableView } from "../run/table_view"
 import { readFileTable } from "./file_table"
 import { captionOf, isThumbnail } from "./pictures"
+import { RegisterFiles } from "./register_files"
 import { useSettings } from "./settings"
 import "./files.css"
 
@@ -38,6 +39,7 @@ export function Files({ run, task, attempt }: { run: string; task: string; attem
       ) : (
         <ProblemText error={error} />
       )}
+      {data && <RegisterFiles run={run} task={task} kept={data} />}
       <FileList files={data?.items ?? []} place={path} />
       {data?.left_out.map((line) => (
         <p key={line} className="files-left-out">

@@ -11,11 +11,13 @@ from contextlib import contextmanager
 
 from grampus.api.backend import Backend
 from grampus.domain.access.caller import Caller
+from grampus.domain.lineage import MAX_INPUT_TEXT, SourceInput
 from grampus.errors import GrampusError
 from grampus.experiments.messages import VersionMetrics
 from grampus.ledger.access.acting import ACTING
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import MeasureVersion, RecordRead
+from grampus.ledger.lineage.inputs import record_input
 from grampus.ledger.lineage.queries import is_new_read
 from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -60,6 +62,20 @@ async def note_read(backend: Backend, caller: Caller, run: str, task: str) -> No
 async def note_version_read(backend: Backend, caller: Caller, model: str, version: int) -> None:
     """Call it when a version is read, as a task does to fine-tune it."""
     await note_read(backend, caller, f"{model}@{version}", "")
+
+
+async def note_input(backend: Backend, caller: Caller, new: SourceInput) -> None:
+    if not caller.run:
+        return
+    if command := await backend.reads.query(record_input, backend.clock.now(), caller.run, new):
+        with _as_server():
+            await backend.propose(command)
+
+
+async def note_stored_file(backend: Backend, caller: Caller, path: str) -> None:
+    """Call it when a stored file is read, as `fetch_folder` does. Its folder is the input."""
+    folder = path.rpartition("/")[0] or path
+    await note_input(backend, caller, SourceInput("folder", folder[:MAX_INPUT_TEXT]))
 
 
 async def measure_versions(backend: Backend, measured: list[VersionMetrics], by: str) -> None:

@@ -35,6 +35,8 @@ class Artifact:
         self._journal, self._backend, self._caller = journal, journal.backend, caller
         self._names = [name for name in path.split("/") if name not in ("", ".")]
         self.path = "/".join(self._names)
+        #: The name of its experiment, once the caller's role has been checked.
+        self.experiment = ""
         if not self._names or ".." in self._names or "\0" in path:
             raise UsageError(f"{path[:100]!r} is not the path of an artifact")
         longest = max(len(name.encode()) for name in self._names)
@@ -54,6 +56,7 @@ class Artifact:
             if reply.status == 200:
                 name = msgspec.json.decode(reply.body)["experiment"]["name"]
                 Rights(self._caller, role).require(name)
+                self.experiment = name
                 return
         raise NotFound(f"{self.path} is in no experiment that {self._caller.name} may see")
 
@@ -96,13 +99,9 @@ class Artifact:
 
     async def write(self, pieces: AsyncIterator[bytes]) -> None:
         await self._require(writer_role(self._caller))
-        backend, parts, size = self._backend, [], 0
-        async for part in _in_parts(pieces):
-            await require_spare(backend, len(part))
-            parts.append(await write_blob(backend, part))
-            size += len(part)
-        command = PutArtifact(backend.clock.now(), self.path, size, tuple(parts))
-        unwrap_answer(await backend.propose(command))
+        size, parts = await store_parts(self._backend, pieces)
+        command = PutArtifact(self._backend.clock.now(), self.path, size, parts)
+        unwrap_answer(await self._backend.propose(command))
 
     async def delete(self) -> None:
         await self._require(writer_role(self._caller))
@@ -114,6 +113,18 @@ async def read_file(backend: Backend, file: ModelFile) -> AsyncIterator[bytes]:
     for hash in file.parts:
         async for piece in backend.blobs.open(hash):
             yield piece
+
+
+async def store_parts(
+    backend: Backend, pieces: AsyncIterator[bytes]
+) -> tuple[int, tuple[str, ...]]:
+    """Stores a file, and returns its size and the hashes of its parts."""
+    parts, size = [], 0
+    async for part in _in_parts(pieces):
+        await require_spare(backend, len(part))
+        parts.append(await write_blob(backend, part))
+        size += len(part)
+    return size, tuple(parts)
 
 
 async def _in_parts(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

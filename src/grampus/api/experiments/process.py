@@ -55,12 +55,17 @@ class MlflowProcess:
     def is_running(self) -> bool:
         return self._process is not None and self._process.returncode is None
 
-    async def start(self) -> None:
+    async def make_scratch(self) -> Path:
+        """Returns the scratch folder. The first call removes what an earlier server has left."""
         if not self._has_started:
             await asyncio.to_thread(shutil.rmtree, self.scratch, ignore_errors=True)
         self._has_started = True
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.scratch.mkdir(exist_ok=True)
+        return self.scratch
+
+    async def start(self) -> None:
+        await self.make_scratch()
         self._process = await start_program("main", self._folder)
 
     async def ask(self, message: Message) -> Reply:

@@ -43,14 +43,21 @@ async def describe_model(journal: Journal, caller: Caller, source: str) -> Manif
     files = await artifact.files()
     if not files:
         raise NotFound(f"there are no files at {source}: log the model before you register it")
-    await require_spare(journal.backend, sum(file.size for file in files.values()))
-    folder = Path(tempfile.mkdtemp(dir=journal.process.scratch))
+    return await describe_files(journal.backend, files, journal.process.scratch)
+
+
+async def describe_files(
+    backend: Backend, files: dict[str, ModelFile], scratch: Path | None
+) -> Manifest:
+    """Returns the manifest for stored files, by their paths in the model. A single file's is ""."""
+    await require_spare(backend, sum(file.size for file in files.values()))
+    folder = Path(tempfile.mkdtemp(dir=scratch))
     try:
         for name, file in files.items():
             path = folder / "model" / (name or Path(file.path).name)
             path.parent.mkdir(parents=True, exist_ok=True)
             with path.open("wb") as copy:
-                async for piece in read_file(journal.backend, file):
+                async for piece in read_file(backend, file):
                     await asyncio.to_thread(copy.write, piece)
         manifest, made = await _describe(folder)
     finally:
@@ -58,7 +65,7 @@ async def describe_model(journal: Journal, caller: Caller, source: str) -> Manif
     if set(manifest.blobs) - {hash for file in files.values() for hash in file.parts} - set(made):
         raise UsageError("the model needs files that aren't in its folder: use `grampus model add`")
     for data in made.values():
-        await write_blob(journal.backend, data)
+        await write_blob(backend, data)
     return manifest
 
 

@@ -13,6 +13,7 @@ from starlette.responses import JSONResponse, StreamingResponse
 from grampus.api.dependencies import caller_of
 from grampus.api.experiments.artifact_pages import list_files
 from grampus.api.experiments.artifacts import Artifact, read_file
+from grampus.api.experiments.inputs import note_declared, note_download
 from grampus.api.experiments.journal import REBUILDING, BrokenMlflow, Journal
 from grampus.api.experiments.registration import describe_model, registry_command, with_original
 from grampus.api.experiments.search_limits import check_search
@@ -148,6 +149,8 @@ async def _use_artifact(journal: Journal, request: Request, path: str) -> Respon
         case "GET":
             if (file := (await artifact.files()).get("")) is None:
                 raise NotFound(f"there is no artifact {artifact.path}")
+            if artifact.experiment:
+                await note_download(journal, caller_of(request), artifact.path, artifact.experiment)
             headers = {"Content-Length": str(file.size), "Content-Disposition": "attachment"}
             pieces = read_file(journal.backend, file)
             return StreamingResponse(pieces, 200, headers, "application/octet-stream")
@@ -161,8 +164,15 @@ async def _use_artifact(journal: Journal, request: Request, path: str) -> Respon
 
 
 async def _call(journal: Journal, request: Request, path: str) -> Reply:
-    backend, caller = journal.backend, caller_of(request)
     body = await _read_fields(request, path)
+    reply = await _ask_and_commit(journal, request, path, body)
+    if reply.status == 200 and path.endswith("/runs/log-inputs"):
+        await note_declared(journal, caller_of(request), body)
+    return reply
+
+
+async def _ask_and_commit(journal: Journal, request: Request, path: str, body: bytes) -> Reply:
+    backend, caller = journal.backend, caller_of(request)
     if path.endswith("/search") or path.startswith(VIEW_ROUTE):
         check_search(request.url.query, body)
     given = request.headers.get(KEY_HEADER) or backend.entropy(16).hex()

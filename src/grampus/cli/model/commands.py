@@ -70,6 +70,14 @@ def add(
         ),
     ] = None,
     if_version: IfVersion = None,
+    from_run: Annotated[
+        str | None,
+        typer.Option(
+            metavar="RUN[/TASK]",
+            help="Take PATH from the files that a task has kept, such as k3v9x2/job.3 for one"
+            " element of a sweep. The version gets its run, commit and metrics.",
+        ),
+    ] = None,
     metric: Annotated[
         list[str] | None,
         typer.Option(metavar="NAME=NUMBER", help="A metric, such as auc=0.91; may be repeated."),
@@ -151,6 +159,7 @@ def add(
     Examples:
       grampus model add delay mlruns/model/ --alias candidate --metric auc=0.91
       grampus model add delay model.onnx
+      grampus model add delay model/ --from-run k3v9x2/job.3
       grampus model add minilm hf://sentence-transformers/all-MiniLM-L6-v2
       grampus model add delay pipeline.joblib --example train.parquet
       grampus model add delay serving:Predictor --env requirements.txt
@@ -165,7 +174,7 @@ def add(
                 include=include or (), example=example, holdout=holdout,
                 columns=[each.strip() for each in (columns or "").split(",") if each.strip()],
                 types=types, replaceable=replaceable or (), task=task,
-                trust_remote_code=trust_remote_code, on_progress=progress,
+                trust_remote_code=trust_remote_code, from_run=from_run, on_progress=progress,
             )  # fmt: skip
         except ConditionFailed as error:
             raise _not_as_expected(error, name) from error
@@ -225,7 +234,7 @@ def _print_models(found: list[ModelInfo]) -> None:
 def show(connect: Connect, model: AnyModel, output: Output = Format.text) -> None:
     """Show a version, and list all versions of its model.
 
-    Shows its inputs and outputs, the runs and code that it comes from, and who serves it.
+    Shows its inputs and outputs, the runs, code and data that it comes from, and who serves it.
 
     \b
     Examples:

@@ -9,7 +9,7 @@ from grampus.cli.output import short_size
 from grampus.cli.times import local_time
 
 if TYPE_CHECKING:
-    from grampus.sdk.answers.lineage import Lineage, ServedPeriod, SourceRun
+    from grampus.sdk.answers.lineage import Lineage, ServedPeriod, SourceInput, SourceRun
 
 #: How many periods, promotions and tasks the tree shows. `-o json` has all.
 MAX_SHOWN = 5
@@ -26,6 +26,8 @@ def draw_lineage(lineage: Lineage) -> list[str]:
         [f"promoted to {each.alias} by {each.by}, {local_time(each.at)}"]
         for each in lineage.promotions[:MAX_SHOWN]
     ]
+    if lineage.source:
+        branches.append([f"downloaded from {lineage.source}"])
     branches += [_draw_run(each, lineage) for each in lineage.runs if not each.feeds]
     if lineage.hidden:
         branches.append([f"runs that you may not see: {lineage.hidden}"])
@@ -47,10 +49,21 @@ def _draw_run(run: SourceRun, lineage: Lineage) -> list[str]:
     facts.append(f"tasks {_listed(tasks)}")
     if run.models:
         facts.append(f"used {_listed(run.models)}")
+    if run.datasets:
+        facts.append(f"read {_listed(run.datasets)}")
+    facts += map(_input, run.inputs)
+    if run.wrote:
+        facts.append(f"wrote {_listed(run.wrote)}")
     if run.is_cut:
         facts.append("and more, which weren't recorded")
     before = [_draw_run(each, lineage) for each in lineage.runs if each.feeds == run.run]
     return [head, *_join([[fact] for fact in facts] + before)]
+
+
+def _input(data: SourceInput) -> str:
+    if data.kind != "declared":
+        return f"read {data.kind} {data.name}"
+    return f"declared {data.name} ({data.digest})" + (data.source and f" from {data.source}")
 
 
 def _join(branches: list[list[str]]) -> Iterator[str]:

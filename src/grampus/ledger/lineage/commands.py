@@ -23,7 +23,7 @@ class RecordRead(
     Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="record-read"
 ):
     """Notes that a task of `run` has read from a task of the run `source`. If `source` is a
-    version such as `delay@3`, `task` is empty."""
+    version such as `delay@3`, `task` is empty. For other data, see `inputs.py`."""
 
     at: int
     run: str

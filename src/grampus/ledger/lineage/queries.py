@@ -73,8 +73,7 @@ def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible
         for (data,) in rows:
             each = msgspec.json.decode(data, type=SourceRun)
             if visible.has(each.workflow) and (not each.feeds or each.feeds in shown):
-                models = tuple(m for m in each.models if visible.has(m.partition("@")[0]))
-                shown[each.run] = msgspec.structs.replace(each, models=models)
+                shown[each.run] = _visible_part(each, visible)
         existing = [run for run in shown if db.one("SELECT 1 FROM run WHERE id = ?", (run,))]
         sql = f"SELECT alias, at, author FROM promotion WHERE {of_version} ORDER BY at DESC"
         where = f"s.model = ? AND s.version = ? AND {visible.sql('s.service')}"
@@ -85,6 +84,17 @@ def read_lineage(queries: RunQueries, model: str, version: int, visible: Visible
             [Promotion(*row) for row in db.query(sql, key)],
             [Period(*row) for row in db.query(_SERVED.format(where, MAX_LISTED), key)],
         )
+
+
+def _visible_part(run: SourceRun, visible: Visible) -> SourceRun:
+    def seen(versions: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(each for each in versions if visible.has(each.partition("@")[0]))
+
+    inputs = tuple(i for i in run.inputs if i.kind != "artifact" or visible.has(i.experiment))
+    return msgspec.structs.replace(
+        run, models=seen(run.models), datasets=seen(run.datasets), wrote=seen(run.wrote),
+        inputs=inputs,
+    )  # fmt: skip
 
 
 def list_periods(

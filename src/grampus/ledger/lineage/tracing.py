@@ -22,6 +22,8 @@ from grampus.domain.workflow import Wait
 from grampus.ids import content_hash
 from grampus.ledger.apply_versions import LINEAGE_VERSION
 from grampus.ledger.lineage.commands import RecordLineage
+from grampus.ledger.lineage.handlers import MAX_READS
+from grampus.ledger.lineage.inputs import INPUT, DatasetUses, count_reads, read_inputs
 from grampus.ledger.models.queries import read_version
 from grampus.ledger.packages.queries import list_resolutions
 from grampus.ledger.runs.commands import COMMAND_LIMIT
@@ -80,13 +82,15 @@ def _remembered(queries: RunQueries, run: str, origin: bytes) -> tuple[SourceRun
 
 
 def _fitting(runs: tuple[SourceRun, ...]) -> tuple[SourceRun, ...]:
-    """Leaves out the farthest runs, and then packages, until the rest fits into a command."""
+    """Leaves out the farthest runs, then packages and inputs, until the rest fits a command."""
     while len(msgspec.msgpack.encode(runs)) > COMMAND_LIMIT - 1024:
         *rest, last = runs
         if rest:
             runs = tuple(
                 replace(each, is_cut=each.is_cut or each.run == last.feeds) for each in rest
             )
+        elif last.inputs and not last.packages:
+            runs = (replace(last, inputs=(), is_cut=True),)
         else:
             runs = (replace(last, packages=last.packages[: len(last.packages) // 2], is_cut=True),)
     return runs
@@ -104,7 +108,7 @@ def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
             # Another way to the same run can add tasks, and the runs before those.
             tasks = link.tasks and (*(task.name for task in known.tasks), *link.tasks)
             link, feeds = _Link(link.run, known.relation, tasks), known.feeds
-        run = _read_run(queries, link, feeds)
+        run = _read_run(queries, link, feeds, "" if feeds else origin.task)
         if run is None or (known and len(known.tasks) == run.count_tasks()):
             continue
         if not known and len(found) == MAX_RUNS:
@@ -115,7 +119,7 @@ def trace(queries: RunQueries, origin: ModelOrigin) -> tuple[SourceRun, ...]:
     return tuple(found.values())
 
 
-def _read_run(queries: RunQueries, link: _Link, feeds: str) -> _Run | None:
+def _read_run(queries: RunQueries, link: _Link, feeds: str, trainer: str) -> _Run | None:
     if (row := queries.database.one(_RUN, (link.run,))) is None:
         return None
     workflow, version, created, request, commit, branch, dirty = row
@@ -125,7 +129,9 @@ def _read_run(queries: RunQueries, link: _Link, feeds: str) -> _Run | None:
         link.run, workflow, version, created, link.relation, feeds, commit or "", branch or "",
         bool(dirty),
     )  # fmt: skip
-    return _Run(queries, graph, source, request, _contributing(graph, link.tasks))
+    tasks = _contributing(graph, link.tasks)
+    datasets = DatasetUses(queries, link.run, {graph.tasks[each].name for each in tasks}, trainer)
+    return _Run(queries, graph, source, request, tasks, datasets)
 
 
 def _contributing(graph: Graph, names: tuple[str, ...]) -> list[int]:
@@ -144,10 +150,17 @@ def _contributing(graph: Graph, names: tuple[str, ...]) -> list[int]:
 
 class _Run:
     def __init__(
-        self, queries: RunQueries, graph: Graph, source: SourceRun, request: str, tasks: list[int]
+        self,
+        queries: RunQueries,
+        graph: Graph,
+        source: SourceRun,
+        request: str,
+        tasks: list[int],
+        datasets: DatasetUses,
     ) -> None:
         self._queries, self._db, self._graph = queries, queries.database, graph
         self._source, self._request, self._tasks = source, request, tasks
+        self._datasets = datasets
 
     def count_tasks(self) -> int:
         return len(self._tasks)
@@ -157,11 +170,17 @@ class _Run:
         applied = self._db.query(sql, (self._source.run,))
         models = dict.fromkeys(model for task, model in applied if task in self._tasks)
         models |= dict.fromkeys(self._read_versions())
+        read, wrote = self._datasets.read(), self._datasets.wrote()
+        inputs = read_inputs(self._queries, self._source.run)
+        longest = max(map(len, (self._tasks, models, read, wrote, inputs)))
         return replace(
             self._source,
             tasks=tuple(map(self._describe_task, self._tasks[:MAX_TASKS])),
             models=tuple(models)[:MAX_TASKS],
-            is_cut=max(len(self._tasks), len(models)) > MAX_TASKS,
+            datasets=read[:MAX_TASKS],
+            wrote=wrote[-MAX_TASKS:],
+            inputs=tuple(inputs[:MAX_TASKS]),
+            is_cut=longest > MAX_TASKS or count_reads(self._queries, self._source.run) >= MAX_READS,
         )
 
     def _read_versions(self) -> list[str]:
@@ -197,6 +216,7 @@ class _Run:
         read: dict[str, list[str]] = {}
         for source, task in db.query("SELECT source, task FROM run_read WHERE run = ?", (run,)):
             read.setdefault(source, []).append(task)
+        read.pop(INPUT, None)
         for name in self._read_versions():
             del read[name]
             model, _, number = name.partition("@")
@@ -205,6 +225,8 @@ class _Run:
                 read.setdefault(found.origin.run, []).append(found.origin.task)
         for source, tasks in read.items():
             yield _Link(source, "read", tuple(tasks))
+        for source, task in self._datasets.writers():
+            yield _Link(source, "read", (task,) if task else ())
         for index in self._tasks:
             yield from self._links_of_task(index)
         names = tuple(self._graph.tasks[index].name for index in self._tasks)

@@ -15,6 +15,19 @@ class SourceTask(Struct, frozen=True, kw_only=True):
     hash: str
 
 
+class SourceInput(Struct, frozen=True, kw_only=True):
+    """Data that a run has read.
+
+    `kind`: `artifact` of MLflow, `folder` of stored files, or `declared` with `mlflow.log_input`.
+    `digest`, `source`: MLflow's digest of a declared input, and its address.
+    """
+
+    kind: str
+    name: str
+    digest: str
+    source: str
+
+
 class SourceRun(Struct, frozen=True, kw_only=True):
     """A run that has contributed to a model.
 
@@ -22,8 +35,9 @@ class SourceRun(Struct, frozen=True, kw_only=True):
     `relation`: `trained`, `read`, `awaited`, `started`, `called` or `reused`.
     `dirty`: True if its code had changes that weren't committed.
     `models`: the versions that its tasks have applied or read.
+    `datasets`, `wrote`: the versions of datasets that they have read and added, such as `shop@41`.
     `packages`, `image`: what the training task ran with.
-    `is_cut`: True if a limit has left out tasks or earlier runs.
+    `is_cut`: True if a limit has left out tasks, data or earlier runs.
     """
 
     run: str
@@ -41,6 +55,9 @@ class SourceRun(Struct, frozen=True, kw_only=True):
     image: str
     is_cut: bool
     is_deleted: bool
+    datasets: list[str] = []
+    wrote: list[str] = []
+    inputs: list[SourceInput] = []
 
 
 class Promotion(Struct, frozen=True, kw_only=True):
@@ -66,7 +83,7 @@ class ServedPeriod(Struct, frozen=True, kw_only=True):
 
 class Lineage(Struct, frozen=True, kw_only=True):
     """Where a version comes from, and where it was served. `hidden` counts the runs that you may
-    not see."""
+    not see. `source` is the hub repository and commit that it was downloaded from."""
 
     model: str
     version: int
@@ -74,6 +91,7 @@ class Lineage(Struct, frozen=True, kw_only=True):
     hidden: int
     promotions: list[Promotion]
     periods: list[ServedPeriod]
+    source: str = ""
 
 
 class Descendant(Struct, frozen=True, kw_only=True):

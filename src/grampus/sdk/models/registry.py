@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from grampus.sdk.models.loaded import LoadedModel
     from grampus.sdk.models.prediction import Predictor
     from grampus.sdk.models.prepared import PreparedModel
+    from grampus.sdk.models.run_files import RunFiles
     from grampus.sdk.models.upload import Part
     from grampus.tasks.models.tensors import Array
 
@@ -91,6 +92,7 @@ class Models:
         types: Mapping[str, str] | None = None,
         task: str | None = None,
         trust_remote_code: bool = False,
+        from_run: str | None = None,
         on_progress: OnProgress = IGNORE,
     ) -> AddedModel:
         """Adds a model version, or returns the existing version with the same content.
@@ -119,6 +121,8 @@ class Models:
         `task`: what a Hugging Face model does, such as "text-classification" or "embeddings".
             Default: from its configuration.
         `trust_remote_code`: lets workers run the Python files of a Hugging Face model.
+        `from_run`: takes `source` from the files that a task has kept, given as `RUN/TASK`, or
+            `RUN/TASK.3` for an element. The version gets that task's lineage and last metrics.
         `on_progress`: called while files are downloaded, read and uploaded.
 
         If anything is wrong, it changes nothing and raises InvalidInput with the details.
@@ -126,7 +130,11 @@ class Models:
         from grampus.sdk.models.prepare import LibraryOptions, prepare
 
         _check_names(name, alias)
-        with _fetched(source, on_progress) as found:
+        with (
+            _kept(self._transport, from_run, source, on_progress) as kept,
+            _fetched(source if kept is None else None, on_progress) as found,
+        ):
+            source = source if kept is None else kept.path
             library = LibraryOptions(task, trust_remote_code=trust_remote_code)
             if found is not None:
                 library = library._replace(hub_task=found.task, left_out=found.left_out)
@@ -145,7 +153,7 @@ class Models:
                 prepared = prepared.with_source(str(found.address))
             return self.add_prepared(
                 name, prepared, metrics=metrics, alias=alias, if_version=if_version,
-                on_progress=on_progress,
+                on_progress=on_progress, kept=kept,
             )  # fmt: skip
 
     def add_prepared(
@@ -158,21 +166,26 @@ class Models:
         if_version: int | None = None,
         base: int | None = None,
         on_progress: OnProgress = IGNORE,
+        kept: RunFiles | None = None,
     ) -> AddedModel:
-        """Adds a model that `prepare` has returned. `base`: the version from which it was made. The
-        other parameters are those of `add`."""
+        """Adds a model that `prepare` has returned. `base`: the version from which it was made.
+        `kept`: the files of a run that it consists of. The other parameters are those of `add`."""
         from grampus.sdk.models.upload import hash_files
 
         _check_names(name, alias)
         numbers = _numbers(metrics or {})
         manifest, parts = hash_files(prepared, on_progress)
-        body = {
+        body: dict[str, Any] = {
             "manifest": manifest, "metrics": numbers, "alias": alias,
             "if_version": if_version, "base": base, "origin": _own_attempt(),
         }  # fmt: skip
+        notes = prepared.notes
+        if kept is not None:
+            body |= {"origin": None, "from_run": kept.request}
+            notes += kept.notes
         added = self._add(name, body, parts, prepared.strict, on_progress)
         return msgspec.structs.replace(
-            added, format=manifest.format.value, size=manifest.size, notes=prepared.notes,
+            added, format=manifest.format.value, size=manifest.size, notes=notes,
             hash=added.hash or manifest_hash(manifest.content()),
         )  # fmt: skip
 
@@ -514,6 +527,19 @@ def _fetched(source: object, on_progress: OnProgress) -> AbstractContextManager[
     if isinstance(source, str) and source.startswith(SCHEME):
         return download_model(source, on_progress)
     return nullcontext()
+
+
+def _kept(
+    transport: Transport, run: str | None, source: object, on_progress: OnProgress
+) -> AbstractContextManager[RunFiles | None]:
+    """Downloads a model that a task has kept."""
+    from grampus.sdk.models.run_files import download_run_files
+
+    if run is None:
+        return nullcontext()
+    if not isinstance(source, str | Path):
+        raise InvalidInput([Problem("must be a path if you pass `from_run`", field="source")])
+    return download_run_files(transport, run, Path(source).as_posix(), on_progress)
 
 
 def _numbers(metrics: Mapping[str, Any]) -> dict[str, float]:

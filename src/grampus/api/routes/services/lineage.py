@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Annotated
 
 from fastapi import Path, Query
 
+from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.experiments.journal import read_blob
 from grampus.api.lineage_recording import trace_new_versions
+from grampus.api.notes.note_access import TheNotes
 from grampus.api.problems import responses
 from grampus.api.requests.time_parameters import read_time
 from grampus.api.rights.rights import TheRights
@@ -19,14 +23,18 @@ from grampus.api.schemas.services.lineage import (
     PromotionAnswer,
     ServedList,
     ServedPeriod,
+    SourceInputAnswer,
     SourceRunAnswer,
     SourceTaskAnswer,
 )
+from grampus.domain.model import SOURCE_PATH, read_manifest
 from grampus.errors import NotFound
 from grampus.ledger.lineage.queries import Period, list_descendants, list_periods, read_lineage
 from grampus.ledger.models.queries import read_version
 
 router = new_router("/api/v1", wait_until_current, tags=["models"])
+
+_MAX_SOURCE_BYTES = 1024
 
 
 @router.get(
@@ -36,7 +44,7 @@ router = new_router("/api/v1", wait_until_current, tags=["models"])
     responses=responses("not-found"),
 )
 async def get_lineage(
-    backend: TheBackend, rights: TheRights, name: Name, which: Which
+    backend: TheBackend, rights: TheRights, notes: TheNotes, name: Name, which: Which
 ) -> LineageAnswer:
     if (version := await backend.reads.query(read_version, name, read_which(which))) is None:
         raise NotFound(f"model {name} has no version {which}")
@@ -46,6 +54,11 @@ async def get_lineage(
         SourceRunAnswer.of(
             each,
             tasks=[SourceTaskAnswer.of(task) for task in each.tasks],
+            inputs=[
+                SourceInputAnswer.of(data)
+                for data in each.inputs
+                if data.kind != "folder" or notes.rights.may_read(data.name)
+            ],
             is_deleted=each.run not in found.existing,
         )
         for each in found.runs
@@ -53,11 +66,21 @@ async def get_lineage(
     return LineageAnswer(
         model=name,
         version=version.version,
+        source=await _read_source(backend, version.manifest),
         runs=runs,
         hidden=found.hidden,
         promotions=[PromotionAnswer.of(each) for each in found.promotions],
         periods=[_period(each) for each in found.periods],
     )
+
+
+async def _read_source(backend: Backend, manifest: str) -> str:
+    with suppress(NotFound):
+        for file in read_manifest(await read_blob(backend, manifest)).files:
+            if file.path == SOURCE_PATH and file.parts and file.size <= _MAX_SOURCE_BYTES:
+                content = await read_blob(backend, file.parts[0])
+                return content[:_MAX_SOURCE_BYTES].decode(errors="replace").strip()
+    return ""
 
 
 def _period(period: Period) -> ServedPeriod:

@@ -27,6 +27,11 @@ from grampus.api.requests.version_support import propose_newer
 from grampus.api.responses import respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.rights.uploads import TheUploads, Uploads
+from grampus.api.routes.services.models_from_runs import (
+    describe_kept_model,
+    find_kept_model,
+    join_metrics,
+)
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.api.schemas.services.models import (
     ModelAliasAnswer,
@@ -50,7 +55,7 @@ from grampus.domain.model_warning import find_warning
 from grampus.domain.scalars.suggestions import did_you_mean
 from grampus.domain.service import describe_rejection
 from grampus.domain.validation.model import check_alias, check_manifest, check_model_name
-from grampus.errors import ConditionFailed, InvalidInput, NotFound, VersionMismatch
+from grampus.errors import ConditionFailed, InvalidInput, NotFound, Problem, VersionMismatch
 from grampus.ledger.models.commands import (
     AddModelVersion,
     DeleteModel,
@@ -301,6 +306,8 @@ async def _one(data: bytes) -> AsyncIterator[bytes]:
 async def add_version(
     backend: TheBackend,
     uploads: TheUploads,
+    rights: TheRights,
+    request: Request,
     name: Name,
     actor: TheActor,
     body: Annotated[ModelVersionRequest, json_body(MANIFEST_LIMIT)],
@@ -309,16 +316,30 @@ async def add_version(
     problems = check_model_name(name, "path.model")
     if body.alias is not None:
         problems += check_alias(body.alias, "alias")
+    if body.origin is not None and body.from_run is not None:
+        problems.append(Problem("is not allowed together with `from_run`", field="origin"))
     if problems:
         raise InvalidInput(problems)
-    manifest = await asyncio.to_thread(read_manifest, body.manifest)
+    given = None if body.origin is None else ModelOrigin(**body.origin.model_dump())
+    origin, metrics = given if isinstance(actor, str) else actor, body.metrics
+    if body.from_run is not None:
+        kept = await find_kept_model(backend, rights, body.from_run)
+        origin, metrics = kept.origin, join_metrics(kept.metrics, body.metrics)
+    if body.manifest is not None:
+        manifest = await asyncio.to_thread(read_manifest, body.manifest)
+    elif body.from_run is not None:
+        journal = request.app.state.journal
+        scratch = None if journal is None else await journal.process.make_scratch()
+        manifest = await describe_kept_model(backend, kept, body.from_run.path, scratch)
+    else:
+        raise InvalidInput([Problem("is required", field="manifest")])
     if manifest.format in model.NEW_FORMATS and not await backend.reads.query(
         RunQueries.has_version, model.NEW_FORMATS_VERSION
     ):
         raise VersionMismatch(
             f"models of the format {manifest.format} need the newest Grampus on every server"
         )
-    if missing := await _missing(backend, uploads, manifest.blobs):
+    if body.manifest and (missing := await _missing(backend, uploads, manifest.blobs)):
         text = f"{len(missing)} parts of files are not stored: PUT them to /api/v1/model-files"
         raise HttpProblem("missing-files", text, more={"missing": missing})
     if strict or manifest.strict:
@@ -329,13 +350,11 @@ async def add_version(
     content = manifest.content()
     hash = manifest_hash(content)
     await backend.blobs.put(hash, _one(content))
-    given = None if body.origin is None else ModelOrigin(**body.origin.model_dump())
     command = AddModelVersion(
         at=backend.clock.now(), model=name, manifest=hash, format=manifest.format,
         files=len(manifest.own_files), size=manifest.size,
         blobs=bytes.fromhex("".join(manifest.blobs)),
-        base=body.base, learned=bool(manifest.learned), metrics=body.metrics,
-        origin=given if isinstance(actor, str) else actor,
+        base=body.base, learned=bool(manifest.learned), metrics=metrics, origin=origin,
         alias=body.alias or "", if_version=body.if_version, by=actor_name(actor),
     )  # fmt: skip
     version, created = msgspec.convert(await _propose(backend, command), tuple[int, bool])

@@ -14,6 +14,7 @@ from fastapi import Depends, Header, Path, Query, Request, Response
 
 from grampus.api.backend import Backend
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
+from grampus.api.lineage_recording import note_stored_file
 from grampus.api.notes.note_access import TheNotes
 from grampus.api.notes.note_bytes import stream_blob
 from grampus.api.notes.note_conditions import (
@@ -189,6 +190,7 @@ async def get_note(
             raise InvalidInput([Problem(text, field="query.version")])
         for old in await backend.reads.query(note_history, path):
             if old.version == version:
+                await note_stored_file(backend, notes.caller, path)
                 return await _content(backend, path, old, {})
         raise NotFound(f"there is no version {version} of {path}")
     note = await notes.find(path)
@@ -196,6 +198,7 @@ async def get_note(
         return respond(note_answer(note), headers={"ETag": f'"{note.revision}"'})
     if note.kind == "folder":
         raise Refused(f"{path} is a folder: GET /api/v1/notes?folder={quote(path)}")
+    await note_stored_file(backend, notes.caller, path)
     headers = {"ETag": new_tag(backend, note.revision)}
     if has_seen(note.revision, if_none_match):
         return Response(status_code=304, headers=headers)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from pydantic import Field
 
 from grampus.api.schemas.base import Answer, RunIdText, Time
@@ -12,6 +14,15 @@ class SourceTaskAnswer(Answer):
     name: str
     size: int = Field(description="Of its result, in bytes.")
     hash: str = Field(description="SHA-256 of its result; empty if it had none.")
+
+
+class SourceInputAnswer(Answer):
+    """An MLflow artifact or stored folder that a run has read, or an input that it has declared."""
+
+    kind: Literal["artifact", "folder", "declared"]
+    name: str
+    digest: str = Field(description="Of a declared input.")
+    source: str = Field(description="The address of a declared input, if it has one.")
 
 
 class SourceRunAnswer(Answer):
@@ -28,9 +39,12 @@ class SourceRunAnswer(Answer):
     dirty: bool = Field(description="True if its code had changes that weren't committed.")
     tasks: list[SourceTaskAnswer] = Field(description="Those that contributed, the last one first.")
     models: list[str] = Field(description="The versions that these tasks have used.")
+    datasets: list[str] = Field(description="The versions of datasets that they have read.")
+    wrote: list[str] = Field(description="The versions of datasets that they have added.")
+    inputs: list[SourceInputAnswer]
     packages: list[str] = Field(description="The pinned packages of the training task.")
     image: str
-    is_cut: bool = Field(description="True if a limit has left out tasks or earlier runs.")
+    is_cut: bool = Field(description="True if a limit has left out tasks, data or earlier runs.")
     is_deleted: bool
 
 
@@ -60,6 +74,7 @@ class ServedList(Answer):
 class LineageAnswer(Answer):
     model: str
     version: int
+    source: str = Field(description="The hub repository and commit that it was downloaded from.")
     runs: list[SourceRunAnswer] = Field(description="The training run comes first.")
     hidden: int = Field(description="How many runs you may not see.")
     promotions: list[PromotionAnswer]

@@ -109,8 +109,22 @@ class ModelOriginRequest(Request):
     attempt: int = Field(ge=1, le=2**53)
 
 
+class RunFilesRequest(Request):
+    """Files that a task has kept."""
+
+    run: str = Field(max_length=64)
+    task: str = Field(max_length=100, description="A task, or an element such as `train.3`.")
+    path: str = Field(max_length=512, description="A file or folder; `.` for all files.")
+    attempt: int | None = Field(
+        default=None, ge=0, le=2**31, description="Default: the last attempt that has kept files."
+    )
+
+
 class ModelVersionRequest(Request):
-    manifest: dict[str, Any] = Field(description="Its files, its signature and what it needs.")
+    manifest: dict[str, Any] | None = Field(
+        default=None,
+        description="Its files, its signature and what it needs. Required without `from_run`.",
+    )
     metrics: dict[MetricName, float] = Field(
         default={}, max_length=200, description="Numbers by name.", examples=_METRICS
     )
@@ -125,6 +139,11 @@ class ModelVersionRequest(Request):
         default=None,
         description="The attempt that made it. For a request of an attempt with its own credential,"
         " the server knows it.",
+    )
+    from_run: RunFilesRequest | None = Field(
+        default=None,
+        description="The kept files that it consists of. Their task is its origin, and gives it"
+        " its last metrics. Without a `manifest`, the server makes one of these files.",
     )
 
 

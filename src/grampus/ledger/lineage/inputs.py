@@ -1,0 +1,108 @@
+"""The data that a run has read: versions of datasets, and inputs of other kinds.
+
+An input is a row of `run_read`, with the source `INPUT`, and the `SourceInput` as JSON for a task.
+Inputs are recorded from apply version 11 on, because earlier servers would drop them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+import msgspec
+
+from grampus.domain.datasets.versions import version_name
+from grampus.domain.lineage import MAX_TASKS, SourceInput
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.datasets.queries import UseView, read_trial, read_uses
+from grampus.ledger.lineage.commands import RecordRead
+from grampus.ledger.lineage.handlers import MAX_READS
+from grampus.ledger.runs.queries.queries import RunQueries
+
+INPUT = "(input)"
+#: How often a version can lead to an earlier one that it is a copy of.
+_MAX_COPIES = 10
+_VERSION = (
+    "SELECT run, task, restored FROM dataset_version WHERE name = ? AND trial IN ('', ?)"
+    " AND version = ? ORDER BY trial DESC LIMIT 1"
+)
+_WRITER_OF_EXPIRED = (
+    "SELECT run FROM dataset_use WHERE name = ? AND trial = '' AND wrote = ?"
+    " AND run NOT IN (SELECT run FROM trial_run)"
+)
+
+
+def record_input(queries: RunQueries, now: int, run: str, new: SourceInput) -> RecordRead | None:
+    """Returns the command that records an input, unless that would add nothing. It takes one more
+    of each kind than a lineage shows, so that the lineage can tell that there are more."""
+    if not is_new_input(queries, run, new):
+        return None
+    return RecordRead(now, run, INPUT, msgspec.json.encode(new).decode())
+
+
+def is_new_input(queries: RunQueries, run: str, new: SourceInput) -> bool:
+    if not queries.has_version(DATASET_VERSION) or count_reads(queries, run) >= MAX_READS:
+        return False
+    if not queries.database.one("SELECT 1 FROM run WHERE id = ?", (run,)):
+        return False  # The credential of a notebook's kernel names no run.
+    known = [each for each in _recorded(queries, run) if each.kind == new.kind]
+    return len(known) <= MAX_TASKS and not any(each.covers(new) for each in known)
+
+
+def count_reads(queries: RunQueries, run: str) -> int:
+    return int(queries.database.value("SELECT count(*) FROM run_read WHERE run = ?", (run,)))
+
+
+def read_inputs(queries: RunQueries, run: str) -> list[SourceInput]:
+    """Returns the inputs of a run, without those that lie in another one."""
+    found = _recorded(queries, run)
+    return [each for each in found if not any(o is not each and o.covers(each) for o in found)]
+
+
+def _recorded(queries: RunQueries, run: str) -> list[SourceInput]:
+    sql = "SELECT task FROM run_read WHERE run = ? AND source = ? ORDER BY task"
+    rows = queries.database.query(sql, (run, INPUT))
+    return [msgspec.json.decode(text, type=SourceInput) for (text,) in rows]
+
+
+class DatasetUses:
+    """What some tasks of a run have done with datasets."""
+
+    def __init__(self, queries: RunQueries, run: str, tasks: Collection[str], trainer: str) -> None:
+        """`trainer` is the task or element that has made the model, or "". Only its base counts as
+        read. Otherwise each nightly load would lead to the one before, and keep its version."""
+        self._queries, self._trial = queries, read_trial(queries, run)
+        uses = [
+            use
+            for use in read_uses(queries, run)
+            if not use.task or use.task.partition(".")[0] in tasks
+        ]
+        self._read = [u for u in uses if u.version and (not u.writes or u.task == trainer)]
+        self._wrote = [(use.name, use.wrote) for use in uses if use.wrote is not None]
+
+    def read(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(_name(u.name, u.version, u.trial) for u in self._read))
+
+    def wrote(self) -> tuple[str, ...]:
+        return tuple(_name(name, version, self._trial) for name, version in self._wrote)
+
+    def writers(self) -> Iterator[tuple[str, str]]:
+        """Yields the run and the task that wrote each version that was read. The task is "" if the
+        ledger no longer knows it."""
+        for use in {(u.name, u.trial, u.version): u for u in self._read}.values():
+            if writer := self._writer(use):
+                yield writer
+
+    def _writer(self, use: UseView) -> tuple[str, str] | None:
+        db, version = self._queries.database, use.version
+        for _ in range(_MAX_COPIES):
+            if (row := db.one(_VERSION, (use.name, use.trial, version))) is None:
+                run = None if use.trial else db.value(_WRITER_OF_EXPIRED, (use.name, version))
+                return (run, "") if run else None
+            run, task, version = row
+            if not version:
+                return (run, task) if run else None
+        return None
+
+
+def _name(dataset: str, version: int, trial: str) -> str:
+    return version_name(dataset, version) + (" (trial)" if trial else "")

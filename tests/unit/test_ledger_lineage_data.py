@@ -1,0 +1,154 @@
+"""The data in the lineage of a model: versions of datasets, and other inputs."""
+
+import pytest
+from msgspec.structs import replace
+
+from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.lineage import MAX_TASKS, SourceInput
+from grampus.domain.model import ModelOrigin
+from grampus.domain.workflow import Shell, Task
+from grampus.ledger.datasets.commands import ExpireVersions, RecordDatasetRead, RestoreDataset
+from grampus.ledger.lineage.inputs import record_input
+from grampus.ledger.lineage.queries import list_descendants, read_lineage
+from grampus.ledger.lineage.tracing import trace_next
+from grampus.ledger.models.commands import SetModelAlias
+from tests.unit.datasets_site import Site, change, reader, writer
+from tests.unit.runs_book import Book
+from tests.unit.test_ledger_models import add_command
+
+DAY = 24 * 3_600_000
+
+
+@pytest.fixture
+def site():
+    """The runs `first` and `second` have written shop@1 and shop@2."""
+    site = Site()
+    site.publish("load", writer())
+    site.publish("fit", reader("train"), reader("other", dataset="crawl", after=("train",)))
+    for run in ("first", "second"):
+        load(site, run)
+    return site
+
+
+def load(site, run):
+    site.submit(run, "load")
+    site.end(run, change(run))
+
+
+def register(site, run="fit", task="train", visible=ALL_NAMES):
+    site.do(replace(add_command("m", "one"), origin=ModelOrigin(run, "fit", task, 1)))
+    if command := trace_next(site.queries(), site.now):
+        site.do(command)
+    return read_lineage(site.queries(), "m", 1, visible).runs
+
+
+def data_of(runs):
+    return [(each.run, each.datasets, each.wrote) for each in runs]
+
+
+def note(site, *inputs):
+    commands = []
+    for each in inputs:
+        if command := record_input(site.queries(), site.now, "fit", each):
+            site.do(command)
+            commands.append(command)
+    return len(commands)
+
+
+def expire(site):
+    for run in ("third", "fourth", "fifth"):
+        load(site, run)
+    site.now += 30 * DAY
+    site.do(ExpireVersions(site.now, "shop", ""))
+    return site.versions()
+
+
+def test_a_version_that_was_read_leads_to_its_writer_but_not_to_all_before(site):
+    site.put("pages", "crawl")
+    site.submit("fit", "fit")
+    site.end("fit")
+    assert data_of(register(site)) == [("fit", ("shop@2",), ()), ("second", (), ("shop@2",))]
+    assert [each.model for each in list_descendants(site.queries(), "second", ALL_NAMES)] == ["m"]
+
+
+def test_reads_through_the_client_count_and_a_copy_leads_to_the_original(site):
+    site.put("pages", "crawl")
+    site.do(RestoreDataset(site.now, "shop", 1, "ann", "back"))
+    site.submit("fit", "fit")
+    site.do(RecordDatasetRead(site.now, "fit", "crawl", "", 1))
+    training, source = register(site)
+    assert (set(training.datasets), source.run) == ({"crawl@1", "shop@3"}, "first")
+
+
+def test_a_trainer_that_writes_has_read_its_base(site):
+    site.publish("tune", writer("train"))
+    site.submit("fit", "tune")
+    site.end("fit", change("tuned"))
+    assert data_of(register(site)) == [
+        ("fit", ("shop@2",), ("shop@3",)),
+        ("second", (), ("shop@2",)),
+    ]
+
+
+def test_an_alias_keeps_the_version_that_was_read(site):
+    site.put("pages", "crawl")
+    site.submit("fit", "fit")
+    site.end("fit")
+    site.end("fit")
+    register(site)
+    site.do(SetModelAlias(site.now, "m", "prod", 1, None, "ann"))
+    assert expire(site) == [2, 3, 4, 5]
+
+
+def test_an_expired_version_still_leads_to_its_writer(site):
+    site.put("pages", "crawl")
+    site.submit("fit", "fit")
+    site.end("fit")
+    site.end("fit")
+    assert expire(site) == [3, 4, 5]
+    assert data_of(register(site)) == [("fit", ("shop@2",), ()), ("second", (), ("shop@2",))]
+
+
+def test_the_private_versions_of_a_trial_are_marked(site):
+    site.trial("fit", writer(), reader("train", after=("load",)))
+    site.end("fit", change("private"))
+    assert data_of(register(site)) == [("fit", ("shop@3 (trial)",), ("shop@3 (trial)",))]
+
+
+def test_inputs_are_recorded_once_and_a_folder_covers_those_in_it(site):
+    site.submit("fit", "fit")
+    folders = ["shared/prices/2026", "shared/prices", "shared/prices/2027", "shared/prices2"]
+    table = SourceInput("declared", "ann@shop", digest="1")
+    inputs = [*(SourceInput("folder", name) for name in folders), table, table]
+    assert note(site, *inputs, replace(table, digest="2")) == 5
+    training = register(site)[0]
+    names = [each.name for each in training.inputs]
+    assert names == ["ann@shop", "ann@shop", "shared/prices", "shared/prices2"]
+    assert (training.models, training.is_cut) == ((), False)
+
+
+@pytest.mark.parametrize(("count", "is_cut"), [(MAX_TASKS, False), (MAX_TASKS + 5, True)])
+def test_many_inputs_are_cut_and_the_lineage_says_so(site, count, is_cut):
+    site.submit("fit", "fit")
+    recorded = note(site, *(SourceInput("folder", f"day{n}") for n in range(count)))
+    training = register(site)[0]
+    assert (recorded, training.is_cut) == (MAX_TASKS + is_cut, is_cut)
+    assert len(training.inputs) == MAX_TASKS
+
+
+def test_roles_hide_datasets_and_artifacts(site):
+    site.submit("fit", "fit")
+    note(site, SourceInput("artifact", "runs:/1/a", "fit"), SourceInput("artifact", "b", "hr"))
+    training, source = register(site, visible=Visible(("fit", "load")))
+    assert (training.datasets, source.wrote) == ((), ())
+    assert [each.name for each in training.inputs] == ["runs:/1/a"]
+
+
+def test_what_is_no_run_records_no_inputs(site):
+    assert note(site, SourceInput("folder", "shared")) == 0
+
+
+def test_a_cluster_at_apply_version_10_records_no_inputs():
+    book = Book(Task("train", Shell("x")), version=10)
+    book.submit("fit")
+    assert record_input(book.queries, 1, "fit", SourceInput("folder", "shared")) is None
