@@ -15,6 +15,7 @@ import { AuditPage } from "./pages/audit"
 import { CliLoginPage } from "./pages/cli_login"
 import { ClusterPage } from "./pages/cluster"
 import { ComparePage } from "./pages/compare"
+import { DatasetsPage } from "./pages/datasets"
 import { ExperimentPage } from "./pages/experiment"
 import { ExperimentRunPage } from "./pages/experiment_run"
 import { ExperimentsPage } from "./pages/experiments"
@@ -98,6 +99,7 @@ function Pages() {
         </Route>
         <Route path="/schedules" component={SchedulesPage} />
         <Route path="/alerts" component={AlertsPage} />
+        <Route path="/datasets/:name?">{({ name }) => <DatasetsPage name={name} />}</Route>
         <Route path="/notebooks" component={NotebooksPage} />
         <Route path="/notebooks/schedule" component={NoteSchedulePage} />
         <Route path="/reports/:name">{({ name }) => <ReportPage key={name} name={name} />}</Route>

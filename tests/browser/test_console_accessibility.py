@@ -45,6 +45,7 @@ def test_pages_are_accessible(site: Site, tabs: Tabs, theme: Theme) -> None:
         "/notebooks",
         "/services",
         "/models",
+        "/datasets",
         "/workers",
         "/cluster",
         "/secrets",

@@ -31,13 +31,13 @@ def test_a_definition_needs_viewer_to_read_and_author_to_write_the_real_data(tmp
             return {"name": "etl_b", "tasks": [call], **fields}
 
         for definition, callees, published, tried in [
-            (using("etl_a", "reads", "hr_pay"), [], 201, 202),
+            (using("etl_a", "reads", "hr_pay"), [], 200, 202),
             (using("etl_a", "reads", "other"), [], 403, 403),
             (using("etl_a", "writes", "other"), [], 403, 403),
-            (using("etl_a", "writes", "etl_own"), [], 201, 202),
+            (using("etl_a", "writes", "etl_own"), [], 200, 202),
             (writer, [], 403, 202),
-            (writer | job, [], 400, 403),
-            (using("etl_a", "writes", "etl_own") | job, [], 400, 202),
+            (writer | job, [], 422, 403),
+            (using("etl_a", "writes", "etl_own") | job, [], 422, 202),
             (calling(), [writer], None, 202),
             (calling(), [writer | job], None, 403),
             (calling(**job), [writer], None, 403),

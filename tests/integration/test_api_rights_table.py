@@ -96,6 +96,8 @@ def expected(operation: str, role: Role, is_task: bool, is_inside: bool) -> int 
     has_role = role.includes(rule.tasks if is_task else rule.role)
     if rule.on is On.ALL:
         return 403
+    if operation == "recordDatasetRead" and is_task and is_inside:
+        return 429  # It proposes something only for tasks, and this test refuses all proposals.
     if rule.on is On.KEY and not is_task:
         has_role = role.includes(Role.AUTHOR)
     if rule.on not in NAMED or (is_inside and role is not Role.GUEST):

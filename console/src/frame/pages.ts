@@ -7,6 +7,7 @@ export const PAGES = [
   ["/workflows", "Workflows"],
   ["/schedules", "Schedules"],
   ["/alerts", "Alerts"],
+  ["/datasets", "Datasets"],
   ["/notebooks", "Notebooks"],
   ["/services", "Services"],
   ["/experiments", "Experiments"],

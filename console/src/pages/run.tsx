@@ -2,6 +2,7 @@ import { useEffect } from "react"
 import { address } from "../api/http"
 import { CALM_MS, LIVE_MS, queries, useRead, useRefreshAfter } from "../api/queries"
 import type { RunDetails } from "../api/types"
+import { RunDatasets } from "../datasets/run_datasets"
 import { useKeys } from "../frame/keyboard"
 import { RunModels } from "../lineage/run_models"
 import { ProblemText } from "../parts/problem_text"
@@ -101,6 +102,7 @@ export function RunPage({ run: id, task: asked }: { run: string; task: string | 
         <RunQuestions run={run.id} first={asked} />
       )}
       {needsSummary(run) && <Summary {...selection} isDeleted={isDeleted} tasks={rows ?? []} />}
+      {run.datasets?.length > 0 && <RunDatasets run={run} />}
       {run.may_have_models && <RunModels run={run.id} />}
       <ProblemText error={isDeleted ? null : tasksError} />
       {rows && (

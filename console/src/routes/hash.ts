@@ -36,6 +36,9 @@ export const experimentRunPath = (id: string) => `/experiments/runs/${encodeURIC
 export const modelPath = (name: string) => `/models/${encodeURIComponent(name)}`
 export const lineagePath = (model: string, version: number | string) =>
   `${modelPath(model)}?version=${version}`
+/** With `trial`, the page shows that trial's private versions. */
+export const datasetPath = (name: string, version?: number, trial?: string) =>
+  `/datasets/${encodeURIComponent(name)}${version ? `?version=${version}` : ""}${trial ? `${version ? "&" : "?"}run=${trial}` : ""}`
 export const runPath = (run: string, task?: string) =>
   `/runs/${encodeURIComponent(run)}${task ? `/${encodeURIComponent(task)}` : ""}`
 export const servicePath = (name: string) => `/services/${encodeURIComponent(name)}`

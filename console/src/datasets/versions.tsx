@@ -1,0 +1,126 @@
+import { address } from "../api/http"
+import { useRead } from "../api/queries"
+import type { DatasetDetails, DatasetFileList, DatasetVersion } from "../api/types"
+import { Command } from "../parts/command"
+import { Ago } from "../parts/live"
+import { ProblemText } from "../parts/problem_text"
+import { bytes, count, number } from "../parts/text"
+import { datasetPath, href, runPath } from "../routes/hash"
+import { Table, TaskLink, WrittenBy } from "./parts"
+
+const MAX_FILES = 200
+
+/** One dataset: its versions, and the files of the chosen one. `trial` shows a private copy. */
+export function Versions(props: {
+  name: string
+  version: number | undefined
+  trial: string | undefined
+}) {
+  const { name, trial } = props
+  const { data, error } = useRead<DatasetDetails>(address(["datasets", name], { run: trial }))
+  const dataset = error?.status === 404 ? undefined : data
+  const chosen = props.version ?? dataset?.latest.version
+  const shown = dataset?.versions.find(({ version }) => version === chosen)
+  return (
+    <main className="page" aria-busy={!data && !error}>
+      <h1>{name}</h1>
+      <ProblemText error={error} />
+      {dataset?.latest.trial && (
+        <p>
+          This is the private copy of the trial{" "}
+          <a className="text" href={href(runPath(dataset.latest.trial))}>
+            {dataset.latest.trial}
+          </a>
+          . The real dataset doesn't change.
+        </p>
+      )}
+      {dataset?.writer && (
+        <p>
+          <TaskLink {...dataset.writer} /> is writing the next version.
+        </p>
+      )}
+      {dataset && (
+        <Table
+          label="Versions"
+          head={["Version", "Written", "Size", "New", "Files", "By", "Read by"]}
+        >
+          {dataset.versions.map((each) => (
+            <Row key={each.version} version={each} isChosen={each === shown} />
+          ))}
+        </Table>
+      )}
+      {shown && <Files version={shown} />}
+      {dataset && !shown && (
+        <p className="empty">
+          {name}@{chosen} is no longer kept.
+        </p>
+      )}
+    </main>
+  )
+}
+
+function Row({ version: row, isChosen }: { version: DatasetVersion; isChosen: boolean }) {
+  const { name, version, trial, readers } = row
+  // Each task once, with its newest run.
+  const tasks = readers.filter(
+    (one, at) =>
+      at === readers.findIndex((x) => x.workflow === one.workflow && x.task === one.task),
+  )
+  return (
+    <tr aria-current={isChosen || undefined}>
+      <th scope="row">
+        <a className="text" href={href(datasetPath(name, version, trial))}>
+          {name}@{version}
+        </a>
+      </th>
+      <td>
+        <Ago time={row.at} />
+      </td>
+      <td>{bytes(row.size)}</td>
+      <td>{bytes(row.added)}</td>
+      <td>{number(row.files)}</td>
+      <td>
+        <WrittenBy version={row} />
+      </td>
+      <td className="dataset-readers">
+        {tasks.map((reader) => (
+          <TaskLink key={`${reader.run}/${reader.task}`} {...reader} />
+        ))}
+      </td>
+    </tr>
+  )
+}
+
+function Files({ version: { name, version, trial, files } }: { version: DatasetVersion }) {
+  const query = { run: trial || undefined, limit: MAX_FILES }
+  const path = address(["datasets", name, "versions", version, "files"], query)
+  const { data, error } = useRead<DatasetFileList>(path, { isFixed: true })
+  const words = `${name}@${version}${trial ? ` --run ${trial}` : ""}`
+  return (
+    <>
+      <header className="dataset-files">
+        <h2>
+          Files of {name}@{version}
+        </h2>
+        <Command text={`grampus dataset get ${words}`} />
+      </header>
+      <ProblemText error={error} />
+      {files === 0 && <p className="empty">This version has no files.</p>}
+      {data && files > 0 && (
+        <Table label="Files" head={["Path", "Size"]}>
+          {data.items.map((file) => (
+            <tr key={file.path}>
+              <td className="mono">{file.path}</td>
+              <td>{file.kind === "link" ? `link to ${file.target}` : bytes(file.size)}</td>
+            </tr>
+          ))}
+        </Table>
+      )}
+      {files > MAX_FILES && (
+        <p className="quiet">
+          <code>grampus dataset show {words}</code> lists all {count(files, "file")}.
+        </p>
+      )}
+    </>
+  )
+}
