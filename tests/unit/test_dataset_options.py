@@ -228,8 +228,8 @@ def test_a_plain_call_needs_the_same_datasets(folder, monkeypatch, options, name
     errors = run_local(flow, {}, raises=False).errors
     assert ("calls it as a plain function" in str(errors), bool(errors)) == (is_refused,) * 2
 
-    running = Task("outer", Python("m:outer"), **options)
-    (folder / "spec").write_text(json.dumps({"task": msgspec.to_builtins(running)}))
+    running = Task("outer", Python("m:outer"))
+    (folder / "spec").write_text(json.dumps({"task": msgspec.to_builtins(running), **options}))
     monkeypatch.setenv("GRAMPUS_SPEC", str(folder / "spec"))
     if is_refused:
         with pytest.raises(UsageError, match="plain function"):

@@ -48,7 +48,8 @@ def _running_task() -> Task | None:
         return task
     try:
         spec = json.loads(Path(os.environ["GRAMPUS_SPEC"]).read_bytes())
-        task = msgspec.convert(spec["task"], Task)
+        datasets = {option: spec.get(option, {}) for option in DATASET_OPTIONS}
+        task = msgspec.convert(spec["task"] | datasets, Task)
     except (KeyError, OSError, ValueError):
         return None
     return task if task.endpoint is None else None

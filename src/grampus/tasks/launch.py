@@ -431,6 +431,8 @@ def _with_runner(
         workflow=invocation.workflow,
         version=invocation.version,
         task=task,
+        reads=task_plan.task.reads,
+        writes=task_plan.task.writes,
         attempt=invocation.attempt,
         fencing_token=invocation.fencing_token,
         params=_PARAMS.decode(invocation.params),

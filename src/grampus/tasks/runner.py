@@ -236,7 +236,7 @@ def _run_action(host: Host, scope: dict[str, Any], start: str) -> Any:
         case Sql() as action:
             from grampus.tasks.kinds import sql
 
-            folder, kept = host.folder_of(action.file), host.spec.task.writes.values()
+            folder, kept = host.folder_of(action.file), host.spec.writes.values()
             return sql.run(action, scope, folder, host.owns_process, kept)
         case Notebook() as action:
             from grampus.tasks.kinds import notebook

@@ -43,6 +43,9 @@ class Spec(Struct, frozen=True, kw_only=True):
     workflow: str
     version: int
     task: Task
+    #: The task's datasets. `task` lacks them, because an older runner would refuse it.
+    reads: dict[str, str] = {}
+    writes: dict[str, str] = {}
     attempt: int
     fencing_token: int
     params: dict[str, Any]

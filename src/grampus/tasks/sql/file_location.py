@@ -43,7 +43,8 @@ def refuse_lost_writes(
     if run in folder.parts or (bundle and folder.is_relative_to(Path(bundle).resolve())):
         raise TaskFailure(
             f"{name} was written in the folder of this attempt and is lost: name another one, "
-            f"with four slashes: {url.get_backend_name()}:////folder/{file.name}"
+            f"with four slashes: {url.get_backend_name()}:////folder/{file.name}. Or keep"
+            " it in a folder that is a dataset, with `writes`"
         )
 
 
