@@ -39,7 +39,7 @@ test("a run is found by the beginning of its ID only", () => {
 
 test("without a text there are the pages and the first workflows", () => {
   const found = findMatches("", SOURCES)
-  expect(found).toHaveLength(16)
+  expect(found).toHaveLength(17)
   expect(found[0]).toEqual({ kind: "page", name: "Now", detail: "page", to: "/" })
   expect(found[PAGES.length]?.name).toBe("orders")
 })

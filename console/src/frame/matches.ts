@@ -31,7 +31,7 @@ export interface Sources {
   grants?: Grant[] | undefined
 }
 
-const MAX_MATCHES = 16
+const MAX_MATCHES = 17
 /** An ID is found by its beginning only: nobody remembers the letters in its middle. */
 const MIN_ID = 2
 
