@@ -44,7 +44,6 @@ from grampus.api.rights.rights import check_rules
 from grampus.api.routes import (
     alerts,
     cluster,
-    datasets,
     diagnostics,
     expiry,
     health,
@@ -63,6 +62,7 @@ from grampus.api.routes import (
 from grampus.api.routes.access import audit, tokens, users
 from grampus.api.routes.airflow import attempts, rest, variables
 from grampus.api.routes.console import add_console
+from grampus.api.routes.datasets import datasets
 from grampus.api.routes.keys import kv, kv_holders, kv_sessions, kv_txn
 from grampus.api.routes.keys.shortcut import KeyShortcut
 from grampus.api.routes.runs import (

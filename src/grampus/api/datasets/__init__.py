@@ -1,1 +1,1 @@
-"""The parts of the routes for datasets: whose versions a request sees, and their stored indexes."""
+"""Reads and checks the stored versions of datasets."""

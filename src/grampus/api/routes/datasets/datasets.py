@@ -15,7 +15,6 @@ from grampus.api.datasets.indexes import (
     read_uploaded_index,
     usable_sizes,
 )
-from grampus.api.datasets.senders import TheSender, TheViewpoint
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.notes.note_room import full_disk_refused, require_spare
 from grampus.api.problems import WRITES, responses
@@ -24,6 +23,7 @@ from grampus.api.requests.bodies import json_body, read_body
 from grampus.api.requests.version_support import propose_newer, require_version
 from grampus.api.rights.rights import Rights, TheRights
 from grampus.api.rights.uploads import TheUploads
+from grampus.api.routes.datasets.senders import TheSender, TheViewpoint
 from grampus.api.routes.runs.runs import RAW
 from grampus.api.schemas.datasets import (
     AddDatasetVersionRequest,
