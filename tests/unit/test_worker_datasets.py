@@ -4,8 +4,9 @@ import asyncio
 import os
 import sqlite3
 import threading
-from functools import wraps
+from functools import partial, wraps
 from pathlib import Path
+from unittest.mock import Mock
 
 import msgspec
 import pytest
@@ -61,7 +62,7 @@ class Transfer(BlobTransfer):
 
 class Machine:
     def __init__(self, folder, stored, has_mounts=True):
-        self.folder, self.now, self.count, self.said = folder, 0, 0, []
+        self.folder, self.now, self.count, self.bundle = folder, 0, 0, None
         self.transfer, self.has_mounts = Transfer(folder / "blobs", stored), has_mounts
         self.restart()
 
@@ -83,7 +84,7 @@ class Machine:
         staged = StagedAttempt(self.count, invocation, f"r/t.{self.count}", True, folder=str(work))
         needed = NeededBlobs(self.transfer, lambda n, what: None)
         await self.lending.lend(
-            staged, None, f"{work}.held", lambda blob: needed.fetch_for(0, blob), self.said.append
+            staged, self.bundle, f"{work}.held", partial(needed.fetch_for, 0), lambda what: None
         )
         state = staged.datasets
         staged.folder_record = FolderRecord(state.work, shown=state.shown, datasets=state.folders)
@@ -223,6 +224,50 @@ async def test_the_next_process_commits_a_held_folder_or_fails_without_its_recor
     one.lending.recover({before.stem, gone.stem})
     assert (await one.finish(adopted[0])).datasets[0].content.files == 2
     assert "lost track" in (await one.finish(adopted[1])).error
+
+
+@in_loop
+async def test_the_next_process_takes_back_the_copies_that_still_exist(one):
+    content = (await one.write(big=BIG)).content
+    await one.start(content)
+    data(await one.start(names=["other"])).rmdir()
+    one.restart()
+    one.lending.adopt(StagedAttempt(9, None, "r/endpoint.1", True))
+    one.lending.recover(())
+    assert len(one.lending.copies) == 1
+    one.transfer.stored.clear()
+    assert files_in(data(await one.start(content))) == {"big": BIG}
+
+
+@in_loop
+async def test_a_broken_disk_fails_a_commit_at_once(one, monkeypatch):
+    staged = await one.start()
+    (data(staged) / "big").write_bytes(BIG)
+    monkeypatch.setattr(one.transfer.blobs, "put_pieces", Mock(side_effect=OSError(5, "broken")))
+    monkeypatch.setattr(committing, "retry_delays", lambda: iter(()))
+    assert (await one.finish(staged)).error.endswith("shop from data/: broken")
+
+
+@in_loop
+async def test_deployed_files_enter_a_version_only_when_they_are_changed(one):
+    uploaded = (await one.write(same=b"1", hidden=b"own")).content
+    (deployed := one.folder / "bundle/data").joinpath("raw").mkdir(parents=True)
+    one.bundle = str(deployed.parent)
+    for name in ("same", "hidden", "raw/new"):
+        (deployed / name).write_bytes(b"1")
+    staged = await one.start(uploaded)
+    assert [(data(staged) / x).read_text() for x in ("hidden", "raw/new")] == ["own", "1"]
+    assert [x.partition(" from")[0] for x in staged.datasets.warnings] == ["it got data/hidden"]
+    (data(staged) / "raw/new").write_bytes(b"1")
+    assert (await one.finish(staged)).datasets[0].content is None
+    assert (await one.finish(await one.start(uploaded, "reads"))).warnings == ()
+
+    changed = (await one.write(uploaded, same=b"2", hidden=b"1")).content
+    staged = await one.start(changed)
+    assert sorted(os.listdir(data(staged))) == ["hidden", "raw", "same"]
+    assert not staged.datasets.warnings
+    (deployed / "same").write_bytes(b"3")
+    assert "it got data/same from" in next(iter((await one.start(changed)).datasets.warnings))
 
 
 @in_loop
