@@ -252,3 +252,36 @@ def test_a_cluster_with_an_older_server_has_no_models(tmp_path: Path) -> None:
         )
 
     play(tmp_path, scenario, version=1)
+
+
+def test_the_lineage_names_the_repository_that_a_version_came_from(tmp_path: Path) -> None:
+    address = b"hf://acme/tiny@0123abc\n"
+
+    async def scenario(node: Node) -> None:
+        api, source = node.client, ModelFile("grampus/source", 23, (content_hash(address),))
+        await add(api, b"plain")
+        await api.put(f"{FILES}/{content_hash(address)}", content=address)
+        body = manifest(b"plain")
+        body["files"] = [*body["files"], msgspec.to_builtins(source)]
+        await api.post(f"{MODELS}/delay/versions", json={"manifest": body})
+        found = [await api.get(f"{MODELS}/delay/versions/{n}/lineage") for n in (1, 2)]
+        assert [each.json()["source"] for each in found] == ["", "hf://acme/tiny@0123abc"]
+
+    play(tmp_path, scenario)
+
+
+def test_a_version_needs_a_manifest_or_kept_files(tmp_path: Path) -> None:
+    async def scenario(node: Node) -> None:
+        async def post(**body: Any) -> httpx.Response:
+            return await node.client.post(f"{MODELS}/delay/versions", json=body)
+
+        await node.apply(shell("fit"))
+        run = await node.start("fit")
+        kept = {"run": run, "task": "t", "path": "model"}
+        origin = {"run": run, "workflow": "fit", "task": "t", "attempt": 1}
+        assert "manifest" in (await post()).text
+        assert "not allowed together" in (await post(from_run=kept, origin=origin)).text
+        assert "no task t that has kept files" in (await post(from_run=kept)).text
+        problem_of(await post(from_run=kept | {"run": "a" * 12}), 404, "not-found")
+
+    play(tmp_path, scenario)
