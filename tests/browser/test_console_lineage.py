@@ -90,19 +90,18 @@ def test_from_a_service_to_its_data_and_back(ground, tabs):
     expect(page.get_by_text("churn@1, served by api")).to_be_visible()
 
 
-SWEEP = """
-import os, pathlib, grampus
-rate = float(os.environ["RATE"])
+JOB = """
+import pathlib, grampus
 pathlib.Path("model").mkdir()
-pathlib.Path("model/weights.gguf").write_text(f"GGUF {rate}")
-grampus.log_metrics({"loss": rate / 2})
+pathlib.Path("model/weights.gguf").write_text("GGUF")
+grampus.log_metrics({"loss": 1.5})
 """
 
 
 def test_the_files_of_a_task_are_registered_with_their_run(ground, tabs):
-    ground.write("sweep/train.py", SWEEP)
-    folder = ground.folder / "sweep"
-    started = ground.cli("submit", "--folder", folder, "--detach", "--", "RATE=3 python train.py")
+    (folder := ground.folder / "job").mkdir()
+    (folder / "train.py").write_text(JOB)
+    started = ground.cli("submit", "--folder", folder, "--detach", "--", "python", "train.py")
     run = started.stdout.strip()
     with ground.client() as client:
         until(lambda: client.run(run).final)
