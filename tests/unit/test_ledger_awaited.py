@@ -16,7 +16,8 @@ class Waits(Flows):
     """`load` runs at 02:00 each day, from the 21st on, and `crm` at 03:00."""
 
     def look(self, target: str, tick: str, moved: str | None = None) -> Awaited:
-        return look_at_awaited(self.queries(), target, ms(tick), "Europe/Paris", moved)
+        found = look_at_awaited(self.queries(), target, ms(tick), "Europe/Paris", moved)
+        return found._replace(need=None)
 
     def outcome(self, target: str, tick: str, moved: str | None = None) -> str:
         return self.look(target, tick, moved).outcome

@@ -12,6 +12,7 @@ from grampus.domain.schedules.schedule import ticks_between
 from grampus.domain.workflow import Schedule, Shell, Task, Wait, Workflow
 from grampus.ledger.backfills.commands import StartBackfill, StartReverseBackfill
 from grampus.ledger.backfills.queries import running_backfills
+from grampus.ledger.links.leader_work import next_commands as link_commands
 from grampus.ledger.runs.commands import Refusal, RetryRun, SubmitRun
 from grampus.ledger.runs.flow_commands import DecideTasks, DecideWaits, Decision, NewRun
 from grampus.ledger.runs.queries.work.open_work import open_work, read_work
@@ -55,6 +56,7 @@ class Waiting(Flows):
         for _ in range(100):
             super().work()
             commands = [*self._decisions(), *self._waits()]
+            commands += link_commands(self.queries(), self.now) or ()
             for id in running_backfills(self.queries()):
                 planner = BackfillPlanner()
                 commands += planner.next_commands(self.queries(), self.now, self.epoch, id)
@@ -66,7 +68,8 @@ class Waiting(Flows):
     def _waits(self) -> list[Any]:
         found = look_at_workflows(self.queries(), waits_for_workflows(self.queries()), self.now)
         new = tuple(each.decision for each in found if each.is_new)
-        return [DecideWaits(self.now, self.epoch, new)] if new else []
+        links = [each.link for each in found if each.link]
+        return [*links, DecideWaits(self.now, self.epoch, new)] if new else []
 
     def _decisions(self) -> list[Any]:
         found, decisions = read_work(self.queries(), open_work(self.queries(), 100)), []

@@ -26,6 +26,7 @@ from grampus.domain.flow.rules import has_rules
 from grampus.domain.graph import references_of, templated_fields
 from grampus.domain.param_schema import Declared
 from grampus.domain.resources.booking import BOOKING_VERSION, has_new_resources
+from grampus.domain.schedules.awaited_tick import ALL
 from grampus.domain.schedules.event_request import REQUEST_ROOTS
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.schedules.schedule_params import uses_request
@@ -96,11 +97,11 @@ def _kind(
     )
 
 
-def _wait(field: str, what: str, used: Callable[[Wait], bool]) -> Feature:
+def _wait(field: str, what: str, used: Callable[[Wait], bool], version: int = 8) -> Feature:
     def has_one(workflow: Workflow) -> bool:
         return any(isinstance(task.action, Wait) and used(task.action) for task in workflow.tasks)
 
-    return Feature(8, f"Wait.{field}", what, has_one)
+    return Feature(version, f"Wait.{field}", what, has_one)
 
 
 def _operator(field: str, what: str) -> Feature:
@@ -366,6 +367,7 @@ NEW_FEATURES: tuple[Feature, ...] = (
         "tasks that wait",
         later=(
             "allow_missing",
+            "order_only",
             "strict",
         ),
     ),
@@ -393,6 +395,9 @@ NEW_FEATURES: tuple[Feature, ...] = (
     _schedule("Schedule.strict", "strict conditions", lambda schedule: schedule.strict, 8),
     _wait("strict", "strict waits", lambda wait: wait.strict),
     _wait("allow_missing", "waits with `allow_missing`", lambda wait: wait.allow_missing),
+    _wait("order_only", "`order_only`", lambda wait: wait.order_only, 11),
+    _wait("tick=all", "waits with `tick: all`", lambda wait: wait.tick == ALL, 11),
+    _schedule("Schedule.order_only", "`order_only`", lambda each: each.order_only, 11),
     _schedule("Schedule.inherits_tz", "inherited time zones", lambda each: each.inherits_tz, 8),
     _schedule("Schedule.paused", "schedules that begin paused", lambda each: each.paused, 9),
     _schedule("Schedule.overlap=latest", "`overlap: latest`", lambda s: s.overlap == "latest", 9),

@@ -252,12 +252,15 @@ class Wait(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, 
     #: `WORKFLOW` or `WORKFLOW/TASK`, which has to succeed for the newest tick up to that of the
     #: run.
     after: str | None = None
-    #: Moves the tick for `after`: a duration such as `-4h`, or `previous`.
+    #: Moves the tick for `after`: a duration such as `-4h`, or `previous`. `all` stands for every
+    #: tick in the window of the run.
     tick: str | None = None
     #: `file` and `after` follow the rules of apply version 8 (`strict_rules`).
     strict: bool = False
     #: With `after`: the wait succeeds if the tick has no run, and none is going to start.
     allow_missing: bool = False
+    #: With `after`: the run uses no data of the other workflow, so a repair there outdates nothing.
+    order_only: bool = False
 
 
 class Approve(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag="approve"):
@@ -584,6 +587,8 @@ class Schedule(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     inherits_tz: bool = False
     #: It is paused when it is first created. Later versions neither pause nor resume it.
     paused: bool = False
+    #: With `after`: as `Wait.order_only`.
+    order_only: bool = False
 
 
 AlertKind = Literal["failed", "succeeded", "recovered", "retry", "lost", "late", "warning"]

@@ -102,4 +102,5 @@ HOLDER_VERSION = 11  # Changing a lock's key revokes its holder. Sessions record
 DISCOVERY_VERSION = 11  # The keys of services have an address, and servers tell who is listening.
 HEALTH_VERSION = 11  # Health conditions are recorded, and raise the alerts about the cluster.
 DATASET_VERSION = 11  # Datasets.
+LINK_VERSION = 11  # Ticks record what they have used, and can be outdated.
 READMISSION_VERSION = 11  # Endpoints don't keep a silent worker's name from a new folder.

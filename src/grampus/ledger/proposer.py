@@ -18,7 +18,7 @@ from grampus.ledger.bucket.commands import BucketCommand
 from grampus.ledger.calls.commands import AddCalls, EndTimers, ParkDriver
 from grampus.ledger.datasets.commands import DatasetCommand
 from grampus.ledger.deadlines.commands import DeadlineCommand
-from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
 from grampus.ledger.deployments.commands import DeploymentCommand
 from grampus.ledger.elastic.commands import ElasticCommand
 from grampus.ledger.experiments.commands import ExperimentCommand
@@ -27,6 +27,7 @@ from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.health.commands import RecordConditions
 from grampus.ledger.heartbeat_calls.commands import ReportHeartbeat
 from grampus.ledger.lineage.commands import LineageCommand
+from grampus.ledger.links.commands import LinkCommand
 from grampus.ledger.models.commands import ModelCommand
 from grampus.ledger.notes.commands import NoteCommand
 from grampus.ledger.outputs.commands import OutputCommand
@@ -69,6 +70,8 @@ AnyCommand = (
     | ElasticCommand
     | FireFollower
     | LineageCommand
+    | LinkCommand
+    | RepairOutdated
     | LoginCommand
     | ModelCommand
     | NoteCommand

@@ -33,7 +33,7 @@ from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.datasets.handlers import DATASETS
 from grampus.ledger.deadlines import handlers as deadlines
-from grampus.ledger.dependents.handlers import DEPENDENTS
+from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
 from grampus.ledger.deployments import handlers as deployments
 from grampus.ledger.elastic import handlers as elastic
 from grampus.ledger.experiments import handlers as experiments
@@ -44,6 +44,7 @@ from grampus.ledger.heartbeat_calls import handlers as heartbeat_calls
 from grampus.ledger.keys import handlers as cluster_handlers
 from grampus.ledger.keys.keyspace import Keyspace
 from grampus.ledger.lineage.handlers import LINEAGE
+from grampus.ledger.links.handlers import LINKS
 from grampus.ledger.models import run_models
 from grampus.ledger.notes import handlers as notes
 from grampus.ledger.notes import run_notes
@@ -73,7 +74,7 @@ SUBJECTS: tuple[Subject, ...] = (
     calls.CALLS, calls.PARKING,
     services.SERVICES, services.MODELS, services.FLOWS, services.ROLLBACKS, services.SCALING,
     services.REQUESTS,
-    backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS,
+    backfills.BACKFILLS, backfills.REVERSE, backfills.REPAIRS, OUTDATED,
     following.FOLLOWING,
     notes.NOTES, notes.SYNC, run_notes.OF_RUNS,
     run_models.OF_RUNS,
@@ -111,7 +112,7 @@ SUBJECTS: tuple[Subject, ...] = (
     bucket.BUCKET, bucket.DIRECT_ACCESS,
     quotas.QUOTAS,
     EXPIRIES,
-    airflow.AIRFLOW,
+    airflow.AIRFLOW, LINKS,
     experiments.EXPERIMENTS,
     elastic.LEAVING,
     publishing.PUBLISHING,
@@ -199,6 +200,7 @@ SCRIPTS: dict[int, tuple[tuple[str, str], ...]] = {
         ("grampus.ledger.keys", "schema_11.sql"),
         ("grampus.ledger.health", "schema_11.sql"),
         ("grampus.ledger.datasets", "schema_11.sql"),
+        ("grampus.ledger.links", "schema_11.sql"),
     ),
 }
 

@@ -56,6 +56,7 @@ from grampus.scheduler.spread_driver import SpreadDriver
 from grampus.scheduler.starts.backfill_driver import BackfillDriver
 from grampus.scheduler.starts.event_driver import EventDriver
 from grampus.scheduler.starts.follower_driver import FollowerDriver
+from grampus.scheduler.starts.link_driver import LinkDriver
 from grampus.scheduler.starts.schedule_driver import ScheduleDriver
 from grampus.scheduler.state_loader import StateLoader
 from grampus.scheduler.trusted_clock import TrustedClock
@@ -307,6 +308,7 @@ class LeaderServices:
                 EventDriver(self.proposer, connections.run_readers, self.clock),
                 BackfillDriver(self.proposer, connections.run_readers, self.clock),
                 FollowerDriver(self.proposer, connections.run_readers, self.clock),
+                LinkDriver(self.proposer, connections.run_readers, self.clock),
                 WorkDriver(
                     self.proposer, connections.run_readers, self.clock, queries,
                     lambda: self._all_blobs,

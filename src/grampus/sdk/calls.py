@@ -92,6 +92,7 @@ WAIT: dict[str, field_reader.Convert] = {
     "after": field_reader.text,
     "tick": field_reader.text,
     "allow_missing": field_reader.boolean,
+    "order_only": field_reader.boolean,
 }
 
 #: Fields of a `score` task in YAML. `make_score` converts their names to those of the struct.
@@ -353,6 +354,7 @@ def wait(
     after: Any = None,
     tick: str | None = None,
     allow_missing: bool = False,
+    order_only: bool = False,
     name: str | None = None,
     **options: Any,
 ) -> Any:
@@ -370,9 +372,11 @@ def wait(
     `after`: another workflow, or one of its tasks, as in "load/orders". Waits until its latest
         scheduled tick at or before this run's tick has succeeded. If you also pass `file` or
         `until`, or pass a task's output or a list, this is the ordinary `after` option instead.
-    `tick`: shifts the tick that `after` waits for, for example "-4h" or "previous".
+    `tick`: shifts the tick that `after` waits for, for example "-4h" or "previous". With "all",
+        it waits for every tick in this run's window, such as the 24 hours of a day.
     `allow_missing`: continues if that tick has no run and will never get one, for example because
         it was skipped or predates the other workflow.
+    `order_only`: this run uses none of that data, so a repair there never makes it outdated.
     `name`: defaults to "wait", then "wait_2", and so on.
     `options`: the options of `TaskFunction.options` except `python`. `timeout` limits the wait, and
         defaults to "1d" for a file or a workflow. `poll` is the interval between checks for the
@@ -383,7 +387,7 @@ def wait(
     if after is not None and not (isinstance(after, str) and file is None and until is None):
         options["after"], after = after, None
     given = {"file": file, "until": until, "after": after, "tick": tick}
-    given["allow_missing"] = allow_missing
+    given |= {"allow_missing": allow_missing, "order_only": order_only}
     trace = active_trace("wait")
     node = trace.claim_name(name or "wait", explicit=name is not None)
     made = _fields(trace, node, "wait", given, WAIT)

@@ -19,6 +19,8 @@ from grampus.domain.workflow import Workflow
 
 #: Value of `tick` for the tick before the newest one.
 PREVIOUS = "previous"
+#: Value of `tick` for every tick in the window of the run.
+ALL = "all"
 #: Maximum length of a chain of workflows that start after each other, up to one with planned ticks.
 _MAX_DEPTH = 20
 
@@ -52,7 +54,7 @@ def end_of_search(
 
     `is_own` is True if the run belongs to the awaited workflow. Raises TemplateError."""
     if moved != PREVIOUS:
-        return (tick if moved is None else move_tick(tick, tz, moved)) + 1
+        return (tick if moved in (None, ALL) else move_tick(tick, tz, str(moved))) + 1
     if is_own:
         return tick  # A run that a user starts between two ticks follows the earlier one.
     return newest_tick(_unbounded(sources, tick, free_days=True), tick + 1)
@@ -115,9 +117,11 @@ def _newest_before(
 
 def check_move(text: str) -> None:
     """Raises TemplateError unless `text` is a valid value for `tick` of a wait."""
-    if text == PREVIOUS:
+    if text in (PREVIOUS, ALL):
         return
     try:
         date_filters.read_shift(text)
     except TemplateError:
-        raise TemplateError(f"{text[:40]!r} is not a tick: write -4h, -1d or previous") from None
+        raise TemplateError(
+            f"{text[:40]!r} is not a tick: write -4h, -1d, previous or all"
+        ) from None

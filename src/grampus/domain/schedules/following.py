@@ -46,6 +46,9 @@ def check_following(workflow: str, schedule: Schedule) -> Iterator[Problem]:
     if not names:
         if schedule.per is not None:
             yield Problem("`per` is for a schedule with `after`", field="schedule.per")
+        if schedule.order_only:
+            text = "`order_only` is for a schedule with `after`"
+            yield Problem(text, field="schedule.order_only")
         return
     yield from check_unplanned(schedule, "each success starts a run, so that none is skipped")
     for name in names:

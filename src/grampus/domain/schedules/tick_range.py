@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import datetime
 import zoneinfo
+from collections.abc import Sequence
 
 from grampus.domain.scalars.duration import UNITS
 from grampus.domain.scalars.time_zone import read_time_zone
-from grampus.domain.schedules.schedule import FIRST_TICK, ticks_between, time_of_local
+from grampus.domain.schedules.schedule import FIRST_TICK, LAST_TICK, ticks_between, time_of_local
 from grampus.domain.workflow import Schedule
 from grampus.errors import InvalidInput, Problem
 
@@ -19,13 +20,18 @@ _ALLOWED = "a date such as 2026-11-21, or a time such as 2026-11-21T03:00"
 
 
 def ticks_of_range(
-    schedule: Schedule, first: str, last: str | None, now: int, limit: int
+    schedule: Schedule,
+    first: str,
+    last: str | None,
+    now: int,
+    limit: int,
+    followed: Sequence[Schedule] = (),
 ) -> tuple[int, ...]:
     """Returns the planned ticks from `first` to `last`, but none after `now`. Raises InvalidInput
     if a text is not a time, or if there are no ticks or more than `limit`.
 
     `first` and `last` are in the time zone of the schedule and inclusive. A date as `last` includes
-    that day. None stands for `now`."""
+    that day. None stands for `now`. A schedule with `after` has the ticks of `followed`."""
     zone = read_time_zone(schedule.tz)
     begin = _read("first", first, zone, ends=False)
     if begin > now:
@@ -33,7 +39,10 @@ def ticks_of_range(
     end = now if last is None else _read("last", last, zone, ends=True)
     if end < begin:
         raise _refuse("the end is before the start", "last", last, _OLDER_FIRST)
-    ticks = _ticks_up_to(schedule, max(begin, FIRST_TICK), min(end, now), limit)
+    found = set[int]()
+    for each in followed or [schedule]:
+        found.update(_ticks_up_to(each, max(begin, FIRST_TICK), min(end, now), limit))
+    ticks = tuple(sorted(found))
     if len(ticks) > limit:
         text = (
             f"more than {limit:,} planned ticks, the limit for a backfill: choose a shorter period"
@@ -42,6 +51,16 @@ def ticks_of_range(
     if not ticks:
         raise _refuse("the schedule has no planned ticks in this period", "first", first)
     return ticks
+
+
+def read_range(tz: str, first: str | None, last: str | None) -> tuple[int, int]:
+    """Returns the ends of a range as `ticks_of_range` reads them. None leaves that end open."""
+    zone = read_time_zone(tz)
+    begin = FIRST_TICK if first is None else _read("first", first, zone, ends=False)
+    end = LAST_TICK if last is None else _read("last", last, zone, ends=True)
+    if end < begin:
+        raise _refuse("the end is before the start", "last", last, "the older date first")
+    return begin, end
 
 
 def _ticks_up_to(schedule: Schedule, begin: int, end: int, limit: int) -> tuple[int, ...]:

@@ -22,7 +22,7 @@ RESERVED_NAMES = (
     *(
         name
         for name in Schedule.__struct_fields__
-        if name not in ("strict", "inherits_tz", "paused")
+        if name not in ("strict", "inherits_tz", "paused", "order_only")
     ),
 )
 _NAME = "letters, digits and _, not a digit first, at most 64"

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from grampus.domain.definition.until import until_time
 from grampus.domain.flow.rules import waits_for_leader
 from grampus.domain.scalars.duration import UNITS, format_duration
-from grampus.domain.schedules.awaited_tick import check_move
+from grampus.domain.schedules.awaited_tick import ALL, check_move
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.templates.template import is_simple, is_template, references
 from grampus.domain.validation.requests import Fault
@@ -50,7 +50,7 @@ def _check_wait(wait: Wait) -> Iterator[Fault]:
     if wait.after is not None:
         yield from _check_after(wait.after, wait.tick)
     else:
-        for name in ("tick", "allow_missing"):
+        for name in ("tick", "allow_missing", "order_only"):
             if getattr(wait, name) not in (None, False):
                 yield f"wait.{name}", "is for a wait with `after`", None, None
     if (
@@ -90,7 +90,7 @@ def check_own_ticks(workflow: Workflow) -> Iterator[Problem]:
         yield Problem(text, field="tasks", found=str(count), allowed=allowed)
     for task in workflow.tasks:
         wait = task.action
-        if isinstance(wait, Wait) and wait.after is not None and wait.tick is None:
+        if isinstance(wait, Wait) and wait.after is not None and wait.tick in (None, ALL):
             if wait.after.partition("/")[0] == workflow.name:
                 text = "waits for its own run: to wait for the previous one, use `tick: previous`"
                 yield Problem(text, field=f"tasks.{task.name}.wait.after")

@@ -237,17 +237,3 @@ def find_duplicate_run(queries: RunQueries, command: StartDagRun) -> str | None:
     """Returns the run whose id or logical date the command asks for."""
     found = find_duplicate(queries.database, command)
     return None if found is None else found[0]
-
-
-def find_readers(queries: RunQueries, workflow: str, tick: int) -> list[tuple[str, str, str, str]]:
-    """Returns the readers of a DAG's run for a tick. Each is a workflow, run and task, followed by
-    the task that it read, or "". Leaves out trials."""
-    if not queries.has_version(RERUN_VERSION):
-        return []
-    return list(
-        queries.database.query(
-            "SELECT run.workflow, id, reader, task FROM airflow_input i CROSS JOIN run"
-            f" ON id = i.run WHERE i.workflow = ? AND i.tick = ? AND {PUBLISHED}",
-            (workflow, tick),
-        )
-    )

@@ -108,6 +108,12 @@ def _has_same_options(tx: RunTransaction, other: str, command: StartBackfill) ->
 def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, bool] | Refusal:
     if (answer := answer_without_start(tx, command)) is not None:
         return answer
+    insert_backfill(tx, command)
+    return command.backfill, True
+
+
+def insert_backfill(tx: RunTransaction, command: StartBackfill) -> None:
+    """Starts a backfill that `answer_without_start` has checked."""
     db, id = tx.db, command.backfill
     seq = tx.next_revision()
     db.execute(
@@ -128,7 +134,6 @@ def start_backfill(tx: RunTransaction, command: StartBackfill) -> tuple[str, boo
     if _asks_reverse(command):
         db.execute("UPDATE backfill SET reverse = 1, next_tick = last WHERE id = ?", (id,))
     settle(tx, command.at, id)
-    return id, True
 
 
 def _check_start(tx: RunTransaction, command: StartBackfill, others: int) -> Refusal | None:
@@ -277,6 +282,9 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
         # Running the backfill's older version would overwrite that run's results.
         set_tick(tx, row.id, tick, other, SUCCEEDED)
         return "passed"
+    if row.selected == "outdated" and _is_current(tx, row, tick):
+        set_tick(tx, row.id, tick, find_source(tx.db, row.schedule, tick) or "", SUCCEEDED)
+        return "passed"
     if (repair := newest_repair(tx.db, run)) is not None:
         # Running the older code would undo the repair, even one that hasn't succeeded yet.
         if repair[1] == SUCCEEDED:
@@ -288,6 +296,11 @@ def _run_again(tx: RunTransaction, command: FireBackfill, row: BackfillRow) -> s
         if not isinstance(answer, Refusal):
             return "run"
     return _create(tx, command, row, tick, replaced=run)
+
+
+def _is_current(tx: RunTransaction, row: BackfillRow, tick: int) -> bool:
+    repair = read_repair(tx.db, row.id)
+    return repair is not None and decide_tick(tx.db, repair, tick).action == "skip"
 
 
 def _successor(tx: RunTransaction, row: BackfillRow, tick: int, run: str) -> str | None:
@@ -306,8 +319,9 @@ def _plan_repair(tx: RunTransaction, row: BackfillRow, submit: SubmitRun) -> Par
     """Returns None if the whole workflow runs."""
     if (repair := read_repair(tx.db, row.id)) is None:
         return None
-    # The tick has been selected already, perhaps before a retry.
-    found = decide_tick(tx.db, repair._replace(selected="all"), submit.tick)
+    if repair.selected != "outdated":
+        repair = repair._replace(selected="all")  # It was selected, perhaps before a retry.
+    found = decide_tick(tx.db, repair, submit.tick)
     if found.action != "repair":
         return None if found.action == "whole" else Refusal("conflict", found.reason)
     graph = tx.graph(row.workflow, row.version)

@@ -10,16 +10,22 @@ import bisect
 import datetime
 import itertools
 import zoneinfo
+from collections.abc import Mapping, Sequence
+from functools import partial
 
 from msgspec import Struct
 
+from grampus.domain.schedules.needs import planned_schedules
+from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_time_zone, ticks_between, time_of_local
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
+from grampus.domain.schedules.window import tick_sources
 from grampus.domain.workflow import Schedule
 from grampus.ledger.apply_versions import BACKFILL_VERSION
 from grampus.ledger.backfills.selection import BAD, DONE, LIVE
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.succeeded_ticks.apply import MAX_TICKS, last_deletion, name_in_data
 from grampus.storage.sqlite import Database
 
@@ -40,6 +46,9 @@ class CalendarDay(Struct, frozen=True, kw_only=True):
     missing: int
     #: The run that needs attention most: a failed one, else an active one, else the last one.
     run: str | None
+    outdated: int = 0
+    #: Why the first of those is outdated.
+    cause: str = ""
 
 
 def zone_of(schedule: Schedule) -> zoneinfo.ZoneInfo:
@@ -48,9 +57,15 @@ def zone_of(schedule: Schedule) -> zoneinfo.ZoneInfo:
 
 
 def read_calendar(
-    queries: RunQueries, name: str, schedule: Schedule, dates: list[datetime.date], now: int
+    queries: RunQueries,
+    name: str,
+    schedule: Schedule,
+    dates: list[datetime.date],
+    now: int,
+    causes: Mapping[int, str] | None = None,
 ) -> list[CalendarDay]:
-    """Returns these consecutive days of the schedule with the full name `name`."""
+    """Returns these consecutive days of the schedule with the full name `name`. `causes` has its
+    outdated ticks."""
     if not dates or not queries.has_version(BACKFILL_VERSION):
         return []
     db, zone, workflow = queries.database, zone_of(schedule), workflow_of(name)
@@ -64,13 +79,26 @@ def read_calendar(
     ticks = sorted(results)
     since = max(remembered, min([_expected_since(db, name, schedule, deleted), *ticks[:1]]))
     named = name if is_named(name) else ""
+    # A follower has the ticks of what it follows.
+    planners = [schedule]
+    if schedule.after and (definition := newest_version(queries, workflow)):
+        sources = tick_sources(definition, name, partial(newest_version, queries))
+        planners = planned_schedules(sources)
+    # Its latest tick isn't missing while it is still waiting for the workflows that it follows.
+    due = now
+    if schedule.after:
+        due = max((previous_tick(each, now + 1) or 0 for each in planners), default=now) - 1
+    outdated = sorted((causes or {}).items())
     found = []
     for day, (begin, end) in zip(dates, itertools.pairwise(midnights), strict=True):
         own = ticks[bisect.bisect_left(ticks, begin) : bisect.bisect_left(ticks, end)]
         outcomes = [results[tick] for tick in own]
-        planned = expected = _count(schedule, begin, min(end - 1, now))
-        if since > begin:
-            expected = _count(schedule, since, min(end - 1, now))
+        planned = expected = _count(planners, begin, min(end - 1, now))
+        if since > begin or due < now:
+            expected = _count(planners, max(since, begin), min(end - 1, due))
+        stale = outdated[
+            bisect.bisect_left(outdated, (begin,)) : bisect.bisect_left(outdated, (end,))
+        ]
         worst = min(reversed(own), key=results.__getitem__, default=None)
         row = None
         if worst is not None:
@@ -85,13 +113,16 @@ def read_calendar(
                 # By count, so that a day stays complete when the schedule moves to another hour.
                 missing=max(0, expected - len(own)),
                 run=None if row is None else row[0],
+                outdated=len(stale),
+                cause=stale[0][1] if stale else "",
             )
         )
     return found
 
 
-def _count(schedule: Schedule, first: int, last: int) -> int:
-    return ticks_between(schedule, first, last, 1)[0] if first <= last else 0
+def _count(schedules: Sequence[Schedule], first: int, last: int) -> int:
+    counts = (ticks_between(each, first, last, 1)[0] for each in schedules if first <= last)
+    return max(counts, default=0)
 
 
 def _expected_since(db: Database, name: str, schedule: Schedule, deleted: int) -> int:

@@ -3,19 +3,24 @@ version 5."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import msgspec
 from msgspec import Struct
 
 from grampus.domain.access.visible import ALL_NAMES, Visible
-from grampus.domain.schedules.schedule_names import find_schedule, time_zone_of
+from grampus.domain.schedules.schedule_names import find_schedule, schedule_of, time_zone_of
+from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Param, Schedule
 from grampus.ledger.apply_versions import BACKFILL_VERSION, RERUN_VERSION, REVERSE_VERSION
+from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING
 from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.backfills.waits import why_waits
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.views import RunView
 
 _COLUMNS = (
@@ -61,6 +66,11 @@ class BackfillView(Struct, frozen=True, kw_only=True):
     dependents: bool = False
     cause: str = ""
 
+    @property
+    def is_listed(self) -> bool:
+        """True if `dependent_ticks` has its ticks."""
+        return bool(self.cause) or self.selected == "outdated"
+
 
 class TickPlan(Struct, frozen=True):
     """The values from which the ticks and params of a backfill are computed. They never change."""
@@ -68,6 +78,8 @@ class TickPlan(Struct, frozen=True):
     schedule: Schedule
     params: tuple[Param, ...]
     airflow_rules: int = 0
+    #: What determines its ticks. For a schedule with `after`, these are of other workflows.
+    sources: Sequence[TickSource] = ()
 
 
 class TickFailure(Struct, frozen=True):
@@ -138,9 +150,10 @@ def read_plan(queries: RunQueries, backfill: str) -> TickPlan | None:
         return None
     graph = queries.graph(found[0], found[1])
     assert graph is not None
-    schedule = find_schedule(graph.workflow, found[2])
-    assert schedule is not None
-    return TickPlan(schedule, graph.workflow.params, graph.workflow.airflow_rules)
+    workflow = graph.workflow
+    sources = tick_sources(workflow, found[2], partial(newest_version, queries))
+    schedule = schedule_of(workflow, found[2]) or Schedule()  # A dependent may have none.
+    return TickPlan(schedule, workflow.params, workflow.airflow_rules, sources)
 
 
 def dependent_ticks(queries: RunQueries, backfill: str) -> tuple[int, ...]:
@@ -203,8 +216,16 @@ def _view(queries: RunQueries, row: tuple[Any, ...]) -> BackfillView:
             tick,
             view.open,
             view.max_parallel,
-        )
+        ) or _why_no_input(queries, view, tick)
     return msgspec.structs.replace(view, reason=reason)
+
+
+def _why_no_input(queries: RunQueries, view: BackfillView, tick: int) -> str:
+    graph = None if view.is_listed else queries.graph(view.workflow, view.version)
+    schedule = None if graph is None else find_schedule(graph.workflow, view.schedule)
+    if schedule is not None and (inputs := read_inputs(queries, schedule, tick)).state == "coming":
+        return f"{inputs.name} has to succeed for the next tick first"
+    return ""
 
 
 def _time_zone(queries: RunQueries, values: dict[str, Any]) -> str:

@@ -11,6 +11,8 @@ from grampus.domain.run import FINAL_RUN, RunState
 from grampus.domain.schedules.schedule_names import is_named, workflow_of
 from grampus.ids import BACKFILL_PREFIX
 from grampus.ledger.backfills.rows import CANCELLED, PAUSED, RUNNING, SUCCEEDED
+from grampus.ledger.backfills.selection import DONE
+from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.runs.apply.rows.started_rows import has_started
 from grampus.ledger.runs.replacements import has_repairs, newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
@@ -43,7 +45,10 @@ WITH RECURSIVE unfinished (backfill, tick) AS (
     CROSS JOIN json_each(CAST(d.needs AS TEXT)) need
 ) SELECT 1 FROM unfinished WHERE backfill = '' AND tick = ?2 LIMIT 1
 """
+_STALE = "SELECT 1 FROM tick_link WHERE stale > 0 AND schedule = ? AND tick = ?"
 _NO_RUN = "there is no run to reuse results from"
+#: In place of the tasks of a listed tick: a follower that has never had a run for it.
+NEW_RUN = "+new"
 
 
 class Repair(NamedTuple):
@@ -58,6 +63,11 @@ class Repair(NamedTuple):
     id: str = ""
     cause: str = ""
     dependents: bool = False
+
+    @property
+    def is_listed(self) -> bool:
+        """True if its ticks are in `backfill_dependent`."""
+        return bool(self.cause) or self.selected == "outdated"
 
 
 class TickRepair(NamedTuple):
@@ -96,7 +106,7 @@ def source_in(db: Database, backfill: str, schedule: str, tick: int) -> str | No
 
 def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
     tasks = repair.tasks
-    if repair.cause:
+    if repair.is_listed:
         tasks, needs, is_started = db.one(
             "SELECT tasks, needs, is_started FROM backfill_dependent"
             " WHERE backfill = ? AND tick = ?",
@@ -106,12 +116,19 @@ def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
             if held := _held_by(db, repair, upstream or repair.cause, its_tick, is_started):
                 return held
     source = source_in(db, repair.id, repair.schedule, tick)
+    state, version, params, earlier = db.one(_EARLIER, (source,)) or (None, 0, b"", None)
+    if source is not None and state not in FINAL_RUN:
+        return TickRepair("wait", f"run {source} is still {state} and has to end first", source)
+    if tasks == NEW_RUN:
+        is_done = tick_results(db, repair.schedule, tick, tick).get(tick) == DONE
+        return TickRepair("skip", "it has succeeded meanwhile") if is_done else TickRepair("whole")
+    if repair.selected == "outdated" and not db.one(_STALE, (repair.schedule, tick)):
+        return TickRepair("skip", "nothing that it used has run again")
+    if not tasks or (source is None and repair.selected == "outdated"):
+        return TickRepair("whole", _NO_RUN)
     if source is None:
         return _without_run(repair)
     selection = Selection(Selection.parse(tasks).names, unfinished=True)
-    state, version, params, earlier = db.one(_EARLIER, (source,))
-    if state not in FINAL_RUN:
-        return TickRepair("wait", f"run {source} is still {state} and has to end first", source)
     if repair.selected == "failed" and state != RunState.FAILED:
         return TickRepair("skip", "the run didn't fail")
     if state == RunState.SUCCEEDED and not selection.names:
@@ -147,11 +164,17 @@ def _held_by(
     waits = TickRepair("wait", f"{upstream} has to repair its input first")
     run, state = upstream, None
     if upstream.startswith(BACKFILL_PREFIX):
-        run, state, whole, is_retrying = db.one(
-            "SELECT t.run, t.state, b.state, b.again IS NOT NULL FROM backfill b"
+        run, state, whole, again, following = db.one(
+            "SELECT t.run, t.state, b.state, b.again, b.next_tick FROM backfill b"
             " LEFT JOIN backfill_tick t ON t.backfill = b.id AND t.tick = ? WHERE b.id = ?",
             (tick, upstream),
-        ) or ("", None, CANCELLED, False)
+        ) or ("", None, CANCELLED, None, tick)
+        is_retrying = again is not None
+        if upstream == repair.id or repair.selected == "outdated":
+            # These backfills wait for each other in turns, so none can wait for another's end.
+            if state is None and (following is None or tick < following):
+                return None
+            is_retrying = again is not None and again <= tick
         if whole in (RUNNING, PAUSED) and state != SUCCEEDED and (state is None or is_retrying):
             return waits
         if is_started and state is None and whole != CANCELLED:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Literal
 
 #: Which ticks get a run: those that have not succeeded, those whose runs failed, or all.
-Selected = Literal["missing", "failed", "all"]
+#: A backfill of outdated ticks has a list of them instead, and only `RepairOutdated` starts one.
+Selected = Literal["missing", "failed", "all", "outdated"]
 #: Outcomes of a tick: it has succeeded, one of its runs has not ended, or its runs failed. The
 #: outcome is 0 if it has no run, or if its runs were cancelled.
 DONE, LIVE, BAD = 3, 2, 1

@@ -1,7 +1,11 @@
-"""The command that reruns dependents. The rules of `ledger.runs.commands` apply."""
+"""The commands that start several backfills together. The rules of `ledger.runs.commands` apply."""
 
 from __future__ import annotations
 
+import zlib
+from collections.abc import Sequence
+
+import msgspec
 from msgspec import Struct
 
 from grampus.ledger.backfills.commands import StartRepair
@@ -14,8 +18,9 @@ Cause = StartRepair | RetryRun | SubmitPart | WithWindows
 
 class DependentTick(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     tick: int
+    #: "" if it has no run, or if the backfill takes whichever is the newest.
     run: str
-    #: Separated by commas.
+    #: Separated by commas. Since apply version 11, "" and `NEW_RUN` run the whole workflow.
     tasks: str
     #: The backfills and ticks that have to succeed first. "" stands for the cause.
     needs: tuple[tuple[str, int], ...]
@@ -32,3 +37,23 @@ class WithDependents(
     at: int
     command: Cause
     backfills: tuple[tuple[StartRepair, tuple[DependentTick, ...]], ...]
+
+
+class RepairOutdated(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="repair-outdated"
+):
+    """Starts all these backfills or none, since apply version 11. The first one is the cause of the
+    others. Answer: as for its `StartRepair`."""
+
+    at: int
+    backfills: tuple[StartRepair, ...]
+    #: The ticks of each backfill, from `pack_ticks`.
+    ticks: bytes
+
+
+def pack_ticks(ticks: Sequence[Sequence[DependentTick]]) -> bytes:
+    return zlib.compress(msgspec.msgpack.encode(ticks))
+
+
+def unpack_ticks(packed: bytes) -> list[list[DependentTick]]:
+    return msgspec.msgpack.decode(zlib.decompress(packed), type=list[list[DependentTick]])

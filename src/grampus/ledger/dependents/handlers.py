@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
-from grampus.ledger.apply_versions import RERUN_VERSION
-from grampus.ledger.backfills.apply import answer_without_start, start_backfill
+from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
+from grampus.ledger.backfills.apply import answer_without_start, insert_backfill, start_backfill
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.commands import Refusal
-from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.dependents.commands import (
+    DependentTick,
+    RepairOutdated,
+    WithDependents,
+    unpack_ticks,
+)
 from grampus.ledger.runs.apply.runs import find_repeated
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import RetryRun
@@ -33,27 +40,57 @@ def apply_with_dependents(
             return Refusal("conflict", "only a rerun has dependents")
     if answer is not None:
         return answer
-    for start, _ in command.backfills:
-        found = answer_without_start(tx, start, others=len(command.backfills))
+    if refusal := _refuse_any(
+        tx, [start for start, _ in command.backfills], len(command.backfills)
+    ):
+        return refusal
+    answer = handlers[type(inner)](tx, inner)
+    if isinstance(answer, Refusal):
+        return answer
+    for start, ticks in command.backfills:
+        _start_listed(tx, start, ticks, cause)
+    return answer
+
+
+def repair_outdated(tx: RunTransaction, command: RepairOutdated) -> tuple[str, bool] | Refusal:
+    main, *others = command.backfills
+    if (answer := answer_without_start(tx, main, others=len(others))) is not None:
+        return answer
+    if refusal := _refuse_any(tx, others, len(others)):
+        return refusal
+    for start, ticks in zip(command.backfills, unpack_ticks(command.ticks), strict=True):
+        _start_listed(tx, start, ticks, "" if start is main else main.backfill)
+    return main.backfill, True
+
+
+def _refuse_any(tx: RunTransaction, starts: Sequence[StartRepair], others: int) -> Refusal | None:
+    for start in starts:
+        found = answer_without_start(tx, start, others)
         if isinstance(found, Refusal):
             return found
         if found is not None:
             text = f"{found[0]} is still rerunning {start.workflow}. Wait until it ends, or run"
             return Refusal("conflict", f"{text}: grampus backfill cancel {found[0]}")
-    answer = handlers[type(inner)](tx, inner)
-    if isinstance(answer, Refusal):
-        return answer
-    for start, ticks in command.backfills:
+    return None
+
+
+def _start_listed(
+    tx: RunTransaction, start: StartRepair, ticks: Sequence[DependentTick], cause: str
+) -> None:
+    """Its range may overlap that of its cause, if a workflow waits for its own earlier ticks."""
+    if tx.version >= LINK_VERSION:
+        insert_backfill(tx, start)
+    else:
         start_backfill(tx, start)
-        tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
-        tx.db.executemany(
-            "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?, ?)",
-            [
-                (start.backfill, t.tick, t.run, t.tasks, msgspec.json.encode(t.needs), t.is_started)
-                for t in ticks
-            ],
-        )
-    return answer
+    tx.db.execute("UPDATE backfill SET cause = ? WHERE id = ?", (cause, start.backfill))
+    tx.db.executemany(
+        "INSERT INTO backfill_dependent VALUES (?, ?, ?, ?, ?, ?)",
+        [
+            (start.backfill, t.tick, t.run, t.tasks, msgspec.json.encode(t.needs), t.is_started)
+            for t in ticks
+        ],
+    )
 
 
 DEPENDENTS = Subject(RERUN_VERSION, contains={WithDependents: apply_with_dependents})
+OUTDATED = Subject(LINK_VERSION, commands={RepairOutdated: repair_outdated})

@@ -12,6 +12,7 @@ from typing import Literal, NamedTuple
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.schedules.awaited_tick import awaited_tick
 from grampus.domain.schedules.following import period_of
+from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.schedule_names import schedules_of
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
@@ -30,6 +31,8 @@ class Awaited(NamedTuple):
     run: str = ""
     #: The backfill that is going to start the run of the tick, or "".
     backfill: str = ""
+    #: The ticks that the task waits for; None if there are none.
+    need: Need | None = None
 
 
 def look_at_awaited(
@@ -53,13 +56,15 @@ def look_at_awaited(
     what = f"{target} of {local:%Y-%m-%d %H:%M}"
     row = "SELECT 1 FROM data WHERE name = ? AND tick = ?"
     is_in_repair = open_repairs(queries.database, name, wanted, wanted)
+    need = Need(target, wanted, wanted)
     if not is_in_repair and queries.database.one(row, (target, wanted)) is not None:
-        return Awaited("done")
-    return (
+        return Awaited("done", need=need)
+    found = (
         _look_at_runs(queries, name, task, wanted, what)
         or _look_at_schedules(queries, workflow, wanted, what)
         or Awaited("done", f"did not wait: nothing is known of {what}")
     )
+    return found._replace(need=need)
 
 
 def _look_at_runs(

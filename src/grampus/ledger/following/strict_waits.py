@@ -11,8 +11,15 @@ import datetime
 import zoneinfo
 
 from grampus.domain.run import FINAL_RUN, RunState
-from grampus.domain.schedules.awaited_tick import PREVIOUS, end_of_search, left_out, newest_tick
-from grampus.domain.schedules.following import period_of
+from grampus.domain.schedules.awaited_tick import (
+    ALL,
+    PREVIOUS,
+    end_of_search,
+    left_out,
+    newest_tick,
+)
+from grampus.domain.schedules.following import MAX_TICKS, period_of
+from grampus.domain.schedules.needs import Need, ticks_of
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.window import common_zone
 from grampus.domain.templates.references import TemplateError
@@ -31,7 +38,7 @@ def look_at_wait(queries: RunQueries, wait: OpenWait) -> Awaited:
     transaction: otherwise the run of a tick could begin between two queries."""
     target = wait.wait.after
     assert target is not None
-    if not (wait.wait.strict or wait.wait.allow_missing):
+    if not (wait.wait.strict or wait.wait.allow_missing or wait.wait.tick == ALL):
         return look_at_awaited(queries, target, wait.tick, wait.tz, wait.wait.tick)
     name, _, task = target.partition("/")
     workflow = newest_version(queries, name)
@@ -56,6 +63,8 @@ class _StrictWait:
         if not any(is_planned(each.ticks) or each.ticks.per for each in self._sources):
             advice = f"give it a schedule, or start it from a task with `workflow: {self._name}`"
             return Awaited("fail", f"{self._name} has no planned ticks to wait for: {advice}")
+        if self._wait.wait.tick == ALL and (found := self._look_at_window()):
+            return found
         before = self._end_of_search(self._wait.tick)
         tick = None if before is None else newest_tick(self._sources, before)
         if before is None or tick is None:
@@ -63,13 +72,37 @@ class _StrictWait:
                 return self._first_tick()
             return self._missing(f"{self._name} has no tick that early: its schedule starts later")
         if not self._is_own and (free := left_out(self._sources, before, tick, self._is_previous)):
-            return self._look_at_free_day(*free)
+            return self._needing(self._look_at_free_day(*free), free[0], free[0])
         if not self._history.lacking(tick) and self._is_same_day(tick, before - 1):
-            return Awaited("done")
+            return self._needing(Awaited("done"), tick, tick)
         planned = self._history.planned_before(before)
         if planned is not None and self._replaces(planned, tick):
             tick = planned
-        return self._look_at_tick(tick, before, is_first=planned is None)
+        return self._needing(self._look_at_tick(tick, before, is_first=planned is None), tick, tick)
+
+    def _needing(self, found: Awaited, first: int, last: int) -> Awaited:
+        return found._replace(need=Need(self._history.target, first, last))
+
+    def _look_at_window(self) -> Awaited | None:
+        """Looks at every tick after the start of the run's window, up to its tick. Returns None if
+        there is none, as when an hourly run waits for a daily one. The newest tick then counts."""
+        start, end = self._wait.start, self._wait.tick
+        if start is None:
+            text = "`tick: all` needs a window, but this run has no previous tick"
+            return Awaited("fail", f"{text}: give its workflow a schedule")
+        ticks = ticks_of(self._sources, start + 1, end, MAX_TICKS + 1)
+        if len(ticks) > MAX_TICKS:
+            text = f"{self._name} has more than {MAX_TICKS:,} ticks in this run's window"
+            return Awaited("fail", f"{text}, which is the limit for `tick: all`")
+        if not ticks:
+            return None
+        found, done = Awaited("done"), self._history.surely_done(start + 1, end)
+        for tick in (tick for tick in ticks if tick not in done):
+            one = self._look_at_tick(tick, tick + 1, is_first=False)
+            if one.outcome != "done":
+                return self._needing(one, start + 1, end)
+            found = found if found.reason else one
+        return self._needing(found, start + 1, end)
 
     def _end_of_search(self, tick: int) -> int | None:
         wait = self._wait

@@ -100,6 +100,14 @@ class TickHistory:
             return []
         return [each for each in planners if each not in succeeded | recorded]
 
+    def surely_done(self, first: int, last: int) -> set[int]:
+        """Returns ticks for which `lacking` would return nothing. That takes one search for all."""
+        if len(self.schedules) > 1:
+            return set()
+        sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
+        done = {tick for (tick,) in self._db.query(sql, (self.target, first, last))}
+        return done - {each.tick for each in open_repairs(self._db, self._name, first, last)}
+
     def _has_succeeded(self, name: str, tick: int) -> bool:
         key = (name if name == self.target else name_in_data(name), tick)
         return self._db.one("SELECT 1 FROM data WHERE name = ? AND tick = ?", key) is not None

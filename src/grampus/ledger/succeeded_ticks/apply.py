@@ -13,16 +13,21 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
-from grampus.ledger.apply_versions import DELETION_VERSION, RERUN_VERSION
+from grampus.domain.schedules.schedule_names import name_range
+from grampus.ledger.apply_versions import DELETION_VERSION, LINK_VERSION, RERUN_VERSION
+from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import (
     RunDeleted,
     RunFinished,
     RunRetried,
+    RunStarted,
     RunSubmitted,
     TaskFinished,
+    WorkflowApplied,
     WorkflowDeleted,
 )
+from grampus.ledger.succeeded_ticks import run_links, tick_links
 from grampus.ledger.succeeded_ticks.events import DataWritten
 from grampus.storage.sqlite import Database
 
@@ -37,6 +42,7 @@ SELECT dependents FROM backfill WHERE id = ? AND NOT EXISTS (
     SELECT 1 FROM rerun e WHERE run = ? AND NOT EXISTS (SELECT 1 FROM run_tick WHERE run = e.source)
 )
 """
+_CHANGE_LINKS = (RunSubmitted, RunStarted, RunRetried, RunDeleted, WorkflowApplied, WorkflowDeleted)
 
 
 class RunTick(NamedTuple):
@@ -54,8 +60,10 @@ Follow = Callable[[RunTransaction, RunSubmitted | RunFinished | RunRetried, RunT
 
 def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> None:
     #: The run of the previous event, and its tick.
-    run, of_run = "", None
+    run, of_run, has_links = "", None, tx.version >= LINK_VERSION
     for event in events:
+        if has_links and isinstance(event, _CHANGE_LINKS):
+            _update_links(tx, event)
         if isinstance(event, (RunFinished, TaskFinished, RunRetried)):
             if event.run != run:
                 run, of_run = event.run, _read_tick(tx, event.run)
@@ -71,6 +79,21 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
         elif isinstance(event, WorkflowDeleted):
             _forget_workflow(tx, event.workflow)
             _record_deletion(tx, event)
+
+
+def _update_links(tx: RunTransaction, event: object) -> None:
+    match event:
+        case RunSubmitted() if event.trial is UNSET:
+            run_links.on_submitted(tx, event)
+        case RunStarted() | RunRetried():
+            run_links.on_round(tx, event.run, event.revision)
+        case RunDeleted():
+            tx.db.execute("DELETE FROM run_link WHERE run = ?", (event.run,))
+        case WorkflowApplied():
+            tick_links.forget_order_only(tx, event.workflow)
+        case WorkflowDeleted():
+            sql = f"DELETE FROM tick_link WHERE {tick_links.OF_WORKFLOW}"
+            tx.db.execute(sql, name_range(event.workflow))
 
 
 def _read_tick(tx: RunTransaction, run: str) -> RunTick | None:
@@ -94,12 +117,17 @@ def _on_change(
     follow: Follow,
 ) -> None:
     """Handles an event of a run that belongs to a planned tick."""
+    schedule = of_run.schedule or of_run.workflow
     if isinstance(event, TaskFinished):
         name = f"{of_run.workflow}/{event.task}"
         if event.state == TaskState.SUCCEEDED and _is_known(tx, name):
+            if tx.version >= LINK_VERSION:
+                tick_links.keep_links(tx, event.run, schedule, of_run.tick, name)
             _record(tx, event, name, of_run)
         return
     if isinstance(event, RunFinished) and event.state == RunState.SUCCEEDED:
+        if tx.version >= LINK_VERSION:
+            tick_links.keep_links_of_run(tx, event.run, schedule, of_run.tick)
         if of_run.schedule:
             name = name_in_data(of_run.schedule)
             _write(tx, event.at, name, of_run.tick, event.run, follows=False)
@@ -147,6 +175,9 @@ def _record(
                 DataWritten, at=event.at, keep=False, name=name, tick=of_run.tick, follows=False
             )
     _write(tx, event.at, name, of_run.tick, event.run, follows=follows)
+    is_reused = isinstance(event, TaskFinished) and event.reason.startswith(AS_IN_RUN)
+    if tx.version >= LINK_VERSION and not is_reused:
+        tick_links.stamp(tx, name, of_run.tick, event.revision)
 
 
 def name_in_data(schedule: str) -> str:
@@ -164,12 +195,12 @@ def ask_for_task(tx: RunTransaction, at: int, workflow: str, task: str) -> None:
     db.execute("INSERT INTO data_name (name, ticks) VALUES (?, 0)", (name,))
     runs = list(
         db.query(
-            "SELECT t.run, t.tick, r.version FROM run_tick t JOIN run r ON r.id = t.run"
+            "SELECT t.run, t.tick, r.version, t.schedule FROM run_tick t JOIN run r ON r.id = t.run"
             " WHERE t.workflow = ? ORDER BY t.tick DESC, t.run LIMIT ?",
             (workflow, ASKED_TICKS),
         )
     )
-    for run, tick, version in runs:
+    for run, tick, version, schedule in runs:
         index = tx.graph(workflow, version).index.get(task)
         ended = db.one(
             "SELECT ended FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'",
@@ -177,6 +208,17 @@ def ask_for_task(tx: RunTransaction, at: int, workflow: str, task: str) -> None:
         )
         if ended is not None:
             _write(tx, ended[0] or at, name, tick, run, follows=False)
+            if tx.version >= LINK_VERSION and _is_newest(tx, run, workflow, tick):
+                tick_links.keep_links(tx, run, schedule or workflow, tick, name)
+
+
+def _is_newest(tx: RunTransaction, run: str, workflow: str, tick: int) -> bool:
+    newest = tx.db.value(
+        "SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run"
+        " WHERE t.workflow = ? AND t.tick = ? ORDER BY r.seq DESC LIMIT 1",
+        (workflow, tick),
+    )
+    return bool(newest == run)
 
 
 def _write(tx: RunTransaction, at: int, name: str, tick: int, run: str, *, follows: bool) -> None:
@@ -189,8 +231,8 @@ def _write(tx: RunTransaction, at: int, name: str, tick: int, run: str, *, follo
     db.execute("INSERT OR IGNORE INTO data_name (name, ticks) VALUES (?, 0)", (name,))
     event = tx.emit(DataWritten, at=at, keep=False, name=name, tick=tick, follows=follows)
     db.execute(
-        "INSERT OR REPLACE INTO data (name, tick, revision, run, at, follows)"
-        " VALUES (?, ?, ?, ?, ?, ?)",
+        "INSERT INTO data (name, tick, revision, run, at, follows) VALUES (?1, ?2, ?3, ?4, ?5, ?6)"
+        " ON CONFLICT DO UPDATE SET revision = ?3, run = ?4, at = ?5, follows = ?6",
         (*key, event.revision, run, at, int(follows)),
     )
     if known is None:
@@ -198,11 +240,10 @@ def _write(tx: RunTransaction, at: int, name: str, tick: int, run: str, *, follo
             "UPDATE data_name SET ticks = ticks + 1 WHERE name = ? RETURNING ticks", (name,)
         )
         if ticks > MAX_TICKS:
-            db.execute(
-                "DELETE FROM data WHERE name = ?1 AND tick = (SELECT min(tick) FROM data"
-                " WHERE name = ?1)",
-                (name,),
-            )
+            oldest = name, db.value("SELECT min(tick) FROM data WHERE name = ?", (name,))
+            db.execute("DELETE FROM data WHERE name = ? AND tick = ?", oldest)
+            if tx.version >= LINK_VERSION:
+                db.execute("DELETE FROM tick_link WHERE name = ? AND tick = ?", oldest)
             db.execute("UPDATE data_name SET ticks = ticks - 1 WHERE name = ?", (name,))
 
 

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
 from functools import partial
 
 import msgspec
 
 from grampus.domain.airflow.run_names import backfill_run_id
 from grampus.domain.scalars.stored_reason import storable_reason
-from grampus.domain.schedules.schedule import ticks_between
+from grampus.domain.schedules.needs import ticks_of
+from grampus.domain.schedules.window import window_at
+from grampus.domain.workflow import Schedule
 from grampus.ledger.backfills.commands import FireBackfill
+from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.queries import (
     BackfillView,
     TickPlan,
@@ -22,9 +26,10 @@ from grampus.ledger.backfills.queries import (
 from grampus.ledger.backfills.repair_params import repair_params
 from grampus.ledger.backfills.repairs import source_in
 from grampus.ledger.backfills.rows import RUNNING
+from grampus.ledger.backfills.selection import DONE, is_wanted
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.scheduler.core.starts.backfills import repeat_tick, start_ticks
-from grampus.scheduler.starts.tick_calendar import has_time_zone, resolve_tick
+from grampus.scheduler.starts.tick_calendar import has_time_zone, resolve_tick, resolve_window
 
 #: Maximum number of ticks that are considered in one step.
 STEP = 1_000
@@ -35,7 +40,7 @@ class BackfillPlanner:
     time."""
 
     def __init__(self) -> None:
-        self._plans: dict[str, tuple[TickPlan | None, tuple[int, ...]]] = {}
+        self._plans: dict[str, tuple[TickPlan, tuple[int, ...]]] = {}
 
     def forget_others(self, running: list[str]) -> None:
         """Removes the ticks of backfills that do not run any more."""
@@ -68,26 +73,47 @@ class BackfillPlanner:
         some = (view.next_tick, *following[: STEP - 1])
         more = following[-1] if len(following) == STEP else None
         room = max(view.max_parallel - view.open, 1)  # It does not wait, so one place is free.
-        if view.tasks:  # The ledger decides which ticks a repair skips.
-            return start_ticks(now, epoch, id, "all", some, more, {}, room, params)
-        results = read_results(queries, view.schedule, min(some), max(some))
-        return start_ticks(now, epoch, id, view.selected, some, more, results, room, params)
+        selected, results = "all", dict[int, int]()  # The ledger decides what a repair skips.
+        if not view.tasks:
+            selected = view.selected
+            results = read_results(queries, view.schedule, min(some), max(some))
+        if plan.schedule.after and not view.is_listed:
+            wanted = {tick for tick in some if is_wanted(selected, results.get(tick, 0))}
+            count, results = _check_inputs(queries, plan.schedule, some, wanted, room)
+            selected, some, more = "missing", some[:count], (*some, more)[count]
+        return (
+            start_ticks(now, epoch, id, selected, some, more, results, room, params) if some else []
+        )
 
-    def _plan(
-        self, queries: RunQueries, view: BackfillView
-    ) -> tuple[TickPlan | None, tuple[int, ...]]:
-        if view.id not in self._plans and view.cause:
-            self._plans[view.id] = None, dependent_ticks(queries, view.id)
-        elif view.id not in self._plans:
+    def _plan(self, queries: RunQueries, view: BackfillView) -> tuple[TickPlan, tuple[int, ...]]:
+        if view.id not in self._plans:
             plan = read_plan(queries, view.id)
             assert plan is not None
-            _, ticks = ticks_between(plan.schedule, view.first, view.last, view.ticks)
+            if view.is_listed:
+                ticks = dependent_ticks(queries, view.id)
+            else:
+                ticks = ticks_of(plan.sources, view.first, view.last, view.ticks)
             self._plans[view.id] = plan, ticks
         return self._plans[view.id]
 
 
+def _check_inputs(
+    queries: RunQueries, schedule: Schedule, ticks: Sequence[int], wanted: set[int], room: int
+) -> tuple[int, dict[int, int]]:
+    """Returns how many of a follower's next ticks can be decided now, and marks those as done that
+    get no run. A tick without its inputs gets none, and one whose inputs are coming has to wait."""
+    skipped: dict[int, int] = {}
+    for count, tick in enumerate(ticks):
+        state = read_inputs(queries, schedule, tick).state if tick in wanted else "missing"
+        if state == "coming" or count - len(skipped) == room:
+            return count, skipped
+        if state == "missing":
+            skipped[tick] = DONE
+    return len(ticks), skipped
+
+
 def _params(
-    queries: RunQueries, view: BackfillView, plan: TickPlan | None, tick: int
+    queries: RunQueries, view: BackfillView, plan: TickPlan, tick: int
 ) -> tuple[bytes | None, str]:
     """Returns the params of a tick as JSON, or None and the reason why there are none."""
     if source := view.tasks and source_in(queries.database, view.id, view.schedule, tick):
@@ -96,8 +122,9 @@ def _params(
         except ValueError as error:
             return None, storable_reason(str(error))
         return msgspec.json.encode(values), ""
-    if plan is None:
-        return None, "its run was deleted"
+    if plan.schedule.after:
+        window = window_at(plan.sources, tick)
+        return resolve_window(plan.params, plan.schedule, window, view.params)
     given = view.params
     if plan.airflow_rules and not given.get("run_id"):
         timetable = {each.name: each.default for each in plan.params if each.name == "timetable"}

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from functools import cache, partial
+from typing import Literal, NamedTuple
 
 from grampus.domain.definition.polling import looking_limit
+from grampus.domain.schedules.outdated import Outdated
+from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.window import tick_sources
+from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.following.awaited import Awaited
 from grampus.ledger.following.strict_waits import look_at_wait
+from grampus.ledger.links.commands import FoundLink, LinkWait
+from grampus.ledger.links.queries import first_outdated, read_outdated
 from grampus.ledger.runs.flow_commands import WaitDecision
 from grampus.ledger.runs.queries.lending import find_borrower
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -31,15 +36,20 @@ class Looked(NamedTuple):
     #: The workflow, and the run of its tick, whose events can end the wait; "" for none.
     workflow: str
     run: str
+    #: For a wait that ends: what it has used. Propose it before the decision.
+    link: LinkWait | None = None
 
 
 def look_at_workflows(queries: RunQueries, keys: Sequence[WaitKey], now: int) -> list[Looked]:
     """Checks those of the waits that are still open. `now` is the wall time in ms."""
     with queries.database.transaction():
-        return [_look(queries, wait, now) for wait in read_waits(queries, keys)]
+        outdated = cache(partial(read_outdated, queries))
+        return [_look(queries, wait, now, outdated) for wait in read_waits(queries, keys)]
 
 
-def _look(queries: RunQueries, wait: OpenWait, now: int) -> Looked:
+def _look(
+    queries: RunQueries, wait: OpenWait, now: int, outdated: Callable[[], Outdated]
+) -> Looked:
     target = wait.wait.after
     assert target is not None
     key = (wait.run, wait.index, wait.opened)
@@ -51,16 +61,31 @@ def _look(queries: RunQueries, wait: OpenWait, now: int) -> Looked:
     gives_up = wait.since + looking_limit(wait.task)
     if found.outcome == "done" and name == wait.workflow and now < gives_up:
         if borrower := find_borrower(queries.database, queries.graph, name, wait.run):
-            found = Awaited(
-                "later", f"for the end of run {borrower}, which has its place", borrower
-            )
-    if found.outcome != "later":
-        return Looked(WaitDecision(*key, found.outcome, found.reason), True, "", "")
-    if gives_up <= now:
-        return Looked(WaitDecision(*key, "expire", found.reason), True, "", "")
+            text = f"for the end of run {borrower}, which has its place"
+            found = Awaited("later", text, borrower)
+    if found.outcome != "later" or gives_up <= now:
+        outcome: Literal["done", "fail", "expire"]
+        outcome = "expire" if found.outcome == "later" else found.outcome
+        link = _link(wait, found, now, outdated) if queries.has_version(LINK_VERSION) else None
+        return Looked(WaitDecision(*key, outcome, found.reason), True, "", "", link)
     decision = WaitDecision(*key, "later", found.reason, gives_up)
     is_new = (wait.due, wait.reason) != (gives_up, found.reason)
     return Looked(decision, is_new, name, found.run)
+
+
+def _link(
+    wait: OpenWait, found: Awaited, now: int, outdated: Callable[[], Outdated]
+) -> LinkWait | None:
+    """A wait that has failed gets a link too, so that `--dependents` reruns it."""
+    if (need := found.need) is None or wait.wait.order_only:
+        return None
+    warning = ""
+    if found.outcome == "done" and (tick := first_outdated(outdated(), need)) is not None:
+        warning = (
+            f"{describe_tick(need.name, tick, wait.tz)} is outdated, so this run is too. To bring"
+            f" both up to date: grampus backfill start {wait.workflow} --only outdated"
+        )
+    return LinkWait(now, FoundLink(wait.run, wait.index, *need), wait.opened, warning)
 
 
 def _has_time_zones(queries: RunQueries, wait: OpenWait, workflow: str) -> bool:

@@ -15,6 +15,7 @@ from grampus.domain.templates.references import ITEM, TemplateError
 from grampus.domain.templates.template import render_simple, tick_scope
 from grampus.domain.workflow import Approve
 from grampus.errors import InvalidInput
+from grampus.ledger.links.commands import LinkWait
 from grampus.ledger.proposer import Proposer
 from grampus.ledger.runs.events import TaskWork
 from grampus.ledger.runs.flow_commands import DecideWaits, WaitDecision
@@ -88,6 +89,7 @@ class WaitDriver:
         again = self._awaited.begin_look(MAX_WAITS)
         keys = [(wait.run, wait.index, wait.opened) for wait in due if wait.wait.after is not None]
         keys, held = list(dict.fromkeys([*keys, *again])), list[WaitKey]()
+        links = list[LinkWait]()
         for found in await self._reads.query_with_retries(look_at_workflows, keys, now):
             decision = found.decision
             key = (decision.run, decision.index, decision.opened)
@@ -95,6 +97,7 @@ class WaitDriver:
                 held.append(key)
             elif found.is_new:
                 decisions.append(decision)
+                links += filter(None, [found.link])
             self._awaited.watch(key, found.workflow, found.run)
         self._awaited.end_look()
         # They are not watched, and are no longer due if the clock is set back.
@@ -102,7 +105,7 @@ class WaitDriver:
         if not decisions or self._changed.stopped:
             return
         command = DecideWaits(now, epoch, tuple(decisions))
-        if await propose_as_leader(self._proposer, [command], BUSY_RETRY_S):
+        if await propose_as_leader(self._proposer, [*links, command], BUSY_RETRY_S):
             self._awaited.look_again(keys)
             await asyncio.sleep(BUSY_RETRY_S)
 

@@ -37,6 +37,7 @@ class Timing:
     after: Sequence[str] | None = None
     per: str | None = None
     paused: bool | None = None
+    order_only: bool | None = None
     #: Name among several schedules of a workflow.
     name: str | None = None
 
@@ -155,6 +156,7 @@ def after(
     params: Mapping[str, Any] | None = None,
     overlap: str | None = None,
     tz: str | None = None,
+    order_only: bool = False,
     name: str | None = None,
 ) -> Timing:
     """Returns a schedule that starts a run when other workflows succeed.
@@ -171,10 +173,14 @@ def after(
     `overlap`: what happens while another run is active. "queue" (default) starts the next run
         afterwards, "allow" starts it right away, and "cancel_old" cancels the active run first.
     `tz`: the time zone for the periods and `tick`. Default: the first workflow's time zone.
+    `order_only`: the run uses none of their data, so a repair there never makes it outdated.
     `name`: names the schedule if a workflow has several, as in `cron`.
     """
     names = [each if isinstance(each, str) else each.name for each in workflows]
-    return Timing(after=names, per=per, params=params, overlap=overlap, tz=tz, name=name)
+    return Timing(
+        after=names, per=per, params=params, overlap=overlap, tz=tz,
+        order_only=order_only or None, name=name,
+    )  # fmt: skip
 
 
 def template(text: str) -> Any:

@@ -35,9 +35,11 @@ FIELDS: dict[str, Convert] = {
     "after": names,
     "per": one_of(get_args(Per)),
     "paused": boolean,
+    "order_only": boolean,
 }
-#: `paused` was a valid name for a schedule before it became a field.
-_FIELD_NAMES = FIELDS.keys() - {"paused"}
+#: These were valid names for a schedule before they became fields.
+_LATER_FIELDS = {"paused", "order_only"}
+_FIELD_NAMES = FIELDS.keys() - _LATER_FIELDS
 _ALLOWED = "a cron line, or " + ", ".join(FIELDS)
 _IN_EACH = "several schedules cannot share fields: repeat it in each of them"
 
@@ -68,7 +70,7 @@ def read_named_schedules(reader: FieldReader, raw: Mapping[str, object]) -> Sche
         place = f"schedule.{name}"
         if value is None:
             reader.add_problem(place, "has no value", allowed=_ALLOWED)
-        elif name == "paused" and isinstance(value, bool):
+        elif name in _LATER_FIELDS and isinstance(value, bool):
             reader.add_problem(place, _IN_EACH)
         elif (schedule := _read(reader, value, place)) is not None:
             found[name] = schedule

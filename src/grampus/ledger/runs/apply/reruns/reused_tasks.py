@@ -20,6 +20,9 @@ from grampus.ledger.runs.apply.rows.warning_rows import add_warning, copy_warnin
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
 
+#: Begins the reason of a reused task, before the ID of the earlier run.
+AS_IN_RUN = "as in run "
+
 
 def reuse_tasks(tx: RunTransaction, at: int, run: str, rerun: Rerun, plan: Plan) -> None:
     """Carries out the plan for a graph, before the run starts."""
@@ -67,7 +70,7 @@ def copy_outcomes(
     assert row is not None
     rows = list(db.query("SELECT state, mark FROM task_run WHERE run = ? ORDER BY idx", (source,)))
     ended = [(i, TaskState.WAITING, TaskState(rows[there][0])) for i, there in reused.items()]
-    finish_tasks(tx, at, row, graph, ended, f"as in run {source}")
+    finish_tasks(tx, at, row, graph, ended, AS_IN_RUN + source)
     for index, there in reused.items():
         mark = rows[there][1]
         db.execute(

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.domain.workflow import Task, Wait
+from grampus.domain.schedules.awaited_tick import ALL, newest_tick
+from grampus.domain.schedules.window import Window, tick_sources
+from grampus.domain.workflow import Task, Wait, Workflow
 from grampus.ledger.apply_versions import WAIT_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import read_window
+from grampus.ledger.runs.queries.windows import newest_version, read_window
 from grampus.ledger.runs.queries.work.elements import map_item
 
 #: Events of elements are not stored. `due` of an element is the time at which it was opened.
@@ -45,6 +49,8 @@ class OpenWait(Struct, frozen=True):
     reason: str
     #: The value of an element of a `map`, as JSON; None for a task.
     item: bytes | None = None
+    #: Only for `tick: all`: where the window of the run begins, if it has a beginning.
+    start: int | None = None
 
 
 class WaitTimes(NamedTuple):
@@ -120,4 +126,14 @@ def _read(
         run, index, opened, since, task, wait, workflow, version,
         msgspec.json.decode(params), tick, window.tz,
         due, reason, item=map_item(queries, run, index) if index >= FIRST_ELEMENT else None,
+        start=_start_of(queries, graph.workflow, window) if wait.tick == ALL else None,
     )  # fmt: skip
+
+
+def _start_of(queries: RunQueries, workflow: Workflow, window: Window) -> int | None:
+    """The first tick of a schedule with `start` has a window as long as the others."""
+    if window.start is not None:
+        return window.start
+    sources = tick_sources(workflow, window.schedule, partial(newest_version, queries))
+    unbounded = [each._replace(ticks=replace(each.ticks, start=None)) for each in sources]
+    return newest_tick(unbounded, window.end)

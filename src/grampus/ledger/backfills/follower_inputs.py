@@ -1,0 +1,43 @@
+"""Reads whether a tick of a schedule with `after` has its inputs, for backfills and plans."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Literal, NamedTuple
+
+from grampus.domain.schedules.following import Period, planned_in
+from grampus.domain.schedules.needs import needs_of_follower
+from grampus.domain.workflow import Schedule
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.runs.queries.windows import newest_version
+from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
+
+#: An unfinished run for a tick, or a backfill that has yet to reach it.
+_COMING = """
+SELECT 1 FROM run_tick t CROSS JOIN run r ON r.id = t.run
+WHERE t.workflow = ?1 AND t.tick = ?2 AND r.ended IS NULL
+UNION ALL SELECT 1 FROM backfill WHERE workflow = ?1 AND ended IS NULL AND selected != 'failed'
+AND CASE WHEN reverse THEN ?2 BETWEEN first AND next_tick ELSE ?2 BETWEEN next_tick AND last END
+"""
+
+
+class Inputs(NamedTuple):
+    state: Literal["done", "coming", "missing"]
+    #: The workflow that hasn't succeeded, if any.
+    name: str = ""
+
+
+def read_inputs(queries: RunQueries, schedule: Schedule, tick: int) -> Inputs:
+    db, found = queries.database, Inputs("done")
+    for name, first, last in needs_of_follower(schedule, tick):
+        planned = {tick}
+        if schedule.per is not None:
+            planned = planned_in(name, Period(first, last), partial(newest_version, queries))
+        sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ?"
+        done = {each for (each,) in db.query(sql, (name, first, last))}
+        done -= {repair.tick for repair in open_repairs(db, name, first, last)}
+        if not planned or not all(db.one(_COMING, (name, each)) for each in planned - done):
+            return Inputs("missing", name)
+        if planned - done:
+            found = Inputs("coming", name)
+    return found

@@ -1,0 +1,65 @@
+"""Commands about links. They belong to apply version 11."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class FoundLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The task `index` of a run has used the ticks of `used` from `first` to `last`."""
+
+    run: str
+    #: None if the run followed `used`.
+    index: int | None
+    used: str
+    first: int
+    last: int
+
+
+class LinkWait(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="link-wait"):
+    """Records what a wait has used. It precedes the `DecideWaits` that ends the wait, and does
+    nothing if that has been applied."""
+
+    at: int
+    link: FoundLink
+    #: As in `WaitDecision`.
+    opened: int
+    warning: str = ""
+
+
+class CloseLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="close-link"):
+    """Sets the period that a run of a schedule with `per` has used. `apply` can't compute it,
+    because it knows no time zones."""
+
+    at: int
+    run: str
+    first: int
+    last: int
+
+
+class FillLinks(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="fill-links"):
+    """Records the links of the runs from before this version whose `seq` is at least `reached` and
+    less than `below`. Compare-and-set on `below`. With a `reached` of 0, that work is done."""
+
+    at: int
+    below: int
+    reached: int
+    links: tuple[FoundLink, ...]
+
+
+class AcceptDates(
+    Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="accept-dates"
+):
+    """Marks outdated ticks as current, without running them."""
+
+    at: int
+    #: The full name of a schedule.
+    name: str
+    ticks: tuple[int, ...]
+    #: The revision at which the user saw them. What has changed since stays outdated.
+    revision: int
+    #: Ticks, each with a name that it has used and that is still outdated itself.
+    overruled: tuple[tuple[int, str], ...]
+
+
+LinkCommand = LinkWait | CloseLink | FillLinks | AcceptDates

@@ -1,0 +1,127 @@
+"""Handlers for the commands about links."""
+
+from __future__ import annotations
+
+from grampus.domain.schedules.schedule_names import is_named, workflow_of
+from grampus.ledger.airflow.commands import DeclareEnding
+from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.links.commands import AcceptDates, CloseLink, FillLinks, FoundLink, LinkWait
+from grampus.ledger.runs.apply.rows.run_rows import read_run
+from grampus.ledger.runs.apply.rows.warning_rows import add_warning
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal
+from grampus.ledger.subject import Subject, after
+from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
+from grampus.ledger.succeeded_ticks.run_links import find_top
+from grampus.ledger.succeeded_ticks.tick_links import keep_links_of_run, names_of
+
+_NEWEST_SUCCESS = """
+SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run
+WHERE t.workflow = ? AND t.tick = ? AND t.schedule = ? AND r.state = 'SUCCEEDED' AND r.version > ?
+ORDER BY r.ended DESC, r.seq DESC LIMIT 1
+"""
+
+
+def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: bool) -> None:
+    if (row := read_run(tx, link.run)) is None:
+        return
+    task = "" if link.index is None else tx.graph(row.workflow, row.version).label(link.index)
+    if (top := find_top(tx, link.run, task)) is None:
+        return
+    tx.db.execute(
+        f"INSERT OR {'REPLACE' if replaces else 'IGNORE'} INTO run_link"
+        " VALUES (?, ?, ?, ?, ?, ?, '')",
+        (*top, link.used, link.first, link.last, seen),
+    )
+    workflow, _, awaited = link.used.partition("/")
+    if awaited:
+        ask_for_task(tx, at, workflow, awaited)  # Only running code knows what a sensor reads.
+
+
+def link_wait(tx: RunTransaction, command: LinkWait) -> None:
+    link = command.link
+    sql = "SELECT 1 FROM work WHERE run = ? AND idx = ? AND opened = ? AND kind = 'wait'"
+    if tx.db.one(sql, (link.run, link.index, command.opened)):
+        _add(tx, command.at, link, tx.batch.revision, replaces=True)
+        if command.warning:
+            add_warning(tx, link.run, command.warning, index=link.index, counts=False)
+
+
+def link_inputs(tx: RunTransaction, command: DeclareEnding, answer: object) -> None:
+    """Records what a task of Airflow has read from other DAGs."""
+    if isinstance(answer, Refusal) or not command.ending.inputs:
+        return
+    row = read_run(tx, command.run)
+    assert row is not None
+    index = tx.graph(row.workflow, row.version).index[command.task.partition(".")[0]]
+    for each in command.ending.inputs:
+        used = f"{each.workflow}/{each.task}" if each.task else each.workflow
+        link = FoundLink(row.id, index, used, each.tick, each.tick)
+        _add(tx, command.at, link, tx.batch.revision, replaces=True)
+
+
+def close_link(tx: RunTransaction, command: CloseLink) -> None:
+    tx.db.execute(
+        "UPDATE run_link SET first = ?, last = ?, open = '' WHERE run = ? AND open != ''",
+        (command.first, command.last, command.run),
+    )
+    _keep_if_newest(tx, command.run)
+
+
+def _keep_if_newest(tx: RunTransaction, run: str) -> None:
+    """Gives a tick the links of a run that has succeeded already, unless a later one has too."""
+    key = tx.db.one("SELECT workflow, tick, schedule FROM run_tick WHERE run = ?", (run,))
+    if key and tx.db.value(_NEWEST_SUCCESS, (*key, last_deletion(tx.db, key[0])[0])) == run:
+        keep_links_of_run(tx, run, key[2] or key[0], key[1])
+
+
+def fill_links(tx: RunTransaction, command: FillLinks) -> Refusal | None:
+    db = tx.db
+    if db.value("SELECT below FROM unlinked") != command.below:
+        return Refusal("conflict", "these runs have their links already")
+    for link in command.links:
+        _add(tx, command.at, link, 0, replaces=False)
+    for (run,) in db.query(
+        "SELECT id FROM run WHERE seq >= ? AND seq < ?"
+        " AND EXISTS (SELECT 1 FROM run_link WHERE run = id) ORDER BY seq",
+        (command.reached, command.below),
+    ):
+        _keep_if_newest(tx, run)
+    db.execute("UPDATE unlinked SET below = ?", (command.reached,))
+    db.execute("DELETE FROM unlinked WHERE below = 0")
+    return None
+
+
+def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
+    db, schedule, workflow = tx.db, command.name, workflow_of(command.name)
+    rows = [(command.revision, schedule, tick) for tick in command.ticks]
+    db.executemany(
+        "UPDATE tick_link SET stale = 0 WHERE stale > 0 AND stale <= ? AND schedule = ?"
+        " AND tick = ?",
+        rows,
+    )
+    # Otherwise a rerun that reuses the wait would make the tick outdated again.
+    named = schedule if is_named(schedule) else ""
+    db.executemany(
+        "UPDATE run_link SET seen = max(seen, ?) WHERE run IN"
+        " (SELECT run FROM run_tick WHERE workflow = ? AND tick = ? AND schedule = ?)",
+        [(command.revision, workflow, tick, named) for tick in command.ticks],
+    )
+    for name in names_of(tx, workflow):
+        db.executemany(
+            "UPDATE tick_link SET stale = -1 WHERE name = ? AND tick = ? AND schedule = ?"
+            " AND used = ? AND stale = 0",
+            [(name, tick, schedule, used) for tick, used in command.overruled],
+        )
+
+
+LINKS = Subject(
+    LINK_VERSION,
+    commands={
+        LinkWait: link_wait,
+        CloseLink: close_link,
+        FillLinks: fill_links,
+        AcceptDates: accept_dates,
+    },
+    wraps=[after(link_inputs, DeclareEnding)],
+)

@@ -1,0 +1,162 @@
+"""Reads links and outdated ticks, for `RunReaders.query`. Nothing is outdated before apply version
+11. The effort grows with the number of outdated workflows, so usually it is one search."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection
+from functools import partial
+from typing import NamedTuple
+
+from grampus.domain.access.visible import Visible
+from grampus.domain.schedules.needs import Need
+from grampus.domain.schedules.outdated import Date, Link, Outdated, find_outdated
+from grampus.domain.schedules.schedule_names import name_range, workflow_of
+from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.storage.sqlite import Database
+
+_LINK = f"SELECT {', '.join(Link._fields)} FROM tick_link"
+#: SQL conditions for the links that have used the tick `?2` of `?1`. Each has its own index.
+_USING = (
+    "used = ?1 AND last = first AND first = ?2",
+    "used = ?1 AND last > first AND last >= ?2 AND first <= ?2",
+)
+
+
+class Cause(NamedTuple):
+    """Why a tick is outdated."""
+
+    #: The workflow or task that it has used; "" if the caller may not see it.
+    used: str
+    tick: int
+    #: False if that tick is outdated itself.
+    ran_again: bool
+
+
+def read_outdated(queries: RunQueries) -> Outdated:
+    if not queries.has_version(LINK_VERSION):
+        return Outdated((), (), set())
+    db = queries.database
+    stale = list(map(Link._make, db.query(f"{_LINK} WHERE stale > 0")))
+    return find_outdated(stale, partial(_links_to, db))
+
+
+def _links_to(db: Database, name: str) -> list[Link]:
+    where = "WHERE used = ?1 AND stale >= 0 AND last"
+    sql = f"{_LINK} {where} = first UNION ALL {_LINK} {where} > first"
+    return list(map(Link._make, db.query(sql, (name,))))
+
+
+def count_outdated(queries: RunQueries) -> Counter[str]:
+    """Returns the number of outdated ticks of each schedule that has any, by its full name. Ticks
+    that a user started in a workflow with several schedules count under the workflow's name."""
+    return Counter(schedule for schedule, _ in read_outdated(queries).dates())
+
+
+def read_causes(
+    queries: RunQueries, workflow: str, visible: Visible, first: int = 0, last: int = 2**62
+) -> dict[Date, Cause]:
+    """Returns the outdated ticks of a workflow from `first` to `last`, each with one cause."""
+    outdated = read_outdated(queries)
+    dates = {
+        (schedule, tick)
+        for schedule, tick in outdated.dates()
+        if first <= tick <= last and workflow_of(schedule) == workflow
+    }
+    return find_causes(queries.database, outdated, dates, visible)
+
+
+def find_causes(
+    db: Database, outdated: Outdated, dates: Collection[Date], visible: Visible
+) -> dict[Date, Cause]:
+    """An input that has run again comes before one that is only outdated."""
+    found: dict[Date, Cause] = {}
+    for link in sorted(outdated.stale):
+        if (date := (link.schedule, link.tick)) in dates and date not in found:
+            found[date] = Cause(link.used, _changed_tick(db, link), ran_again=True)
+    for link, tick in sorted(outdated.passed_on):
+        if (date := (link.schedule, link.tick)) in dates and date not in found:
+            found[date] = Cause(link.used, tick, ran_again=False)
+    return {
+        date: cause if visible.has(workflow_of(cause.used)) else Cause("", date[1], cause.ran_again)
+        for date, cause in sorted(found.items())
+    }
+
+
+def _changed_tick(db: Database, link: Link) -> int:
+    if link.first == link.last:
+        return link.first
+    sql = "SELECT tick FROM data WHERE name = ? AND tick BETWEEN ? AND ? ORDER BY stamp DESC"
+    return db.value(f"{sql} LIMIT 1", (link.used, link.first, link.last)) or link.first
+
+
+def first_outdated(outdated: Outdated, need: Need) -> int | None:
+    """Returns the oldest of the needed ticks that is outdated, or None."""
+    if need.first == need.last:
+        return need.first if (need.name, need.first) in outdated.successes else None
+    ticks = (tick for name, tick in outdated.successes if name == need.name)
+    return min((tick for tick in ticks if need.first <= tick <= need.last), default=None)
+
+
+def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]], list[Link]]:
+    """Returns the runs that have used a tick, each with the task that waited, and the links of the
+    ticks that have."""
+    runs = " UNION ALL ".join(f"SELECT run, via FROM run_link WHERE {each}" for each in _USING)
+    links = " UNION ALL ".join(f"{_LINK} WHERE {each}" for each in _USING)
+    return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
+
+
+def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:
+    """Returns the dates that have to be repaired for each outdated success."""
+    found = defaultdict[tuple[str, int], set[Date]](set)
+    for link in (*outdated.stale, *(link for link, _ in outdated.passed_on)):
+        found[link.name, link.tick].add((link.schedule, link.tick))
+    return found
+
+
+def read_downstream(db: Database, workflow: str) -> set[str]:
+    """Returns a workflow and all that have used it, directly or not."""
+    used = "(used = ?1 OR used > ?2 AND used < ?3)"
+    sql = " UNION ".join(
+        f"SELECT name FROM tick_link WHERE {used} AND last {op} first" for op in "=>"
+    )
+    found, todo = {workflow}, [workflow]
+    while todo:
+        users = {workflow_of(name) for (name,) in db.query(sql, name_range(todo.pop()))}
+        todo += users - found
+        found |= users
+    return found
+
+
+def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> int:
+    """Returns how many dates are outdated because of the runs of a backfill."""
+    if not queries.has_version(LINK_VERSION):
+        return 0
+    db = queries.database
+    workflow, began = db.one("SELECT workflow, seq FROM backfill WHERE id = ?", (backfill,))
+    rows = db.query(
+        f"{_LINK} l WHERE stale > 0 AND stale > ?4 AND (used = ?1 OR used > ?2 AND used < ?3)"
+        " AND EXISTS (SELECT 1 FROM backfill_tick WHERE backfill = ?5"
+        " AND tick BETWEEN l.first AND l.last)",
+        (*name_range(workflow), began, backfill),
+    )
+    dates = find_outdated(list(map(Link._make, rows)), partial(_links_to, db)).dates()
+    return sum(visible.has(workflow_of(schedule)) for schedule, _ in dates)
+
+
+def count_unlinked(db: Database, workflow: str, first: int, last: int) -> int:
+    """Returns how many ticks succeeded before links were recorded, and have got none since."""
+    count: int = db.value(
+        "SELECT count(*) FROM data d WHERE name = ? AND tick BETWEEN ? AND ? AND stamp = 0"
+        " AND NOT EXISTS (SELECT 1 FROM tick_link WHERE name = d.name AND tick = d.tick)"
+        " AND NOT EXISTS (SELECT 1 FROM run_tick WHERE workflow = d.name AND tick = d.tick)",
+        (workflow, first, last),
+    )
+    return count
+
+
+def is_filled(queries: RunQueries) -> bool:
+    """Returns True once the runs from before apply version 11 have their links."""
+    has_table = queries.has_version(LINK_VERSION)
+    return has_table and queries.database.one("SELECT 1 FROM unlinked") is None

@@ -1,0 +1,110 @@
+"""Records what each run has used, through its rounds and reruns."""
+
+from __future__ import annotations
+
+from grampus.domain.flow.calls import DRIVER
+from grampus.domain.flow.elements import element_index
+from grampus.domain.reruns.selection import Selection
+from grampus.domain.schedules.schedule_names import find_schedule
+from grampus.domain.workflow import Wait
+from grampus.ledger.runs.apply.rows.rerun_rows import read_children
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.apply.workflows.trials import is_trial
+from grampus.ledger.runs.events import Event, RunSubmitted
+from grampus.ledger.runs.graph import Graph
+
+_PARENT = """
+SELECT r.id, r.workflow, r.version, o.idx FROM origin o CROSS JOIN run r ON r.id = o.owner
+WHERE o.run = ?
+"""
+
+
+class LinkOpened(Event, frozen=True, tag="link.opened", kw_only=True):
+    """The leader has to compute the period of a run. This event is published, but not stored."""
+
+
+def head_of(via: str) -> str:
+    """Returns the task of the top run in a path such as `etl.3/ready`."""
+    return via.partition("/")[0].partition(".")[0]
+
+
+def find_top(tx: RunTransaction, run: str, task: str) -> tuple[str, str] | None:
+    """Returns the run that has the links of a task, and the task's path from there. A sub-run is
+    repaired through its parent, which needs the new result. Returns None for a trial."""
+    definition = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
+    while parent := tx.db.one(_PARENT, (run,)):
+        run, definition = parent[0], parent[1:3]
+        task = f"{tx.graph(*definition).label(parent[3])}/{task}"
+    return None if definition is None or is_trial(tx, *definition) else (run, task)
+
+
+def on_submitted(tx: RunTransaction, event: RunSubmitted) -> None:
+    """A rerun begins with the links of its source, and a follower with what it follows."""
+    db, run = tx.db, event.run
+    if event.source:
+        db.execute(
+            "INSERT INTO run_link SELECT ?, via, used, first, last, seen, open FROM run_link"
+            " WHERE run = ?",
+            (run, event.source),
+        )
+    name = event.schedule or event.workflow
+    if event.tick is None:
+        return
+    schedule = find_schedule(tx.graph(event.workflow, event.version).workflow, name)
+    if schedule is None or not schedule.after or schedule.order_only:
+        return
+    if not db.one("SELECT 1 FROM run_link WHERE run = ? AND via = ''", (run,)):
+        open = name if schedule.per else ""
+        rows = [(run, used, event.tick, event.revision, open) for used in schedule.after]
+        db.executemany("INSERT INTO run_link VALUES (?1, '', ?2, ?3, ?3, ?4, ?5)", rows)
+    if schedule.per:
+        tx.emit(LinkOpened, at=event.at, keep=False, run=run)
+
+
+def on_round(tx: RunTransaction, run: str, revision: int) -> None:
+    """Updates the links of a run that starts, or begins a new round. A task that runs again will
+    have links of its own. A reused wait sees the present data if everything after it runs again."""
+    db = tx.db
+    vias = db.query("SELECT DISTINCT via FROM run_link WHERE run = ? ORDER BY via", (run,))
+    if not vias:
+        return
+    *definition, round, selection = db.one(
+        "SELECT workflow, version, round, selection FROM run LEFT JOIN rerun ON run = id"
+        " WHERE id = ?",
+        (run,),
+    )
+    graph = tx.graph(*definition)
+    selected = Selection.parse(selection or "").names if round == 1 else ()
+
+    def is_reused(index: int) -> bool:
+        if graph.is_dynamic:  # Its calls are reused only when the function makes them again.
+            return round > 1 or (selection is not None and graph.label(DRIVER) not in selected)
+        return _keeps_results(tx, run, graph, index)
+
+    for (via,) in vias:
+        index = graph.index.get(head_of(via))
+        if not via:
+            is_renewed = not any(map(is_reused, range(len(graph.tasks))))
+        elif index is None or via in selected or not is_reused(index):
+            db.execute("DELETE FROM run_link WHERE run = ? AND via = ?", (run, via))
+            continue
+        else:
+            after = graph.downstream[index] if isinstance(graph.tasks[index].action, Wait) else ()
+            is_renewed = bool(after) and not any(map(is_reused, after))
+        if is_renewed:
+            sql = "UPDATE run_link SET seen = ? WHERE run = ? AND via = ?"
+            db.execute(sql, (revision, run, via))
+
+
+def _keeps_results(tx: RunTransaction, run: str, graph: Graph, index: int) -> bool:
+    """Returns True if a run that begins keeps the result of a task, or a part of it."""
+    db = tx.db
+    sql = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
+    if db.one(sql, (run, index)) or (index in graph.starts and read_children(db, run, index)):
+        return True
+    return index in graph.maps and bool(
+        db.one(
+            "SELECT 1 FROM element WHERE run = ? AND idx >= ? AND idx < ? AND state = 'SUCCEEDED'",
+            (run, element_index(index, 0), element_index(index + 1, 0)),
+        )
+    )

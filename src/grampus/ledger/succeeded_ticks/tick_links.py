@@ -1,0 +1,86 @@
+"""Gives each success a stamp and the links of its run, and marks the links that it makes stale."""
+
+from __future__ import annotations
+
+from grampus.domain.schedules.needs import find_dependencies
+from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.graph import Graph
+from grampus.ledger.succeeded_ticks.run_links import head_of
+
+#: SQL condition for the rows of a workflow and its tasks. Its values are `name_range`.
+OF_WORKFLOW = "(name = ? OR name > ? AND name < ?)"
+#: A workflow, and those of its tasks whose successes are recorded.
+_NAMES = "SELECT ?1 UNION ALL SELECT name FROM data_name WHERE name > ?2 AND name < ?3"
+
+
+def names_of(tx: RunTransaction, workflow: str) -> list[str]:
+    return [name for (name,) in tx.db.query(_NAMES, name_range(workflow))]
+
+
+def stamp(tx: RunTransaction, name: str, tick: int, revision: int) -> None:
+    """Records that a workflow or task has succeeded for a tick, perhaps once more."""
+    values = revision, name, tick
+    tx.db.execute("UPDATE data SET stamp = ? WHERE name = ? AND tick = ?", values)
+    mark = "UPDATE tick_link SET stale = ?1 WHERE used = ?2"
+    tx.db.execute(f"{mark} AND last = first AND first = ?3", values)
+    tx.db.execute(f"{mark} AND last > first AND last >= ?3 AND first <= ?3", values)
+
+
+def keep_links_of_run(tx: RunTransaction, run: str, schedule: str, tick: int) -> None:
+    """Replaces the links of a tick by those of the run that has succeeded for it."""
+    for name in names_of(tx, workflow_of(schedule)):
+        keep_links(tx, run, schedule, tick, name)
+
+
+def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str) -> None:
+    """Does the same for one name: the workflow, or one of its tasks. A task has used only what was
+    waited for before it."""
+    db, (workflow, _, task) = tx.db, name.partition("/")
+    # A run without a named schedule counts for all of them.
+    db.execute(
+        "DELETE FROM tick_link WHERE name = ? AND tick = ? AND (schedule = ? OR ?)",
+        (name, tick, schedule, not is_named(schedule)),
+    )
+    links = db.query(
+        "SELECT via, used, first, last, seen FROM run_link WHERE run = ? ORDER BY via, used, first",
+        (run,),
+    )
+    if not links:
+        return
+    if task:
+        graph = tx.graph(workflow, db.value("SELECT version FROM run WHERE id = ?", (run,)))
+        index = graph.index.get(task)
+        sql = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
+        if index is None or not db.one(sql, (run, index)):
+            return
+        links = [link for link in links if _leads_to(graph, link[0], index)]
+    ignored = order_only_names(tx, workflow)
+    for via, used, first, last, seen in links:
+        if used in ignored:
+            continue
+        newer = db.value(
+            "SELECT max(stamp) FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND stamp > ?",
+            (used, first, last, seen),
+        )
+        row = name, tick, schedule, via, used, first, last, newer or 0
+        db.execute("INSERT INTO tick_link VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
+
+
+def _leads_to(graph: Graph, via: str, index: int) -> bool:
+    start = graph.index.get(head_of(via))
+    return start is None or start == index or index in graph.all_downstream([start])
+
+
+def order_only_names(tx: RunTransaction, workflow: str) -> set[str]:
+    """The newest version decides, so that `order_only` also covers the runs before it."""
+    version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
+    graph = tx.find_graph(workflow, version)
+    return set() if graph is None else find_dependencies(graph.workflow)[1]
+
+
+def forget_order_only(tx: RunTransaction, workflow: str) -> None:
+    """Call it when a workflow is published."""
+    for used in sorted(order_only_names(tx, workflow)):
+        sql = f"DELETE FROM tick_link WHERE {OF_WORKFLOW} AND used = ?"
+        tx.db.execute(sql, (*name_range(workflow), used))
