@@ -39,6 +39,7 @@ NAMES = (
     "suspended",
     "repairs",
     "rerun_plans",
+    "outdated_dates",
     *("checksum", "commands", "console", "gateway", "serving", "burst", "pipeline", "workbench"),
     "workflow_page",
     "visitors",
@@ -56,6 +57,7 @@ NAMES = (
     "datasets",
 )
 BRIEF = {
+    "outdated_dates": ["--dates", "50", "--workflows", "20"],
     "rerun_plans": ["--rounds", "1"],
     "repairs": ["--runs", "5"],
     "datasets": ["--mib", "128", "--commits", "50"],

@@ -129,6 +129,7 @@ EXPECTED = {
     "DELETE /api/v1/grants", "GET /api/v1/tokens", "POST /api/v1/tokens", "GET /api/v1/audit",
     "DELETE /api/v1/tokens/{token}", "POST /api/v1/cluster/token/renew",
     "GET /api/v1/backfills", "POST /api/v1/backfills", "GET /api/v1/backfills/{id}",
+    "POST /api/v1/backfills:accept",
     "POST /api/v1/backfills:preview", "POST /api/v1/backfills/{id}/{action}",
     "GET /api/v1/hooks", "PUT /api/v1/hooks/{name}", "DELETE /api/v1/hooks/{name}",
     "POST /api/v1/hooks/{name}", "POST /api/v1/topics/{topic}",

@@ -62,6 +62,7 @@ def bodies(team: Team) -> dict[str, Any]:
         "startRuns": {"items": [{"workflow": team.name}]},
         "startBackfill": team.days(),
         "previewBackfill": team.days(),
+        "acceptOutdated": {"workflow": team.name},
         "muteAlerts": {"workflows": team.name, "seconds": 1},
     }
 

@@ -74,6 +74,7 @@ from grampus.api.routes.runs import (
     files,
     inputs,
     metrics,
+    outdated,
     questions,
     rendered_inputs,
     reruns,
@@ -166,7 +167,7 @@ TAGS = [
 #: The modules with routes, in the order of matching.
 MODULES = (
     workflows, versions, batch, trials, starts, runs, results, control, task_control, story,
-    publishing, explore, schedules, deliveries, hooks, backfills,
+    publishing, explore, schedules, deliveries, hooks, backfills, outdated,
     source_code, deployments, rollback,
     services, traffic, trying, streams, workers, cluster, kv_txn, kv, kv_sessions, kv_holders,
     overview, grid, elements, calls, metrics, files, inputs, rendered_inputs, visits, reruns,

@@ -83,7 +83,7 @@ def workflow_answer(
     view: WorkflowView, passwords: bool = False, origin: OriginView | None = None
 ) -> WorkflowAnswer:
     definition = definition_fields(view.definition, passwords)
-    return WorkflowAnswer.of(view, definition=definition, origin=origin_answer(origin))
+    return WorkflowAnswer.of(view, definition=definition, origin=origin_answer(origin), outdated=0)
 
 
 def origin_answer(view: OriginView | None) -> OriginAnswer | None:

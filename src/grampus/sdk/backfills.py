@@ -20,11 +20,12 @@ from grampus.sdk.http.versions import needing
 from grampus.sdk.http.waiting import RepeatedRead
 from grampus.sdk.tracing.param_values import param_json
 
-Only = Literal["missing", "failed", "all"]
+Only = Literal["missing", "failed", "all", "outdated"]
 #: Time between two requests of `wait`, in seconds.
 INTERVAL_S = 1.0
 #: How long the server may need to plan the repair of 100,000 ticks, in seconds.
 _PLANNING_S = 300
+_OUTDATED = "outdated dates need apply version 11"
 _REVERSE = "this backfill runs the newest tick first"
 
 
@@ -49,7 +50,7 @@ class Backfills:
     def start(
         self,
         workflow: str,
-        first: str | date,
+        first: str | date | None = None,
         last: str | date | None = None,
         *,
         params: Mapping[str, Any] | None = None,
@@ -69,9 +70,12 @@ class Backfills:
         Raises Refused if it would overlap with a different one.
 
         `first`, `last`: dates, or times in the schedule's time zone. `last` defaults to now.
+            `first` is required, except for outdated ticks.
         `params`: values by name, the same for each run.
         `only`: "missing" skips ticks that succeeded or have an active run, "failed" selects ticks
-            whose runs failed, and "all" selects every tick.
+            whose runs failed, and "all" selects every tick. "outdated" repairs the ticks that used
+            something which has run again since, after their outdated inputs. It raises Refused if
+            there are none, so check with `preview` first.
         `max_parallel`: how many runs can be active at once.
         `max_failed`: pauses the backfill after this many failures.
         `version`: the workflow version to run. Default: the newest.
@@ -80,8 +84,8 @@ class Backfills:
             ticks that this version has already repaired.
         `from_failure`: repairs the runs that didn't succeed, without selecting any other tasks.
         `without_run`: in a repair, whether a tick that has no run raises Refused, is skipped, or
-            runs every task.
-        `dependents`: in a repair, also reruns the runs of other workflows that depend on these.
+            runs every task. Followers without a run start only with "run".
+        `dependents`: in a repair, also reruns whatever depends on these ticks.
         """
         body = _body(workflow, first, last, params, only, version, reverse) | {
             "max_parallel": max_parallel,
@@ -96,7 +100,7 @@ class Backfills:
     def preview(
         self,
         workflow: str,
-        first: str | date,
+        first: str | date | None = None,
         last: str | date | None = None,
         *,
         params: Mapping[str, Any] | None = None,
@@ -113,6 +117,27 @@ class Backfills:
         body |= _repair_fields(tasks, from_failure, without_run, dependents)
         with self._needing(body):
             return self._api.post("/backfills:preview", BackfillPreview, body, work=_work(body))
+
+    def accept(
+        self,
+        workflow: str,
+        first: str | date | None = None,
+        last: str | date | None = None,
+        *,
+        dependents: bool = False,
+        dry_run: bool = False,
+    ) -> BackfillPreview:
+        """Marks the outdated ticks of a workflow as current without running them, and returns them
+        in `dates`.
+
+        `first`, `last`: only the ticks in this range.
+        `dependents`: also those of the workflows downstream.
+        `dry_run`: only returns them.
+        """
+        body: dict[str, Any] = {"workflow": workflow, "dependents": dependents, "dry_run": dry_run}
+        body |= {name: _text(end) for name, end in (("first", first), ("last", last)) if end}
+        with needing(self._api, 11, _OUTDATED):
+            return self._api.post("/backfills:accept", BackfillPreview, body, work=_PLANNING_S)
 
     def show(self, id: str) -> Backfill:
         """Returns a backfill with its first failed ticks. Raises NotFound."""
@@ -156,6 +181,8 @@ class Backfills:
         return view
 
     def _needing(self, body: Mapping[str, Any]) -> AbstractContextManager[None]:
+        if body.get("only") == "outdated":
+            return needing(self._api, 11, _OUTDATED)
         if _is_repair(body):
             return needing(self._api, 10, "a backfill of selected tasks needs apply version 10")
         return needing(self._api, 8, _REVERSE if "reverse" in body else "")
@@ -171,7 +198,7 @@ class _Named(msgspec.Struct):
 
 def _body(
     workflow: str,
-    first: str | date,
+    first: str | date | None,
     last: str | date | None,
     params: Mapping[str, Any] | None,
     only: Only,
@@ -180,7 +207,7 @@ def _body(
 ) -> dict[str, Any]:
     body = {
         "workflow": workflow,
-        "first": _text(first),
+        "first": None if first is None else _text(first),
         "last": None if last is None else _text(last),
         "params": param_json(dict(params or {})),
         "only": only,
@@ -204,7 +231,7 @@ def _repair_fields(
 
 
 def _is_repair(body: Mapping[str, Any]) -> bool:
-    return "tasks" in body or "from_failure" in body
+    return "tasks" in body or "from_failure" in body or body.get("only") == "outdated"
 
 
 def _work(body: Mapping[str, Any]) -> int:

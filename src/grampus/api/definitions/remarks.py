@@ -5,6 +5,7 @@ from __future__ import annotations
 from grampus.api.backend import Backend
 from grampus.api.definitions.datasets import describe_datasets
 from grampus.api.definitions.followed_workflows import describe_followed
+from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.definitions.resources import describe_resources
 from grampus.api.definitions.secrets import describe_secrets
 from grampus.api.definitions.started_workflows import describe_started
@@ -27,6 +28,9 @@ async def remarks_on(backend: Backend, workflow: Workflow, created: bool, visibl
     if tasks := [(t.name, t.group) for t in workflow.tasks if t.group != DEFAULT_GROUP]:
         workers = await backend.reads.query(RunQueries.workers)
         notes += describe_groups(tasks, {each.group for each in workers if each.state == "LIVE"})
+    notes += await backend.reads.query(
+        describe_partial_waits, workflow, visible, backend.clock.now()
+    )
     notes += await describe_resources(backend, workflow)
     notes += await describe_datasets(backend, workflow)
     return "\n".join(filter(None, notes))

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from grampus.api.schemas.base import time_text
 from grampus.ledger.access.commands import AddPerson, CreateApiToken, GrantRole, RevokeRole
 from grampus.ledger.airflow.commands import StartDagRun
 from grampus.ledger.alerts.commands import AddLabeledAlertRule
 from grampus.ledger.approvals.commands import AnswerTask
 from grampus.ledger.bucket.commands import SetBucket, UnsetBucket
-from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
 from grampus.ledger.keys.join_token_commands import CreateReusableToken
+from grampus.ledger.links.commands import AcceptDates
 from grampus.ledger.notes.commands import ChangeNotes, MoveNote
 from grampus.ledger.publishing.commands import SubmitTrialGroup
 from grampus.ledger.quotas.commands import DeleteQuota, SetQuota
@@ -32,6 +34,10 @@ def target_of(command: object) -> str:
     match command:
         case WithWindows() | WithDependents() | StartDagRun():
             return target_of(command.command)
+        case RepairOutdated():
+            return target_of(command.backfills[0])
+        case AcceptDates(ticks=(first, *_) as ticks):
+            return f"{command.name} from {time_text(first)} to {time_text(ticks[-1])}"
         case AddLabeledAlertRule():
             return target_of(command.rule)
         case SubmitRun() | SubmitPart() | SubmitTrial() | SubmitTrialGroup():

@@ -9,7 +9,7 @@ increase in a line that did not exist before.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from grampus.api.run_counts import LIMITS_S, SKIPPED_OUTCOMES, Durations, RunCounts
 from grampus.domain.resources.demand import Demand
@@ -25,6 +25,13 @@ def render_runs(counts: RunCounts, measures: Measures, now: int) -> str:
         *_pool_lines(measures),
         *_notification_lines(measures),
     )
+    return "".join(f"{line}\n" for line in lines)
+
+
+def render_outdated(counts: RunCounts, outdated: Mapping[str, int]) -> str:
+    name = "grampus_outdated_ticks"
+    lines = list(_head(name, "gauge", "Ticks that used something which has run again since."))
+    lines += (f'{name}{{workflow="{each}"}} {outdated.get(each, 0)}' for each in counts.named)
     return "".join(f"{line}\n" for line in lines)
 
 

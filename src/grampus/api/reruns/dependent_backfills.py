@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from grampus.api.backend import Backend
 from grampus.api.requests.author import author_name
@@ -13,11 +13,15 @@ from grampus.api.reruns.preview import Preview
 from grampus.api.rights.rights import Rights
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.reruns import DependentRun
+from grampus.domain.reruns.selection import UNFINISHED
+from grampus.domain.schedules.outdated import without_deadlocks
 from grampus.errors import Forbidden, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
-from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.backfills.commands import StartRepair
+from grampus.ledger.backfills.repairs import NEW_RUN
 from grampus.ledger.dependents.commands import Cause, DependentTick, WithDependents
+from grampus.ledger.links.queries import is_filled
 
 _MAX_FAILED = 10
 
@@ -37,23 +41,57 @@ def describe_dependents(found: Sequence[Dependent], rights: Rights) -> list[Depe
     ]
 
 
+def split_new(
+    found: Sequence[Dependent], without_run: str = "stop"
+) -> tuple[list[Dependent], list[Dependent]]:
+    """Returns the dependents that run, and the followers without a run that don't."""
+    if without_run == "run":
+        return list(found), []
+    kept, left_out = [], set[tuple[str, int]]()
+    for each in found:  # Each comes after something that it needs.
+        if each.is_new or each.needs <= left_out:
+            left_out.add((each.schedule, each.tick))
+        else:
+            kept.append(each)
+    return kept, [each for each in found if each.is_new]
+
+
 def _reason(dependent: Dependent, upstream: str) -> str:
     if dependent.is_started:
         return f"{upstream} started it, and the repair may do so again"
+    if dependent.is_new:
+        return f"it follows {upstream}, and has no run"
     return f"it depends on {upstream}"
+
+
+async def require_links(backend: Backend, what: str) -> None:
+    """Raises unless the ledger knows what each run has used."""
+    await require_version(backend, LINK_VERSION, what)
+    if not await backend.reads.query(is_filled):
+        raise Refused(
+            "the cluster was just upgraded, and is still working out which runs depend on each"
+            " other. Try again in a minute"
+        )
+
+
+def require_all(workflows: Iterable[str], rights: Rights, if_hidden: str) -> None:
+    """Raises Forbidden unless the caller may rerun them all. A hidden one isn't named."""
+    names = sorted(workflows)
+    if not all(map(rights.visible.has, names)):
+        raise Forbidden(if_hidden)
+    for name in names:
+        rights.require(name, why="this reruns other workflows too")
 
 
 def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
     """Returns why they can't be rerun, or None. Raises Forbidden."""
-    for name in sorted({each.workflow for each in found}):
-        if not rights.visible.has(name):
-            raise Forbidden(
-                "a workflow that you may not see depends on this one. Ask an admin, or leave out"
-                " --dependents"
-            )
-        rights.require(name, why="--dependents reruns other workflows too")
+    hidden = "a workflow that you may not see depends on this one. Ask an admin, or leave out"
+    require_all({each.workflow for each in found}, rights, f"{hidden} --dependents")
     if len(found) > MAX_DEPENDENTS:
-        return f"more than {MAX_DEPENDENTS:,} runs depend on this repair. Choose a shorter range"
+        return (
+            f"more than {MAX_DEPENDENTS:,} runs depend on this repair. Leave out --dependents, and"
+            " then run `grampus backfill start` with --only outdated --dependents"
+        )
     by_tick: dict[tuple[str, int], str] = {}
     for each in found:
         obstacle, other = each.obstacle, by_tick.setdefault((each.schedule, each.tick), each.run)
@@ -70,9 +108,9 @@ def check_dependents(found: Sequence[Dependent], rights: Rights) -> str | None:
 async def with_dependents_of_run(
     backend: Backend, rights: Rights, command: Cause, source: str, preview: Preview
 ) -> WithDependents:
-    await require_version(backend, RERUN_VERSION, "rerunning dependents")
+    await require_links(backend, "rerunning dependents")
     found = await backend.reads.query(dependents_of_run, source, preview.running(), rights.visible)
-    return with_dependents(backend, rights, command, found)
+    return with_dependents(backend, rights, command, split_new(found)[0])
 
 
 def with_dependents(
@@ -86,6 +124,7 @@ def with_dependents(
         groups[each.schedule].append(each)
     ids = {"": ""} | {name: BACKFILL_PREFIX + run_id(backend.entropy(8)) for name in groups}
     backfills = []
+    ordered = without_deadlocks({(each.schedule, each.tick): each.needs for each in found})
     for schedule, runs in groups.items():
         runs.sort(key=lambda each: each.tick)
         start = StartRepair(
@@ -102,18 +141,28 @@ def with_dependents(
             max_parallel=1,  # Nobody has said that its dates are independent of each other.
             max_failed=command.max_failed if isinstance(command, StartRepair) else _MAX_FAILED,
             by=author_name(),
-            tasks=",".join(sorted({task for each in runs for task in each.tasks})),
+            tasks=",".join(sorted({task for each in runs for task in each.tasks})) or UNFINISHED,
             dependents=True,
         )
         ticks = tuple(
             DependentTick(
                 each.tick,
                 each.run,
-                ",".join(sorted(each.tasks)),
-                tuple((ids[name], tick) for name, tick in sorted(each.needs)),
+                _tasks_of(each),
+                tuple(
+                    (ids[name], tick)
+                    for name, tick in sorted(each.needs)
+                    if not name or (name, tick) in ordered[schedule, each.tick]
+                ),
                 each.is_started,
             )
             for each in runs
         )
         backfills.append((start, ticks))
     return WithDependents(command.at, command, tuple(backfills))
+
+
+def _tasks_of(dependent: Dependent) -> str:
+    if dependent.is_new:
+        return NEW_RUN
+    return ",".join(sorted(dependent.tasks)) if dependent.run else ""

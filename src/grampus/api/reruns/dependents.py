@@ -1,8 +1,7 @@
-"""Finds the runs of other workflows that waited for repaired runs, or were started by them."""
+"""Finds the runs and dates that have used repaired runs, or were started by them."""
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
 from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -13,27 +12,33 @@ from grampus.api.backend import Backend
 from grampus.api.reruns.preview import Preview, preview_repair
 from grampus.domain.access.visible import Visible
 from grampus.domain.flow.calls import DRIVER
+from grampus.domain.flow.rules import FlowRules
 from grampus.domain.reruns.selection import Selection
-from grampus.domain.schedules.awaited_tick import awaited_tick
-from grampus.domain.schedules.following import period_of
-from grampus.domain.schedules.schedule_names import schedules_of, workflow_of
+from grampus.domain.schedules.needs import find_dependencies, follower_tick
+from grampus.domain.schedules.outdated import Date
+from grampus.domain.schedules.schedule_names import (
+    find_schedule,
+    name_range,
+    workflow_of,
+)
 from grampus.domain.workflow import Wait, Workflow
-from grampus.ledger.airflow.queries import find_readers
+from grampus.ledger.apply_versions import LINK_VERSION
+from grampus.ledger.backfills.follower_inputs import read_inputs
 from grampus.ledger.backfills.repairs import find_source
-from grampus.ledger.runs.apply.overlap import PUBLISHED
+from grampus.ledger.backfills.ticks import tick_results
+from grampus.ledger.links.queries import read_users
 from grampus.ledger.runs.apply.rows.started_rows import read_started
 from grampus.ledger.runs.queries.queries import RunQueries
-from grampus.ledger.runs.queries.windows import find_window, newest_version
+from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.replacements import newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
+from grampus.ledger.succeeded_ticks.run_links import head_of
 from grampus.storage.sqlite import Database
 
 #: The search stops when it has found more.
 MAX_DEPENDENTS = 5_000
 #: One query follows this many repairs.
 _CHUNK = 200
-#: A wait in another state hasn't let anything through, and will see the repaired data by itself.
-_HAS_WAITED = ("SUCCEEDED", "FAILED", "TIMED_OUT")
 
 
 class Repaired(NamedTuple):
@@ -46,10 +51,13 @@ class Repaired(NamedTuple):
     schedule: str = ""
     #: False if other workflows can't wait for it, because it stands for no planned tick.
     is_planned: bool = True
+    #: As in `Dependent`.
+    is_new: bool = False
 
 
 @dataclass
 class Dependent:
+    #: "" if the date has none, so that the whole workflow runs.
     run: str
     schedule: str
     tick: int
@@ -62,6 +70,8 @@ class Dependent:
     obstacle: str = ""
     #: A task or an event of `upstream` has started it.
     is_started: bool = False
+    #: It follows `upstream`, but has never had a run for this tick.
+    is_new: bool = False
 
     @property
     def workflow(self) -> str:
@@ -69,18 +79,19 @@ class Dependent:
 
 
 class _Use(NamedTuple):
-    """A run, the tasks from which it has to run again, and the repair that makes this necessary."""
+    """A dependent, the tasks from which it has to run again, and the repair that causes this."""
 
-    run: str
+    dependent: Dependent
     tasks: list[str]
     change: Repaired
-    is_started: bool = False
 
 
 def dependents_of_run(
     queries: RunQueries, run: str, tasks: frozenset[str] | None, visible: Visible
 ) -> list[Dependent]:
     db = queries.database
+    if not queries.has_version(LINK_VERSION):
+        return []
     if (row := db.one("SELECT workflow, tick FROM run WHERE id = ?", (run,))) is None:
         return []
     repaired = Repaired(run, row[1], tasks, is_planned=_is_planned(db, run))
@@ -105,6 +116,8 @@ async def dependents_of_range(
     backend: Backend, workflow: str, repaired: Sequence[Repaired], visible: Visible
 ) -> list[Dependent]:
     """Like `find_dependents`, in many short queries, so that other requests get their turn."""
+    if not await backend.reads.query(RunQueries.has_version, LINK_VERSION):
+        return []
     walk = _Walk(workflow, repaired, visible)
     while not walk.is_over:
         await backend.reads.query(walk.step)
@@ -117,7 +130,9 @@ class _Walk:
     def __init__(self, workflow: str, repaired: Sequence[Repaired], visible: Visible) -> None:
         self._workflow, self._visible = workflow, visible
         self._left = deque[tuple[str, Sequence[Repaired]]]()
-        self.found: dict[str, Dependent] = {}
+        #: The repairs that the user has asked for, by tick.
+        self._own = {each.tick: each for each in repaired}
+        self.found: dict[str | Date, Dependent] = {}
         self._add(workflow, repaired)
 
     @property
@@ -130,74 +145,155 @@ class _Walk:
 
     def step(self, queries: RunQueries) -> None:
         upstream, changes = self._left.popleft()
-        search, grown = _Search(queries), {}
-        for use in search.uses_of(upstream, changes):
-            new = search.describe(use, upstream)
-            if new is None or new.workflow in (self._workflow, upstream):
+        grown = {}
+        for new, tasks, change in _Search(queries, upstream).uses_of(changes):
+            if self._is_covered(queries, new, tasks, change):
                 continue
-            each = self.found.setdefault(new.run, new)
+            key = new.run or (new.schedule, new.tick)
+            is_first, each = key not in self.found, self.found.setdefault(key, new)
             if len(self.found) > MAX_DEPENDENTS:
                 return
-            each.needs.add((use.change.schedule, use.change.tick))
-            each.is_started |= use.is_started
-            if not each.tasks.issuperset(use.tasks):
-                each.tasks.update(use.tasks)
-                grown[each.run] = each
+            each.needs.add((change.schedule, change.tick))
+            each.is_started |= new.is_started
+            if is_first or not each.tasks.issuperset(tasks):
+                each.tasks.update(tasks)
+                grown[key] = each
         following = defaultdict[str, list[Repaired]](list)
         for each in grown.values():
             preview = _preview(queries, each, self._visible)
             each.obstacle = preview.obstacle.text if preview.obstacle else ""
-            is_planned = _is_planned(queries.database, each.run)
+            is_planned = not each.run or _is_planned(queries.database, each.run)
             following[each.workflow].append(
-                Repaired(each.run, each.tick, preview.running(), each.schedule, is_planned)
+                Repaired(
+                    each.run, each.tick, preview.running(), each.schedule, is_planned, each.is_new
+                )
             )
         for workflow, repaired in following.items():
             self._add(workflow, repaired)
 
+    def _is_covered(
+        self, queries: RunQueries, new: Dependent, tasks: list[str], change: Repaired
+    ) -> bool:
+        """Returns True if the dependent needs no rerun of its own."""
+        if new.is_started:  # Otherwise workflows that start each other would never end.
+            return new.workflow in (self._workflow, new.upstream)
+        own = self._own.get(new.tick) if new.workflow == self._workflow else None
+        if own is None or own.run != new.run or change.schedule or change.tick > new.tick:
+            return False
+        # The repair takes its dates in order, so it only has to repeat what follows the wait.
+        graph = queries.graph(new.workflow, new.version)
+        assert graph is not None
+        heads = [graph.index[head_of(task)] for task in tasks]
+        after = {graph.label(down) for head in heads for down in graph.downstream[head] or [head]}
+        return own.tasks is None or own.tasks >= after
+
 
 def _preview(queries: RunQueries, each: Dependent, visible: Visible) -> Preview:
     if queries.database.value("SELECT ended FROM run WHERE id = ?", (each.run,)) is None:
-        return Preview()  # It is planned once it has ended.
+        return Preview()  # It is planned once it has ended, or it runs completely.
     selection = Selection(tuple(sorted(each.tasks)), unfinished=True)
     return preview_repair(queries, each.run, each.schedule, each.version, selection, {}, visible)
 
 
+def selection_for(workflow: Workflow | None, via: str, used: str) -> list[str]:
+    """Returns the tasks from which a run has to be repeated if `via` has waited for `used`. They
+    are those of the newest version, which may have renamed or removed that wait."""
+    if workflow is None:
+        return []
+    if not via:
+        return _roots(workflow)
+    if any(task.name == head_of(via) for task in workflow.tasks):
+        return [via]
+    return [
+        task.name
+        for task in workflow.tasks
+        if isinstance(task.action, Wait) and task.action.after == used
+    ]
+
+
+def _roots(workflow: Workflow) -> list[str]:
+    """Returns the selection that reruns all of a workflow."""
+    if workflow.tasks[DRIVER].dynamic:
+        return [workflow.tasks[DRIVER].name]
+    upstream = FlowRules(workflow.tasks).upstream
+    return [task.name for task, ups in zip(workflow.tasks, upstream, strict=True) if not ups]
+
+
+def followers_without_run(queries: RunQueries, workflow: str, tick: int) -> Iterator[Date]:
+    """Yields the dates that follow a tick, but have neither run nor succeeded."""
+    db = queries.database
+    sql = "SELECT schedule FROM follower_name WHERE name = ? ORDER BY schedule"
+    for (name,) in db.query(sql, (workflow,)):
+        follower = newest_version(queries, workflow_of(name))
+        schedule = None if follower is None else find_schedule(follower, name)
+        if schedule is None or schedule.order_only:
+            continue
+        own = follower_tick(schedule, tick)
+        if find_source(db, name, own) or tick_results(db, name, own, own):
+            continue
+        if schedule.per is None or read_inputs(queries, schedule, own).state == "done":
+            yield name, own
+
+
 class _Search:
-    """The newest version of each workflow tells which others it depends on."""
+    """Finds what has used the runs of one workflow."""
 
-    def __init__(self, queries: RunQueries) -> None:
-        self._queries, self._db = queries, queries.database
+    def __init__(self, queries: RunQueries, upstream: str) -> None:
+        self._queries, self._db, self._upstream = queries, queries.database, upstream
         self._newest = cache(partial(newest_version, queries))
-        sql = "SELECT name, version FROM workflow WHERE deleted = 0 ORDER BY name"
-        self._versions: dict[str, int] = {name: number for name, number in self._db.query(sql)}
+        self._order_only = cache(self._read_order_only)
+        sql = "SELECT name FROM data_name WHERE name > ?2 AND name < ?3 UNION ALL SELECT ?1"
+        self._names: list[str] = [name for (name,) in self._db.query(sql, name_range(upstream))]
 
-    def describe(self, use: _Use, upstream: str) -> Dependent | None:
-        row = self._db.one(
-            "SELECT r.workflow, r.tick, t.schedule FROM run r LEFT JOIN run_tick t ON t.run = r.id"
-            " WHERE r.id = ?",
-            (use.run,),
-        )
-        if row is None or row[0] not in self._versions:
-            return None
-        schedule = row[2] or row[0]
-        newest = use.run
-        if not use.is_started:
-            newest = find_source(self._db, schedule, row[1], use.run) or use.run
-        return Dependent(newest, schedule, row[1], self._versions[row[0]], upstream)
-
-    def uses_of(self, upstream: str, changes: Sequence[Repaired]) -> Iterator[_Use]:
+    def uses_of(self, changes: Sequence[Repaired]) -> Iterator[_Use]:
         for change in changes:
             yield from self._started(change)
-            yield from self._readers(upstream, change)
-        changes = [change for change in changes if change.is_planned]
-        for name in self._versions:
-            if name == upstream or (workflow := self._newest(name)) is None:
+            if change.is_planned:
+                yield from self._linked(change)
+                yield from self._new_followers(change)
+
+    def _dependent(self, run: str, schedule: str, tick: int) -> Dependent:
+        sql = "SELECT version FROM workflow WHERE name = ?"
+        version = self._db.value(sql, (workflow_of(schedule),))
+        return Dependent(run, schedule, tick, version, self._upstream)
+
+    def _date_of(self, run: str) -> Date | None:
+        """Returns None if its workflow has been deleted since."""
+        workflow, version, tick, schedule = self._db.one(
+            "SELECT r.workflow, r.version, r.tick, t.schedule FROM run r"
+            " LEFT JOIN run_tick t ON t.run = r.id WHERE r.id = ?",
+            (run,),
+        )
+        is_gone = self._newest(workflow) is None or version <= last_deletion(self._db, workflow)[0]
+        return None if is_gone else (schedule or workflow, tick)
+
+    def _read_order_only(self, name: str) -> set[str]:
+        workflow = self._newest(name)
+        return set() if workflow is None else find_dependencies(workflow)[1]
+
+    def _linked(self, change: Repaired) -> Iterator[_Use]:
+        for name in self._names:
+            task = name.partition("/")[2]
+            if task and change.tasks is not None and task not in change.tasks:
                 continue
-            yield from self._followers(workflow, upstream, changes)
-            for task in workflow.tasks:
-                wait = task.action
-                if isinstance(wait, Wait) and (wait.after or "").partition("/")[0] == upstream:
-                    yield from self._waiters(name, task.name, wait, changes)
+            runs, links = read_users(self._db, name, change.tick)
+            users = [(date, run, via) for run, via in runs if (date := self._date_of(run))]
+            users += [((link.schedule, link.tick), "", link.via) for link in links]
+            for (schedule, tick), run, via in sorted(users):
+                workflow = workflow_of(schedule)
+                tasks = selection_for(self._newest(workflow), via, name)
+                if tasks and name not in self._order_only(workflow):
+                    newest = find_source(self._db, schedule, tick, run) or run
+                    yield _Use(self._dependent(newest, schedule, tick), tasks, change)
+
+    def _new_followers(self, change: Repaired) -> Iterator[_Use]:
+        """The first success of a tick starts its followers anyway."""
+        sql = "SELECT 1 FROM data WHERE name = ? AND tick = ?"
+        if change.is_new or self._db.one(sql, (self._upstream, change.tick)):
+            for date in followers_without_run(self._queries, self._upstream, change.tick):
+                dependent = self._dependent("", *date)
+                dependent.is_new = True
+                yield _Use(dependent, [], change)
 
     def _started(self, change: Repaired) -> Iterator[_Use]:
         """A rerun may have reused the task that sent the request, so the runs before it count too.
@@ -211,83 +307,9 @@ class _Search:
                     " LEFT JOIN run_tick t ON t.run = r.id WHERE r.id = ?",
                     (run,),
                 )
-                if (workflow, params, tick) not in seen and workflow in self._versions:
+                if (workflow, params, tick) not in seen and (date := self._date_of(newest)):
                     seen.add((workflow, params, tick))
-                    yield _Use(newest, self._roots(workflow), change, is_started=True)
+                    dependent = self._dependent(newest, *date)
+                    dependent.is_started = True
+                    yield _Use(dependent, selection_for(self._newest(workflow), "", ""), change)
             sender = self._db.value("SELECT source FROM rerun WHERE run = ?", (sender,))
-
-    def _readers(self, upstream: str, change: Repaired) -> Iterator[_Use]:
-        """Only Airflow's code knows which date a sensor waits for, so its attempts report that."""
-        for name, run, reader, read in find_readers(self._queries, upstream, change.tick):
-            if read and change.tasks is not None and read not in change.tasks:
-                continue
-            graph = self._queries.graph(name, self._versions.get(name, 0))
-            if graph is not None and reader in graph.index:
-                yield _Use((newest_repair(self._db, run) or (run,))[0], [reader], change)
-
-    def _roots(self, workflow: str) -> list[str]:
-        """Returns the selection that reruns all of a workflow."""
-        graph = self._queries.graph(workflow, self._versions[workflow])
-        assert graph is not None
-        if graph.is_dynamic:
-            return [graph.label(DRIVER)]
-        return [task.name for index, task in enumerate(graph.tasks) if not graph.upstream[index]]
-
-    def _followers(
-        self, workflow: Workflow, upstream: str, changes: Sequence[Repaired]
-    ) -> Iterator[_Use]:
-        for name, schedule in schedules_of(workflow).items():
-            if upstream not in schedule.after:
-                continue
-            roots = self._roots(workflow.name)
-            for change in changes:
-                tick = period_of(schedule, change.tick).begin if schedule.per else change.tick
-                if run := find_source(self._db, name, tick):
-                    yield _Use(run, roots, change)
-
-    def _waiters(
-        self, workflow: str, task: str, wait: Wait, changes: Sequence[Repaired]
-    ) -> Iterator[_Use]:
-        upstream, _, awaited = (wait.after or "").partition("/")
-        by_tick = defaultdict[int, list[Repaired]](list)
-        for change in changes:
-            if not awaited or change.tasks is None or awaited in change.tasks:
-                by_tick[change.tick].append(change)
-        if not by_tick:
-            return
-
-        def tick_of(row: tuple[str, int, int]) -> int:
-            window = find_window(self._queries, row[0])
-            tz = window.tz if window else "UTC"
-            return awaited_tick(upstream, row[2], tz, wait.tick, self._newest) or 0
-
-        runs = list(
-            self._db.query(
-                "SELECT id, version, tick FROM run WHERE workflow = ? AND version > ?"
-                f" AND {PUBLISHED} ORDER BY tick, seq DESC",
-                (workflow, last_deletion(self._db, workflow)[0]),
-            )
-        )
-        begin = bisect_left(runs, min(by_tick), key=tick_of)
-        for row in runs[begin : bisect_right(runs, max(by_tick), key=tick_of)]:
-            if self._has_waited(workflow, row[0], row[1], wait):
-                run, path = self._top_run(row[0], task)
-                yield from (_Use(run, [path], change) for change in by_tick.get(tick_of(row), ()))
-
-    def _has_waited(self, workflow: str, run: str, version: int, wait: Wait) -> bool:
-        graph = self._queries.graph(workflow, version)
-        return graph is not None and any(
-            self._queries.task_state(run, index) in _HAS_WAITED
-            for index, task in enumerate(graph.tasks)
-            if isinstance(task.action, Wait) and task.action.after == wait.after
-        )
-
-    def _top_run(self, run: str, path: str) -> tuple[str, str]:
-        """A sub-run is repaired through its parent, which needs the new result."""
-        sql = (
-            "SELECT r.id, o.idx, r.workflow, r.version FROM origin o"
-            " CROSS JOIN run r ON r.id = o.owner WHERE o.run = ?"
-        )
-        while (row := self._db.one(sql, (run,))) and (graph := self._queries.graph(*row[2:])):
-            run, path = row[0], f"{graph.label(row[1])}/{path}"
-        return run, path

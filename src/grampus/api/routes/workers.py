@@ -13,9 +13,10 @@ from grampus.api.identity.authentication import MAX_UNHEARD_MS
 from grampus.api.metrics.cluster_metrics import render_conditions, render_server
 from grampus.api.metrics.expiry_metrics import render_expiry
 from grampus.api.metrics.gpu_metrics import render_gpus
-from grampus.api.metrics.run_metrics import render_demand, render_runs
+from grampus.api.metrics.run_metrics import render_demand, render_outdated, render_runs
 from grampus.api.problems import WRITES, HttpProblem, responses, unwrap_answer
 from grampus.api.requests.author import author_name
+from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import respond, worker_answer
 from grampus.api.rights.rights import TheRights
 from grampus.api.room_answers import RoomAnswers
@@ -226,6 +227,7 @@ async def get_metrics(shared: TheState, rights: TheRights) -> Response:
         await asyncio.to_thread(backend.log_bytes),
     )
     text += render_runs(run_counts, measures, now).encode()
+    text += render_outdated(run_counts, await backend.reads.query(count_by_workflow)).encode()
     text += render_demand(await backend.reads.query(read_demand, now)).encode()
     last_snapshot = (await backend.reads.query(read_snapshot_rule)).last
     text += render_expiry(await backend.expiries.list(), last_snapshot).encode()

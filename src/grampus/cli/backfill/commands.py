@@ -9,11 +9,16 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from grampus.cli.backfill.repair_plan import print_group
-from grampus.cli.backfill.summary import name_newer_version, print_backfill, short_time
+from grampus.cli.backfill.repair_plan import print_dates, print_group, print_without_run
+from grampus.cli.backfill.summary import (
+    name_newer_version,
+    name_outdated,
+    print_backfill,
+    short_time,
+)
 from grampus.cli.command_group import CommandGroup
 from grampus.cli.deadline import WaitTimeout, wait_limit
-from grampus.cli.options import Connect, Format, Output, Yes, confirm
+from grampus.cli.options import INTERRUPTED, Connect, Format, Output, Yes, confirm
 from grampus.cli.output import ago, count_text, note, print_data, print_json, print_table
 from grampus.cli.run.params_file import ParamsFiles
 from grampus.cli.run.rerun_plan import (
@@ -29,7 +34,7 @@ from grampus.cli.task_names import workflow_name
 
 if TYPE_CHECKING:
     from grampus.errors import Problem
-    from grampus.sdk.answers import Backfill
+    from grampus.sdk.answers import Backfill, BackfillPreview
 
 app = CommandGroup("backfill")
 Id = Annotated[
@@ -45,6 +50,7 @@ class Only(StrEnum):
     missing = "missing"
     failed = "failed"
     all = "all"
+    outdated = "outdated"
 
 
 class WithoutRun(StrEnum):
@@ -63,13 +69,14 @@ def start(
         ),
     ],
     first: Annotated[
-        str,
+        str | None,
         typer.Option(
             "--from",
             metavar="DATE",
-            help="First day, or a time such as 2026-11-21T03:00, in the time zone of the schedule.",
+            help="First day, or a time such as 2026-11-21T03:00, in the time zone of the schedule."
+            " Required, except with --only outdated.",
         ),
-    ],
+    ] = None,
     last: Annotated[
         str | None,
         typer.Option("--to", metavar="DATE", help="Last day, included (default: now)."),
@@ -80,8 +87,8 @@ def start(
     only: Annotated[
         Only,
         typer.Option(
-            help="Which ticks get a run: those that have not succeeded, those whose runs failed, or"
-            " all."
+            help="Which ticks get a run: those that have not succeeded, those whose runs failed,"
+            " all, or those that are outdated because something that they used has run again."
         ),
     ] = Only.missing,
     max_failed: Annotated[
@@ -119,9 +126,16 @@ def start(
     ] = False,
     without_run: Annotated[
         WithoutRun,
-        typer.Option(help="In a repair, if a date has no run: refuse, skip it, or run every task."),
+        typer.Option(
+            help="In a repair, if a date has no run: refuse, skip it, or run every task."
+            " Followers without a run start only with `run`."
+        ),
     ] = WithoutRun.stop,
     dependents: Dependents = False,
+    accept: Annotated[
+        bool,
+        typer.Option("--accept", help="Mark outdated dates as current, without running them."),
+    ] = False,
     dry_run: DryRun = False,
     wait: Wait = False,
     timeout: WaitTimeout = None,
@@ -143,13 +157,35 @@ def start(
       grampus backfill start report --from 2026-01-01 --max-parallel 4 --wait
       grampus backfill start report --from 2026-01-01 --reverse
       grampus backfill start report --from 2026-01-01 --task clean --dry-run
+      grampus backfill start report --only outdated --dependents
     """
     from grampus.cli.run.arguments import definition, given_params, values_for, with_suggestion
     from grampus.errors import InvalidInput, NotFound, Refused, UsageError
 
     selected = selected_tasks(tasks)
-    if not (selected or from_failure) and (dependents or without_run is not WithoutRun.stop):
-        raise UsageError("--dependents and --without-run need --task or --from-failure")
+    is_outdated = only is Only.outdated
+    if is_outdated:
+        others = {"--task": selected, "--from-failure": from_failure, "--reverse": reverse}
+        others |= {"--version": bool(version), "-p": bool(param or params_file)}
+        if given := [option for option, value in others.items() if value]:
+            raise UsageError(
+                f"{given[0]} can't be combined with --only outdated, which repeats each date with"
+                " its own params and the newest version, from the wait that is outdated"
+            )
+    elif accept:
+        raise UsageError("--accept needs --only outdated")
+    elif first is None:
+        raise UsageError("pass the first date with --from, or use --only outdated")
+    elif not (selected or from_failure) and (dependents or without_run is not WithoutRun.stop):
+        raise UsageError(
+            "--dependents and --without-run need --task, --from-failure or --only outdated"
+        )
+    if accept:
+        from grampus.cli.backfill.accepting import accept_dates
+
+        with connect() as client:
+            accept_dates(client, workflow, (first, last), dependents, dry_run, yes, output)
+        return
     limit = wait_limit(timeout, wait)
     texts = given_params(param, params_file)
     with connect() as client:
@@ -163,16 +199,17 @@ def start(
             raise with_suggestion(client, workflow, error) from error
         except InvalidInput as error:
             raise InvalidInput([_with_option(each) for each in error.problems]) from error
-        ticks, runs = count_text(plan.ticks, "planned tick"), count_text(plan.runs, "run")
-        order = ", the newest first" if reverse else ""
-        time = f"from {short_time(plan.first)} to {short_time(plan.last)}"
-        note(f"{workflow} has {ticks} {time}: {runs} to start{order}")
-        for group in plan.groups:
-            print_group(group)
+        if is_outdated:
+            print_dates(plan.dates, in_full=dry_run)
+        else:
+            _print_range(workflow, plan, reverse)
         print_notes(plan.notes)
         print_dependents(plan.dependents, dependents)
-        if dry_run and dependents and plan.runs and not plan.dependents:
+        print_without_run(plan.without_run)
+        if dry_run and dependents and plan.runs and not (plan.dependents or is_outdated):
             note(NO_DEPENDENTS)
+        if is_outdated and not plan.runs:
+            note(f"no date of {workflow}{' or its dependents' * dependents} is outdated")
         if dry_run and output is Format.json:
             print_json(plan)
         if plan.obstacle is not None:
@@ -181,14 +218,14 @@ def start(
             return
         if plan.runs == 0:
             advice = "; --only all runs every tick again" * bool(selected or not from_failure)
-            note(f"nothing to do{advice}")
+            note(f"nothing to do{'' if is_outdated else advice}")
             if output is Format.json:
                 print_json(None)
             return
         if sys.stdin.isatty() and sys.stderr.isatty():
             confirm("Start?", yes)
         # The backfill has the version that was shown above, even if a newer one exists by now.
-        what["version"] = plan.version
+        what["version"] = None if is_outdated else plan.version
         view = client.backfills.start(
             workflow, first, last, max_parallel=max_parallel, max_failed=max_failed, **what
         )
@@ -198,17 +235,29 @@ def start(
             print_data(view.id)
         elif not wait:
             print_json(view)
-        following = name_dependents(client, view.id) if dependents else []
+        following = name_dependents(client, view.id) if view.dependents else []
         if wait:
             from grampus.cli.backfill.progress import follow_backfill
 
             code = follow_backfill(client, view.id, output, limit)
             for each in following:  # Only the first one is printed as JSON.
                 code = code or follow_backfill(client, each.id, output, limit, as_json=False)
+            if code != INTERRUPTED:
+                for each in (view, *following):
+                    name_outdated(client.backfills.show(each.id))
             raise typer.Exit(code)
     note(f"  follow it:  grampus backfill show {view.id} --watch")
     note(f"  its runs:   grampus run list --backfill {view.id}")
     note(f"  cancel it:  grampus backfill cancel {view.id}")
+
+
+def _print_range(workflow: str, plan: BackfillPreview, reverse: bool) -> None:
+    ticks, runs = count_text(plan.ticks, "planned tick"), count_text(plan.runs, "run")
+    order = ", the newest first" if reverse else ""
+    time = f"from {short_time(plan.first)} to {short_time(plan.last)}"
+    note(f"{workflow} has {ticks} {time}: {runs} to start{order}")
+    for group in plan.groups:
+        print_group(group)
 
 
 def _with_option(problem: Problem) -> Problem:
@@ -284,6 +333,7 @@ def show(
         print_json(view)
     else:
         print_backfill(view)
+        name_outdated(view)
 
 
 @app.command()

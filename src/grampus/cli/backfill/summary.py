@@ -21,7 +21,9 @@ def print_backfill(view: Backfill) -> None:
     time = f"from {short_time(view.first)} to {short_time(view.last)}"
     print(f"ticks     {view.ticks} {time}{order}")
     print(f"done      {progress_text(view)}")
-    if view.tasks or view.from_failure:
+    if view.only == "outdated":
+        print_line(f"repairs   outdated dates{view.cause and ', with '}{view.cause}")
+    elif view.tasks or view.from_failure:
         what = escape(", ".join(view.tasks)) or "what didn't succeed"
         print_line(f"repairs   {what}{view.cause and ' after '}{view.cause}")
     if view.next is not None and not view.final:
@@ -36,6 +38,14 @@ def print_backfill(view: Backfill) -> None:
         more = view.failed + view.cancelled - len(view.failures)
         if more > 0:
             note(f"{more} more; see: grampus run list --backfill {view.id} --state FAILED")
+
+
+def name_outdated(view: Backfill) -> None:
+    """Prints how many dates the runs of a finished backfill have outdated, and the remedy."""
+    if view.outdated:
+        dates = "1 date is" if view.outdated == 1 else f"{view.outdated:,} dates are"
+        note(f"{dates} now outdated by these runs. To bring everything up to date:")
+        note(f"  grampus backfill start {view.workflow} --only outdated --dependents")
 
 
 def name_newer_version(view: Backfill, newest: int) -> None:
@@ -61,7 +71,10 @@ def name_newer_version(view: Backfill, newest: int) -> None:
 
 def advise_fixed_code(view: Backfill) -> None:
     """Prints how to continue the failed runs of a backfill with the newest version."""
-    if not view.cause and all(each.run for each in view.failures):
+    if view.only == "outdated":
+        words = [*_start_words(view), "--only", "outdated"]
+        note(f"  after you deploy a fix:   {escape(shlex.join(words))}")
+    elif not view.cause and all(each.run for each in view.failures):
         words = [*_start_words(view), "--from-failure", "--without-run", "skip"]
         note(f"  after you deploy a fix:   {escape(shlex.join(words))}")
 

@@ -43,6 +43,8 @@ def list_(connect: Connect, output: Output = Format.text) -> None:
         state = "HELD" if each.held else "ACTIVE"
         if each.paused or each.workflow_paused:
             state = "PAUSED"
+        if each.outdated:
+            state += f", {each.outdated:,} outdated"
         last = "" if each.last is None else f"{each.last.outcome} {_clock(each.last.local)}"
         when = schedule_text(each.schedule, in_words=True)
         late = deadline_text(each.deadline, each.schedule)
@@ -140,10 +142,14 @@ def ticks(connect: Connect, name: Name, limit: Limit = 20, output: Output = Form
         late = (each.at - each.tick).total_seconds()
         delay = f"{late:.1f}s" if each.outcome == "run" and 0 <= late < 600 else ""
         what = f"{many}: {each.reason}" if many else each.reason
+        if each.outdated:
+            delay, what = "", f"outdated: {each.outdated}"
         row = (_clock(each.local), each.outcome, each.run or "", delay, what)
         rows.append((f"{each.event}", *row) if is_event else row)
     head = ("TICK", "OUTCOME", "RUN", "AFTER", "REASON")
     print_table(("EVENT", "CAME", *head[1:]) if is_event else head, rows)
+    if any(each.outdated for each in found):
+        note(f"to bring them up to date: grampus backfill start {name} --only outdated")
 
 
 @app.command()

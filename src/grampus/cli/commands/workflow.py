@@ -171,6 +171,8 @@ def list_(
     for each in found:
         active, tasks = str(each.active_runs), str(len(each.definition.get("tasks", ())))
         state = "PAUSED" if each.paused else "ACTIVE"
+        if each.outdated:
+            state += f", {each.outdated:,} outdated"
         named = each.definition.get("schedules", {})
         schedule = schedule_text(each.definition.get("schedule")) or ", ".join(sorted(named))
         applied = ago(each.applied_at, now)

@@ -26,6 +26,7 @@ from grampus.cli.run.rerun_plan import (
     Dependents,
     DryRun,
     name_dependents,
+    name_outdating,
     print_dependents,
     print_notes,
     print_plan,
@@ -218,15 +219,18 @@ def retry(
 
 
 def _retry(client: Client, view: Run, task: str | None, dependents: bool) -> Retried:
-    notes: tuple[str, ...] = ()
+    plan = None
     if task:  # Only then can work that has succeeded be repeated.
         with suppress(GrampusError):  # During an upgrade, a cluster can retry but not plan.
-            notes = client.plan_rerun(view, task, in_place=True).notes
+            plan = client.plan_rerun(view, task, in_place=True)
     retried = client.retry(view.id, task, dependents=dependents)
     named = ", ".join(retried.tasks[:MAX_TASKS_NAMED])
     more = len(retried.tasks) - MAX_TASKS_NAMED
     note(f"rerunning: {named or 'nothing is left to run'}{f' and {more} more' if more > 0 else ''}")
-    print_notes(notes)
+    if plan is not None:
+        print_notes(plan.notes)
+        if not dependents:
+            name_outdating(plan)
     if retried.tasks:
         _name_newer_version(client, view, task)
     if view.parent is not None:
@@ -243,7 +247,10 @@ def _rerun(
         note(f"run {started.id} was already started by the same request")
         return started
     summarize_plan(plan)
-    print_dependents(plan.dependents, dependents)
+    if dependents:
+        print_dependents(plan.dependents, are_included=True)
+    else:
+        name_outdating(plan)
     if view.trial:
         note(f"note: {view.id} was a trial, but this runs the published version")
     if view.parent is not None and view.parent_task:

@@ -20,11 +20,9 @@ DryRun = Annotated[
 ]
 Dependents = Annotated[
     bool,
-    typer.Option(
-        "--dependents", help="Then rerun the runs of other workflows that used this data."
-    ),
+    typer.Option("--dependents", help="Then rerun whatever used this data, in any workflow."),
 ]
-NO_DEPENDENTS = "no run of another workflow depends on it"
+NO_DEPENDENTS = "no other run depends on it"
 _MAX_NAMED = 8
 
 
@@ -80,8 +78,17 @@ def print_dependents(runs: Sequence[DependentRun], are_included: bool) -> None:
             "then rerun:" if are_included else "these runs keep the old data without --dependents:"
         )
     for workflow, reason in dict.fromkeys((each.workflow, each.reason) for each in runs):
-        ids = [each.run for each in runs if (each.workflow, each.reason) == (workflow, reason)]
+        own = [each for each in runs if (each.workflow, each.reason) == (workflow, reason)]
+        ids = [each.run or f"{each.tick:%Y-%m-%d %H:%MZ}" for each in own]
         note(f"  {workflow} ({reason}): {_some_of(ids)}")
+
+
+def name_outdating(plan: RerunPlan) -> None:
+    """Says what a rerun without --dependents leaves behind, and how to make up for it."""
+    print_dependents(plan.dependents, are_included=False)
+    if plan.dependents:
+        command = f"grampus backfill start {plan.workflow} --only outdated --dependents"
+        note(f"once it has succeeded, this brings their dates up to date: {command}")
 
 
 def _some_of(names: Sequence[str]) -> str:
@@ -95,7 +102,8 @@ def name_dependents(client: Client, cause: str) -> list[Backfill]:
     found = [each for each in client.backfills.list(limit=200) if each.cause == cause]
     found = [each for each in reversed(found) if each.created == found[0].created]
     for each in found:
-        note(f"{each.schedule} reruns afterwards: grampus backfill show {each.id} --watch")
+        when = "is repaired too" if each.only == "outdated" else "reruns afterwards"
+        note(f"{each.schedule} {when}: grampus backfill show {each.id} --watch")
     if not found:
         note(NO_DEPENDENTS)
     return found

@@ -7,7 +7,13 @@ newer server adds is ignored. Times are datetimes in UTC with a time zone.
 
 from __future__ import annotations
 
-from grampus.sdk.answers.backfills import Backfill, BackfillPreview, FailedTick, RepairGroup
+from grampus.sdk.answers.backfills import (
+    Backfill,
+    BackfillPreview,
+    FailedTick,
+    PlannedDate,
+    RepairGroup,
+)
 from grampus.sdk.answers.cluster import (
     ClusterInfo,
     ClusterMember,
@@ -209,6 +215,7 @@ __all__ = [
     "PackageResolution",
     "PackagesInfo",
     "PinnedPackage",
+    "PlannedDate",
     "PlannedTick",
     "PoolHolder",
     "PoolInfo",

@@ -29,12 +29,28 @@ class RepairGroup(Struct, frozen=True, kw_only=True):
     add: tuple[str, ...] = ()
 
 
+class PlannedDate(Struct, frozen=True, kw_only=True):
+    """A tick in the plan of a backfill.
+
+    `schedule`: a workflow, or the full name of one of its schedules.
+    `cause`: such as "used load of 2026-12-02 02:00, which ran again".
+    `tasks`: it runs again from these. Without any, every task runs.
+    """
+
+    schedule: str
+    tick: datetime
+    cause: str = ""
+    tasks: tuple[str, ...] = ()
+
+
 class BackfillPreview(Struct, frozen=True, kw_only=True):
     """What a backfill would do.
 
     `ticks`: number of planned ticks. `runs`: how many of them get a run.
     `first`, `last`: the first and the last tick in the time zone of the schedule.
     `groups`, `obstacle`: with `tasks`, the plan, and why it can't start.
+    `dates`: with `only="outdated"`, the plan.
+    `without_run`: followers that have no run, and only get one with `without_run="run"`.
     `notes`: what you should know before it starts.
     """
 
@@ -47,6 +63,8 @@ class BackfillPreview(Struct, frozen=True, kw_only=True):
     groups: tuple[RepairGroup, ...] = ()
     obstacle: str | None = None
     dependents: tuple[DependentRun, ...] = ()
+    dates: tuple[PlannedDate, ...] = ()
+    without_run: tuple[PlannedDate, ...] = ()
     notes: tuple[str, ...] = ()
 
 
@@ -74,6 +92,7 @@ class Backfill(Struct, frozen=True, kw_only=True):
     `reverse`: True if the newest tick comes first.
     `cause`: the backfill or run whose dependents this one reruns, if any.
     `failures`: the first ticks that have not succeeded; only from `Backfills.show`.
+    `outdated`: once it has ended, how many dates its runs have left outdated; likewise.
     """
 
     id: str
@@ -105,6 +124,7 @@ class Backfill(Struct, frozen=True, kw_only=True):
     created: datetime
     ended: datetime | None = None
     failures: list[FailedTick] = []
+    outdated: int = 0
 
     @property
     def final(self) -> bool:

@@ -21,8 +21,9 @@ class RerunStep(Struct, frozen=True, kw_only=True):
 
 
 class DependentRun(Struct, frozen=True, kw_only=True):
-    """A run of another workflow that has used the data of a repaired run, directly or not.
+    """A run or date that has used the data of a repaired run, directly or not.
 
+    `run`: "" if the date has no run, so that every task runs.
     `tasks`: with `dependents=True`, it runs again from these.
     """
 

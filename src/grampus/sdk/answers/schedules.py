@@ -21,6 +21,7 @@ class Tick(Struct, frozen=True, kw_only=True):
     `run`: id of the run that was started, or None.
     `at`: when the outcome was decided.
     `event`, `topic`: number and topic of the event; None and "" for a planned tick.
+    `outdated`: why it is outdated, or "".
     """
 
     tick: datetime
@@ -33,6 +34,7 @@ class Tick(Struct, frozen=True, kw_only=True):
     at: datetime
     event: int | None = None
     topic: str = ""
+    outdated: str = ""
 
 
 class PlannedTick(Struct, frozen=True, kw_only=True):
@@ -72,6 +74,7 @@ class ScheduleInfo(Struct, frozen=True, kw_only=True):
     `last`: the latest past tick.
     `deadline`: the fields that the workflow declares, or None if nobody is told when it is late.
     `held`: why no schedule of the cluster starts runs at present, or "".
+    `outdated`: how many of its ticks are outdated.
     """
 
     name: str
@@ -87,6 +90,7 @@ class ScheduleInfo(Struct, frozen=True, kw_only=True):
     last: Tick | None = None
     held: str = ""
     deadline: dict[str, Any] | None = None
+    outdated: int = 0
 
 
 class HookInfo(Struct, frozen=True, kw_only=True):

@@ -48,6 +48,7 @@ class WorkflowVersion(Struct, frozen=True, kw_only=True):
     """A version of a workflow, without its definition: see `Client.workflow`.
 
     `trial`: whether this version was only run as a trial, and not applied.
+    `outdated`: how many of its dates are outdated; only from `Client.workflows`.
     `author`: who applied it; None if that is not known.
     """
 
@@ -74,6 +75,7 @@ class WorkflowInfo(Struct, frozen=True, kw_only=True):
     active_runs: int
     trial: bool = False
     origin: Origin | None = None
+    outdated: int = 0
 
     @property
     def tags(self) -> tuple[str, ...]:

@@ -25,13 +25,17 @@ from grampus.api.reruns.dataset_notes import backfill_notes, find_written
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
     describe_dependents,
+    require_links,
+    split_new,
     with_dependents,
 )
 from grampus.api.reruns.dependents import dependents_of_range
+from grampus.api.reruns.follower_ticks import describe_lacking, read_followed, without_inputs
 from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.held import require_not_held
 from grampus.api.rights.rights import Rights, TheRights
+from grampus.api.routes.runs.outdated import preview_outdated, repair_outdated
 from grampus.api.routes.runs.runs import no_workflow, not_published
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
 from grampus.api.schemas.runs.backfills import (
@@ -42,6 +46,7 @@ from grampus.api.schemas.runs.backfills import (
     BackfillRequest,
     BackfillStarted,
     BackfillState,
+    DateAnswer,
     FailedTick,
 )
 from grampus.domain.reruns.dags import with_task_names
@@ -61,7 +66,7 @@ from grampus.domain.secrets.url_passwords import hide_passwords
 from grampus.domain.workflow import Schedule, Wait, Workflow
 from grampus.errors import InvalidInput, NotFound, Problem, Refused
 from grampus.ids import run_id
-from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.ledger.backfills.apply import MAX_TICKS
 from grampus.ledger.backfills.commands import (
     StartBackfill,
@@ -80,7 +85,9 @@ from grampus.ledger.backfills.queries import (
 )
 from grampus.ledger.backfills.repairs import Repair
 from grampus.ledger.backfills.selection import is_wanted
-from grampus.ledger.dependents.commands import WithDependents
+from grampus.ledger.commands import Refusal
+from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
+from grampus.ledger.links.queries import count_outdated_by
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import WorkflowView
 
@@ -138,7 +145,13 @@ async def _read_request(
     schedule = find_schedule(definition, body.workflow)
     if schedule is None and definition.schedules:
         raise Refused(no_schedule(body.workflow, list(schedules_of(definition))))
-    if schedule is None or not is_planned(schedule):
+    if body.first is None:
+        raise InvalidInput([Problem("is required, except with `only: outdated`", field="first")])
+    followed: list[Schedule] = []
+    if schedule is not None and schedule.after:
+        await require_version(backend, LINK_VERSION, "a backfill of a schedule with `after`")
+        followed = await backend.reads.query(read_followed, definition, body.workflow)
+    if schedule is None or not (is_planned(schedule) or followed):
         why = "it has no schedule" if schedule is None else "its schedule has none"
         raise Refused(
             f"{body.workflow} has no planned ticks, because {why}: start single runs with"
@@ -149,15 +162,19 @@ async def _read_request(
     if body.is_repair:
         await require_version(backend, RERUN_VERSION, "a backfill of selected tasks")
         _check_repair(definition, body)
+        if body.dependents:
+            await require_links(backend, "rerunning dependents")
     elif body.dependents or body.without_run != "stop":
         field = "dependents" if body.dependents else "without_run"
-        raise InvalidInput([Problem("needs `tasks` or `from_failure`", field=field)])
+        raise InvalidInput(
+            [Problem("needs `tasks`, `from_failure` or `only: outdated`", field=field)]
+        )
     ticks = await asyncio.to_thread(
-        ticks_of_range, schedule, body.first, body.last, backend.clock.now(), MAX_TICKS
+        ticks_of_range, schedule, body.first, body.last, backend.clock.now(), MAX_TICKS, followed
     )
     given = await with_param_passwords(backend, definition, body.params)
     # Checked for the first tick, so that a wrong param does not fail every run.
-    scope = {"tick": scope_of_defaults(definition.params, schedule, ticks[0])}
+    scope = {"tick": scope_of_defaults(definition.params, [*followed, schedule][0], ticks[0])}
     try:
         await asyncio.to_thread(start_params, schedule, definition.params, scope, given)
     except ValueError as error:
@@ -222,9 +239,14 @@ def _check_reverse(workflow: Workflow) -> None:
     responses=responses("not-found", "conflict"),
 )
 async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -> BackfillPreview:
+    if body.only == "outdated":
+        return await preview_outdated(backend, rights, body)
     view, schedule, ticks, given = await _read_request(backend, rights, body)
     results = await backend.reads.query(read_results, body.workflow, ticks[0], ticks[-1])
-    runs = sum(is_wanted(body.only, results.get(tick, 0)) for tick in ticks)
+    wanted = [tick for tick in ticks if is_wanted(body.only, results.get(tick, 0))]
+    lacking = await without_inputs(backend, schedule, ticks if body.is_repair else wanted)
+    skipped = describe_lacking(lacking, schedule.tz, rights.visible)
+    runs = len(wanted) - len(lacking)
     written = await backend.reads.query(find_written, view.definition.tasks, rights.visible)
     answer = BackfillPreview(
         workflow=view.name,
@@ -233,17 +255,29 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
         runs=runs,
         first=local_text(ticks[0], schedule.tz),
         last=local_text(ticks[-1], schedule.tz),
+        groups=skipped,
         notes=backfill_notes(written) if runs or body.is_repair else [],
     )
     if not body.is_repair:
         return answer
+    ticks = tuple(tick for tick in ticks if tick not in lacking)
     plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
     found = await dependents_of_range(backend, view.name, plan.repaired, rights.visible)
+    found, new = split_new(found, body.without_run)
     of_dependents = check_dependents(found, rights) if body.dependents else None
     return answer.model_copy(
         update={
             "runs": len(plan.repaired),
-            "groups": plan.answers(schedule.tz),
+            "groups": plan.answers(schedule.tz) + skipped,
+            "without_run": [
+                DateAnswer(
+                    schedule=each.schedule,
+                    tick=local_text(each.tick, schedule.tz),
+                    cause=f"follows {each.upstream}",
+                )
+                for each in new
+                if body.dependents and all(map(rights.visible.has, (each.workflow, each.upstream)))
+            ],
             "obstacle": plan.obstacle(schedule.tz) or of_dependents,
             "dependents": describe_dependents(found, rights),
         }
@@ -262,11 +296,33 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     responses=responses(*WRITES, "not-found", "conflict"),
 )
 async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> Response:
+    id = body.id or f"bf-{run_id(backend.entropy(8))}"
+    command: StartBackfill | WithDependents | RepairOutdated
+    if body.only != "outdated":
+        command = await _start_command(backend, rights, body, id)
+    elif await backend.reads.query(find_backfills, id, rights.visible):
+        return _started(id, created=False)  # Its dates may be current by now.
+    else:
+        command = await repair_outdated(backend, rights, body, id)
+    needs = f"reverse {_NEWER}" if body.reverse else _NEWER
+    answer = await propose_newer(backend, command, lambda known: needs)
+    id, created = msgspec.convert(answer, tuple[str, bool])
+    return _started(id, created=created)
+
+
+def _started(id: str, *, created: bool) -> Response:
+    location = {"Location": f"/api/v1/backfills/{id}"}
+    return respond(BackfillStarted(id=id, created=created), 202, location)
+
+
+async def _start_command(
+    backend: Backend, rights: Rights, body: BackfillRequest, id: str
+) -> StartBackfill | WithDependents:
     view, schedule, ticks, given = await _read_request(backend, rights, body)
     command: StartBackfill | WithDependents
     command = (StartReverseBackfill if body.reverse else StartBackfill)(
         at=backend.clock.now(),
-        backfill=body.id or f"bf-{run_id(backend.entropy(8))}",
+        backfill=id,
         schedule=body.workflow,
         workflow=view.name,
         version=view.version,
@@ -288,17 +344,16 @@ async def start_backfill(backend: TheBackend, rights: TheRights, body: Body) -> 
             dependents=body.dependents,
         )
         if not await backend.reads.query(find_backfills, repair.backfill):
+            lacking = await without_inputs(backend, schedule, ticks)
+            ticks = tuple(tick for tick in ticks if tick not in lacking)
             plan = await _plan_repair(backend, rights, body, view.version, ticks, given)
             if obstacle := plan.obstacle(schedule.tz):
                 raise Refused(obstacle)
             if body.dependents:
                 found = await dependents_of_range(backend, view.name, plan.repaired, rights.visible)
+                found, _ = split_new(found, body.without_run)
                 command = with_dependents(backend, rights, repair, found)
-    needs = f"reverse {_NEWER}" if body.reverse else _NEWER
-    answer = await propose_newer(backend, command, lambda known: needs)
-    id, created = msgspec.convert(answer, tuple[str, bool])
-    location = {"Location": f"/api/v1/backfills/{id}"}
-    return respond(BackfillStarted(id=id, created=created), 202, location)
+    return command
 
 
 @router.get(
@@ -329,10 +384,17 @@ async def get_backfills(
     description="`GET /runs?backfill=ID` has its runs.",
     responses=responses("not-found", "ambiguous-id"),
 )
-async def get_backfill(backend: TheBackend, backfill: TheBackfill) -> BackfillDetails:
+async def get_backfill(
+    backend: TheBackend, rights: TheRights, backfill: TheBackfill
+) -> BackfillDetails:
     failures = await backend.reads.query(list_failures, backfill.id, MAX_FAILURES)
+    outdated = 0
+    if backfill.ended is not None:
+        outdated = await backend.reads.query(count_outdated_by, backfill.id, rights.visible)
     return BackfillDetails(
-        **_fields(backfill), failures=[_failed_tick(each, backfill.tz) for each in failures]
+        **_fields(backfill),
+        failures=[_failed_tick(each, backfill.tz) for each in failures],
+        outdated=outdated,
     )
 
 
@@ -352,18 +414,25 @@ async def steer_backfill(
         Literal["pause", "resume", "cancel", "retry"], Path(description="What to do.")
     ],
 ) -> BackfillState:
-    ids = [backfill.id]
-    if backfill.dependents:
-        ids += [id for id, _ in await backend.reads.query(caused_by, backfill)]
+    caused = await backend.reads.query(caused_by, backfill) if backfill.dependents else []
+    ids = [backfill.id, *(id for id, _ in caused)]
     for id in ids if action in ("resume", "retry") else ():
         await require_not_held(backend, rights.caller, id)
     command = SteerBackfill(backend.clock.now(), backfill.id, action, author_name())
-    state = unwrap_answer(await backend.propose(command))
-    if backfill.dependents:
-        for id, workflow in await backend.reads.query(caused_by, backfill):
-            if rights.caller.may(rights.role, workflow):
-                # A refusal means that it has ended, or has nothing to retry.
-                await backend.propose(msgspec.structs.replace(command, backfill=id))
+    others = [
+        msgspec.structs.replace(command, backfill=id)
+        for id, workflow in caused
+        if rights.caller.may(rights.role, workflow)
+    ]
+    if backfill.selected == "outdated":
+        # Its inputs are among the others, so it must not be retried before them.
+        answers = await backend.propose(command, *others)
+        accepted = [each for each in answers if not isinstance(each, Refusal)]
+        state = unwrap_answer(accepted[:1] or answers[:1])
+    else:
+        state = unwrap_answer(await backend.propose(command))
+        for each in others:
+            await backend.propose(each)  # It is refused if it has ended, or has nothing to retry.
     return BackfillState(id=backfill.id, state=state)  # type: ignore[arg-type]
 
 
@@ -391,7 +460,7 @@ def _fields(view: BackfillView) -> dict[str, Any]:
         "max_parallel": view.max_parallel,
         "max_failed": view.max_failed,
         "reverse": view.reverse,
-        "from_failure": view.tasks == UNFINISHED,
+        "from_failure": view.tasks == UNFINISHED and not view.is_listed,
         "tasks": list(Selection.parse(view.tasks).names),
         "without_run": view.without_run,
         "dependents": view.dependents,

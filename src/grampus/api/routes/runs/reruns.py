@@ -14,6 +14,7 @@ from grampus.api.reruns.dataset_notes import find_written, rerun_notes
 from grampus.api.reruns.dependent_backfills import (
     check_dependents,
     describe_dependents,
+    split_new,
 )
 from grampus.api.reruns.dependents import dependents_of_run
 from grampus.api.reruns.edits import Edits
@@ -65,6 +66,7 @@ async def plan_rerun(
     found = await backend.reads.query(
         dependents_of_run, source.id, preview.running(), rights.visible
     )
+    found, _ = split_new(found)
     of_dependents = check_dependents(found, rights) if body.dependents else None
     written = await backend.reads.query(find_written, preview.repeated, rights.visible)
     return RerunPlanAnswer(

@@ -12,6 +12,7 @@ from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.requests import paging
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
+from grampus.api.reruns.outdated_views import count_by_workflow, describe_ticks
 from grampus.api.responses import respond, run_brief
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.workflows.schedules import Name, find_schedule
@@ -60,14 +61,16 @@ async def search(
     found = await backend.reads.query(search_workflows, wanted, rights.visible, offset, limit)
     more = paging.of_seq(offset + limit) if limit and offset + limit < len(found.names) else None
 
+    outdated = await backend.reads.query(count_by_workflow)
+
     def answer() -> Response:
-        items = [_found_answer(each) for each in found.items]
+        items = [_found_answer(each, outdated[each.name]) for each in found.items]
         return respond(WorkflowSearchPage.of(found, items=items, next=more), headers=etag.headers)
 
     return await asyncio.to_thread(answer)
 
 
-def _found_answer(view: FoundWorkflow) -> FoundWorkflowAnswer:
+def _found_answer(view: FoundWorkflow, outdated: int) -> FoundWorkflowAnswer:
     active = [each for each in view.schedules if not each.paused]
     ticks = [each.next_tick for each in active if each.next_tick is not None and not view.paused]
     return FoundWorkflowAnswer.of(
@@ -78,13 +81,14 @@ def _found_answer(view: FoundWorkflow) -> FoundWorkflowAnswer:
         schedules_paused=bool(view.schedules) and not active,
         next=time_text(min(ticks, default=None)),
         history=[run_brief(run) for run in view.history],
+        outdated=outdated,
     )
 
 
 @router.get(
     "/schedules/{name:path}/calendar",
     operation_id="getCalendar",
-    summary="Show which days have succeeded, failed or are missing",
+    summary="Show which days have succeeded or failed, or are missing or outdated",
     description="Days are in the schedule's time zone. Successes are remembered after their runs"
     " are deleted.",
     tags=["schedules"],
@@ -92,6 +96,7 @@ def _found_answer(view: FoundWorkflow) -> FoundWorkflowAnswer:
 )
 async def get_calendar(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     year: Annotated[
         int | None,
@@ -108,5 +113,6 @@ async def get_calendar(
     if year is not None:
         first, last = datetime.date(year, 1, 1), datetime.date(year, 12, 31)
     dates = [first + datetime.timedelta(days=n) for n in range((last - first).days + 1)]
-    found = await backend.reads.query(read_calendar, name, schedule, dates, now)
+    causes = await backend.reads.query(describe_ticks, name, rights.visible)
+    found = await backend.reads.query(read_calendar, name, schedule, dates, now, causes)
     return CalendarAnswer(tz=zone.key, today=today, days=[CalendarDayAnswer.of(d) for d in found])

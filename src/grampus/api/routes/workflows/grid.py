@@ -10,7 +10,9 @@ from fastapi import Query, Response
 from grampus.api.dependencies import TheBackend, new_router, wait_until_current
 from grampus.api.problems import responses
 from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
+from grampus.api.reruns.outdated_views import describe_runs
 from grampus.api.responses import respond, run_brief
+from grampus.api.rights.rights import TheRights
 from grampus.api.routes.workflows.workflows import Name
 from grampus.api.schemas.workflows.grid import GridAnswer
 from grampus.errors import NotFound
@@ -35,6 +37,7 @@ _LEGEND = {letter: state for state, letter in LETTERS.items()}
 )
 async def get_grid(
     backend: TheBackend,
+    rights: TheRights,
     tag: TheTag,
     name: Name,
     runs: Annotated[int, Query(ge=1, le=MAX_RUNS, description="Maximum number of runs.")] = 60,
@@ -42,13 +45,18 @@ async def get_grid(
     view = await backend.reads.query(RunQueries.grid, name, runs)
     if view is None:
         raise NotFound(f"there is no workflow {name}")
-    return await asyncio.to_thread(lambda: respond(grid_answer(view), headers=tag.headers))
+    ids = [run.id for run in view.runs]
+    outdated = await backend.reads.query(describe_runs, name, ids, rights.visible)
+    return await asyncio.to_thread(
+        lambda: respond(grid_answer(view, outdated), headers=tag.headers)
+    )
 
 
-def grid_answer(view: GridView) -> GridAnswer:
+def grid_answer(view: GridView, outdated: dict[str, str] | None = None) -> GridAnswer:
     return GridAnswer(
         tasks=list(view.tasks),
         runs=[run_brief(run) for run in view.runs],
         cells=list(view.cells),
         legend=_LEGEND,
+        outdated=outdated or {},
     )

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import heapq
+from collections.abc import Iterable, Sequence
 from heapq import heappop, heappush
 from typing import Annotated
 
@@ -18,6 +19,7 @@ from grampus.api.requests.author import author_name
 from grampus.api.requests.dag_schedules import resume_dag
 from grampus.api.requests.recording import record
 from grampus.api.requests.time_parameters import TIME_SCHEMA, read_time
+from grampus.api.reruns.outdated_views import describe_ticks
 from grampus.api.responses import local_text, respond
 from grampus.api.rights.rights import TheRights
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT, time_text
@@ -38,8 +40,10 @@ from grampus.domain.schedules.schedule import next_tick
 from grampus.domain.schedules.schedule_names import no_schedule, workflow_of
 from grampus.domain.schedules.words import describe_schedule
 from grampus.errors import InvalidInput, NotFound, Problem
+from grampus.ledger.backfills.repairs import find_source
 from grampus.ledger.following.queries import unfinished_periods
 from grampus.ledger.following.views import describe_progress
+from grampus.ledger.links.queries import count_outdated
 from grampus.ledger.runs.commands import PauseSchedule
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.views import ScheduleView, TickView
@@ -64,7 +68,7 @@ Name = Annotated[
 ]
 
 
-def schedule_answer(view: ScheduleView, held: str) -> ScheduleAnswer:
+def schedule_answer(view: ScheduleView, held: str, outdated: int = 0) -> ScheduleAnswer:
     return ScheduleAnswer.of(
         view,
         name=view.workflow,
@@ -77,11 +81,13 @@ def schedule_answer(view: ScheduleView, held: str) -> ScheduleAnswer:
         last=None if view.last is None else tick_answer(view.last, view.schedule.tz),
         deadline=msgspec.to_builtins(view.deadline),
         held=held,
+        outdated=outdated,
     )
 
 
-def tick_answer(view: TickView, tz: str) -> TickAnswer:
-    return TickAnswer.of(view, local=local_text(view.tick, tz), run=view.run or None)
+def tick_answer(view: TickView, tz: str, outdated: str = "") -> TickAnswer:
+    local = local_text(view.tick, tz)
+    return TickAnswer.of(view, local=local, run=view.run or None, outdated=outdated)
 
 
 async def find_schedule(backend: Backend, name: str) -> ScheduleView:
@@ -109,7 +115,8 @@ async def list_schedules(
     )
     more = paging.of_name(views[limit - 1].workflow) if len(views) > limit else None
     held = await backend.clock_status.get_doubt()
-    items = [schedule_answer(view, held) for view in views[:limit]]
+    outdated = await backend.reads.query(count_outdated)
+    items = [schedule_answer(view, held, outdated[view.workflow]) for view in views[:limit]]
     return SchedulePage(items=items, next=more)
 
 
@@ -224,11 +231,13 @@ def find_upcoming_ticks(
     summary="List past ticks with their outcome, newest first",
     description="Each tick is one item. Consecutive ticks that were missed or paused share one"
     " item. If the schedule follows a topic, the items are its events; consecutive ones without a"
-    " run share one. If it starts after other workflows, the first items are periods that wait.",
+    " run share one. If it starts after other workflows, the first items are periods that wait."
+    " Outdated ticks are listed even if a backfill or a user has started them.",
     responses=responses("not-found"),
 )
 async def list_ticks(
     backend: TheBackend,
+    rights: TheRights,
     name: Name,
     limit: Annotated[int, Query(ge=1, le=PAGE_LIMIT, description="Items on a page.")] = PAGE,
     cursor: paging.Cursor = None,
@@ -237,12 +246,38 @@ async def list_ticks(
     tz, query = view.schedule.tz, RunQueries.ticks
     if view.schedule.event is not None:
         query = RunQueries.event_starts
-    views = await backend.reads.query(query, name, limit + 1, paging.read_seq(cursor))
+    before = paging.read_seq(cursor)
+    views = await backend.reads.query(query, name, limit + 1, before)
+    causes: dict[int, str] = {}
+    if view.schedule.event is None:
+        causes = await backend.reads.query(describe_ticks, name, rights.visible)
+        views = await backend.reads.query(_with_outdated, name, views, causes, before, limit + 1)
     more = paging.of_seq(views[limit - 1].key) if len(views) > limit else None
-    items = [tick_answer(v, tz) for v in views[:limit]]
+    items = [tick_answer(v, tz, causes.get(v.tick, "")) for v in views[:limit]]
     if view.schedule.per is not None and cursor is None:
         items = [*await _waiting_periods(backend, view), *items]
     return TickPage(items=items, next=more)
+
+
+def _with_outdated(
+    queries: RunQueries,
+    name: str,
+    views: list[TickView],
+    outdated: Iterable[int],
+    before: int | None,
+    limit: int,
+) -> list[TickView]:
+    """Adds the outdated ticks that the schedule hasn't started itself, such as a backfill's."""
+    by_tick = {view.tick: view for view in views}
+    earlier = (tick for tick in outdated if before is None or tick < before)
+    for tick in heapq.nlargest(limit, earlier):
+        if tick not in by_tick:
+            run = find_source(queries.database, name, tick) or ""
+            reason = "started by a backfill or by hand"
+            by_tick[tick] = TickView(
+                tick=tick, last=tick, count=1, outcome="run", run=run, reason=reason, at=tick
+            )
+    return [by_tick[tick] for tick in heapq.nlargest(limit, by_tick)]
 
 
 async def _waiting_periods(backend: Backend, view: ScheduleView) -> list[TickAnswer]:
@@ -271,7 +306,8 @@ async def _waiting_periods(backend: Backend, view: ScheduleView) -> list[TickAns
 )
 async def get_schedule(backend: TheBackend, name: Name) -> ScheduleAnswer:
     found = await find_schedule(backend, name)
-    return schedule_answer(found, await backend.clock_status.get_doubt())
+    outdated = await backend.reads.query(count_outdated)
+    return schedule_answer(found, await backend.clock_status.get_doubt(), outdated[name])
 
 
 @router.post(

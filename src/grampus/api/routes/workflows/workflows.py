@@ -21,6 +21,7 @@ from grampus.api.requests import paging
 from grampus.api.requests.bodies import BUNDLE_LIMIT, WORKFLOW_LIMIT, json_body, read_body
 from grampus.api.requests.label_filter import Owners, Tags, read_label_filter
 from grampus.api.requests.version_support import propose_newer
+from grampus.api.reruns.outdated_views import count_by_workflow
 from grampus.api.responses import workflow_answer
 from grampus.api.rights.rights import TheRights, rights_of
 from grampus.api.rights.uploads import TheUploads
@@ -116,7 +117,12 @@ async def list_workflows(
         RunQueries.workflows, limit + 1, after, rights.visible, labels
     )
     more = paging.of_name(views[limit - 1].name) if len(views) > limit else None
-    return WorkflowPage(items=[workflow_answer(v) for v in views[:limit]], next=more)
+    outdated = await backend.reads.query(count_by_workflow)
+    items = [
+        workflow_answer(view).model_copy(update={"outdated": outdated[view.name]})
+        for view in views[:limit]
+    ]
+    return WorkflowPage(items=items, next=more)
 
 
 @router.get(

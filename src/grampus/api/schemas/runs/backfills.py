@@ -13,10 +13,11 @@ from grampus.ledger.backfills.apply import MAX_PARALLEL, MAX_TICKS
 from grampus.ledger.backfills.repairs import Action
 
 BackfillId = Annotated[str, Field(pattern="^bf-[a-z2-7]{12}$", examples=["bf-k3v7x2m4q7ab"])]
-Only = Literal["missing", "failed", "all"]
+Only = Literal["missing", "failed", "all", "outdated"]
 _ONLY = (
     "Which planned ticks get a run: `missing`: those that have not succeeded and have no live run;"
-    " `failed`: only those whose runs failed; `all`: every one."
+    " `failed`: only those whose runs failed; `all`: every one; `outdated`: those that used"
+    " something which has run again since."
 )
 
 
@@ -29,10 +30,11 @@ class BackfillRequest(Request):
         description="A workflow with a schedule, or one of several schedules: `load/eu`.",
         examples=["load"],
     )
-    first: str = Field(
+    first: str | None = Field(
+        default=None,
         max_length=64,
         description="Where the planned ticks begin: a date or a time in the time zone of the"
-        " schedule.",
+        " schedule. Required, except with `only: outdated`.",
         examples=["2026-01-01"],
     )
     last: str | None = Field(
@@ -71,12 +73,13 @@ class BackfillRequest(Request):
     )
     without_run: Literal["stop", "skip", "run"] = Field(
         default="stop",
-        description="In a repair, if a tick has no run: refuse, skip it, or run every task.",
+        description="In a repair, if a tick has no run: refuse, skip it, or run every task."
+        " Followers without a run start only with `run`.",
     )
     dependents: bool = Field(
         default=False,
-        description="Also rerun the runs of other workflows that waited for the repaired ones or"
-        " started after them. Each of these workflows gets a backfill.",
+        description="Also rerun the runs that waited for the repaired ones or started after them,"
+        " also later ones of this workflow. Each of these workflows gets a backfill.",
     )
     id: BackfillId | None = Field(
         default=None,
@@ -86,6 +89,29 @@ class BackfillRequest(Request):
     @property
     def is_repair(self) -> bool:
         return bool(self.tasks) or self.from_failure
+
+
+class AcceptRequest(Request):
+    """Marks outdated dates as current."""
+
+    workflow: str = Field(
+        min_length=1, max_length=129, description="A workflow, or one of its schedules: `load/eu`."
+    )
+    first: str | None = Field(default=None, max_length=64, description="Only from this date on.")
+    last: str | None = Field(default=None, max_length=64, description="Only up to this date.")
+    dependents: bool = Field(default=False, description="Also the dates of workflows downstream.")
+    dry_run: bool = Field(default=False, description="Only list the dates.")
+
+
+class DateAnswer(Answer):
+    """A tick in the plan of a backfill."""
+
+    schedule: str = Field(description="A workflow, or the full name of one of its schedules.")
+    tick: str = Field(description="In the time zone of the schedule.")
+    cause: str = Field(examples=["used load of 2026-12-02 02:00, which ran again"])
+    tasks: list[str] = Field(
+        default=[], description="It runs from these. If empty, every task runs."
+    )
 
 
 class RepairGroup(Answer):
@@ -118,6 +144,11 @@ class BackfillPreview(Answer):
     groups: list[RepairGroup] = Field(default=[], description="The plan, with `tasks`.")
     obstacle: str | None = Field(default=None, description="Why the repair can't start.")
     dependents: list[DependentRun] = Field(default=[], description="Those that you may see.")
+    dates: list[DateAnswer] = Field(default=[], description="The plan, with `only: outdated`.")
+    without_run: list[DateAnswer] = Field(
+        default=[],
+        description="Followers that have no run, and get none without `without_run: run`.",
+    )
     notes: list[str] = Field(default=[], description="What you should know before it starts.")
 
 
@@ -187,6 +218,9 @@ class FailedTick(Answer):
 
 class BackfillDetails(BackfillAnswer):
     failures: list[FailedTick] = Field(description="The first ticks that have not succeeded.")
+    outdated: int = Field(
+        default=0, description="Once it has ended: how many dates its runs have left outdated."
+    )
 
 
 class BackfillPage(Answer):

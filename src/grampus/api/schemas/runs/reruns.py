@@ -35,9 +35,9 @@ class RerunStepAnswer(Answer):
 
 
 class DependentRun(Answer):
-    """A run of another workflow that has used the data of a repaired run, directly or not."""
+    """A run or date that has used the data of a repaired run, directly or not."""
 
-    run: str
+    run: str = Field(description="Empty if the date has no run, so that every task runs.")
     workflow: str
     tick: Time
     tasks: list[str] = Field(description="With `dependents`, it runs again from these tasks.")

@@ -25,6 +25,7 @@ class FoundWorkflowAnswer(Answer):
     schedules_paused: bool = Field(description="True if it has schedules and all are paused.")
     next: Time | None = Field(description="The next tick that will start a run.")
     history: list[RunBrief] = Field(description=f"The last {MAX_HISTORY} runs, newest first.")
+    outdated: int = Field(default=0, description="How many of its dates are outdated.")
 
 
 class WorkflowSearchPage(Answer):
@@ -55,6 +56,10 @@ class CalendarDayAnswer(Answer):
     run: RunIdText | None = Field(
         description="A failed run of the day, else an active one, else its last one."
     )
+    outdated: int = Field(
+        default=0, description="Ticks that used something which has run again since."
+    )
+    cause: str = Field(default="", description="Why the first of those is outdated.")
 
 
 class CalendarAnswer(Answer):

@@ -23,3 +23,6 @@ class GridAnswer(Answer):
     legend: dict[str, TaskState] = Field(
         description="Meaning of the letters.", examples=[{"S": "SUCCEEDED", "F": "FAILED"}]
     )
+    outdated: dict[str, str] = Field(
+        default={}, description="The runs whose date is outdated, by ID, each with the cause."
+    )

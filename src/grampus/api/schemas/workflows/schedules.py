@@ -31,6 +31,7 @@ class TickAnswer(Answer):
     at: Time = Field(description="Time of the decision.")
     event: int | None = Field(description="Number of the event; null for a planned tick.")
     topic: str = Field(description="Topic of the event; empty for a planned tick.")
+    outdated: str = Field(default="", description="Why the tick is outdated; empty if it isn't.")
 
 
 class TickPage(Answer):
@@ -100,6 +101,7 @@ class ScheduleAnswer(Answer):
         description="Why schedules are held back, because the clock may be wrong; empty if they"
         " are not."
     )
+    outdated: int = Field(default=0, description="How many of its ticks are outdated.")
 
 
 class ClockTrusted(Answer):

@@ -96,6 +96,9 @@ class WorkflowAnswer(Answer):
     active_runs: int = Field(description="Number of runs that have not ended.")
     trial: bool = Field(description="True if the version is that of a trial and was not published.")
     origin: OriginAnswer | None = Field(description="Null if it is not known, and in lists.")
+    outdated: int = Field(
+        default=0, description="Only in lists: how many of its dates are outdated."
+    )
 
 
 class WorkflowPage(Answer):

@@ -1,0 +1,61 @@
+"""The guide to outdated dates on a real node: its commands print what it shows."""
+
+import json
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from grampus.errors import InvalidInput
+from tests.acceptance.node import Ground
+
+pytestmark = pytest.mark.usefixtures("eager_forks")
+PAGE = (Path(__file__).parents[2] / "docs/scheduling/outdated.md").read_text()
+
+
+def as_pattern(shown):
+    lines = (re.escape(" ".join(line.split())).replace("…", ".*") for line in shown.splitlines())
+    return re.compile(".*".join(lines), re.DOTALL)
+
+
+def get(client, path, **query):
+    return json.loads(client._transport.request("GET", f"/api/v1{path}", query=query).content)
+
+
+def test_the_guide_repairs_a_running_balance(tmp_path):
+    ground = Ground(tmp_path / "ground")
+    file = tmp_path / "balance.yaml"
+    file.write_text(re.search(r"```yaml\n(# balance.yaml.*?)```", PAGE, re.DOTALL)[1])
+
+    def run(command):
+        done = ground.cli(*shlex.split(command.replace(file.name, str(file)))[1:])
+        assert done.returncode == 0, done
+        return " ".join((done.stdout + done.stderr).split())
+
+    with ground.up(slots=2), ground.client() as client:
+        for kind, block in re.findall(r"```(sh|console)\n(.*?)```", PAGE, re.DOTALL):
+            for step in block.splitlines() if kind == "sh" else block.split("$ ")[1:]:
+                command, _, shown = step.partition("\n")
+                assert as_pattern(shown).search(said := run(command)), said
+        assert len(list(client.runs(workflow="mail"))) == 4 + 3
+
+        client.wait(client.start("balance", tick="2026-01-03").id, timeout=120)
+        assert {each.name: each.outdated for each in client.workflows()} == {
+            "balance": 1,
+            "mail": 2,
+        }
+        assert "ACTIVE, 2 outdated" in run("grampus schedule list")
+        days = get(client, "/schedules/mail/calendar", year=2026)["days"][:4]
+        assert [(day["succeeded"], day["outdated"]) for day in days] == [(1, 0)] * 2 + [(1, 1)] * 2
+        grid = get(client, "/workflows/balance/grid")
+        assert list(grid["outdated"].values()) == [
+            "used balance of 2026-01-03 02:00, which ran again"
+        ]
+        with pytest.raises(InvalidInput, match="can't be combined"):
+            client.backfills.preview("mail", only="outdated", reverse=True)
+        assert "marked 2 dates as current" in run(
+            "grampus backfill start mail --only outdated --accept"
+        )
+        assert [each.outdated for each in client.workflows()] == [1, 0]
+        assert "mail from 2026-01-03" in run("grampus audit")

@@ -1,0 +1,168 @@
+"""One command gives generated graphs of dates the same values as recomputing everything."""
+
+from __future__ import annotations
+
+import datetime
+import zoneinfo
+from functools import cache
+from typing import NamedTuple
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from grampus.domain.workflow import Schedule, Shell, Task, Wait
+from grampus.ledger.runs.commands import SubmitRun
+from tests.examples import examples
+from tests.unit.dates_world import Dates
+from tests.unit.deadline_world import DAY, HOUR, ms
+
+#: Paris and New York leave summer time on different days, and Paris does within these dates.
+BEGIN, END = ms("2026-10-24 00:00"), ms("2026-10-27 00:00")
+HOURS = [(2,), (7,), (0, 8, 16)]
+ZONES = ["Europe/Paris", "America/New_York", "UTC"]
+
+
+class Flow(NamedTuple):
+    hours: tuple[int, ...]
+    tz: str
+    #: The number of a workflow, whether only its task is awaited, and `tick`.
+    waits: tuple[tuple[int, bool, str | None], ...]
+    #: The number of the workflow that it follows instead, and `per`.
+    follows: tuple[int, str | None] | None
+
+
+@st.composite
+def graphs(draw):
+    flows = []
+    for number in range(draw(st.integers(2, 4))):
+        # 02:00 happens twice in Paris, and the model doesn't know which one counts.
+        tz = draw(st.sampled_from(ZONES))
+        hours = draw(st.sampled_from(HOURS[tz == "Europe/Paris" :]))
+        waits, follows = [], None
+        if number and draw(st.integers(0, 3)) == 0:
+            follows = draw(st.integers(0, number - 1)), draw(st.sampled_from([None, "day"]))
+        elif number:
+            ticks = st.sampled_from([None, "previous", "all"])
+            wait = st.tuples(st.integers(0, number - 1), st.booleans(), ticks)
+            waits = draw(st.lists(wait, min_size=1, max_size=2))
+        if follows is None and draw(st.booleans()):
+            waits.append((number, False, "previous"))
+        flows.append(Flow(hours, tz, tuple(waits), follows))
+    return flows
+
+
+class Model:
+    """Says what each date uses, without Grampus's own code for that."""
+
+    def __init__(self, flows):
+        self.flows = flows
+        self.ticks = cache(self._ticks)
+
+    def _local(self, tick, number):
+        return datetime.datetime.fromtimestamp(
+            tick / 1000, zoneinfo.ZoneInfo(self.flows[number].tz)
+        )
+
+    def _ticks(self, number):
+        flow = self.flows[number]
+        if flow.follows and flow.follows[1] is None:
+            return self.ticks(flow.follows[0])
+        hours = (0,) if flow.follows else flow.hours
+        every = range(BEGIN - 4 * DAY, END + 2 * DAY, HOUR)
+        return [tick for tick in every if self._local(tick, number).hour in hours]
+
+    def uses(self, number, tick):
+        flow, own = self.flows[number], self.ticks(number)
+        if flow.follows:
+            other, per = flow.follows
+            end = own[own.index(tick) + 1] if per else tick + 1
+            return [(other, each) for each in self.ticks(other) if tick <= each < end]
+        found = []
+        for other, _, moved in flow.waits:
+            earlier = [each for each in self.ticks(other) if each <= tick]
+            window = [each for each in earlier if each > own[own.index(tick) - 1]]
+            chosen = {"previous": earlier[-2:-1], "all": window}.get(moved) or earlier[-1:]
+            found += [(other, each) for each in chosen]
+        return found
+
+
+class Computing(Dates):
+    def __init__(self, patch, flows):
+        super().__init__(patch)
+        self.model, self.sources, self.values = Model(flows), {}, {}
+        for number, flow in enumerate(flows):
+            self.add(f"w{number}", self._schedule(flow), *self._tasks(flow))
+
+    def _schedule(self, flow):
+        if flow.follows:
+            other, per = flow.follows
+            return Schedule(after=(f"w{other}",), per=per, tz=flow.tz, overlap="allow")
+        return Schedule(f"0 {','.join(map(str, flow.hours))} * * *", tz=flow.tz, overlap="allow")
+
+    def _tasks(self, flow):
+        waits = [
+            Task(
+                f"ready{n}",
+                Wait(after=f"w{other}{'/load' * is_task}", tick=moved, allow_missing=True),
+                timeout=DAY,
+            )
+            for n, (other, is_task, moved) in enumerate(flow.waits)
+        ]
+        return (*waits, Task("load", Shell("x"), after=tuple(each.name for each in waits)))
+
+    def compute(self, date, values):
+        used = tuple(values.get(each) for each in self.model.uses(*date))
+        return hash((self.sources.get(date, 0), used))
+
+    def on_attempt(self, workflow, tick, task):
+        date = int(workflow[1:]), tick
+        self.values[date] = self.compute(date, self.values)
+        return True
+
+    def start_date(self, number, tick):
+        run = f"r{self.ledger.applied_index}"
+        self.do(SubmitRun(self.now, run, f"w{number}", 1, b"{}", "r", 0, tick))
+        self.finish()
+
+    def recomputed(self):
+        values = {}
+        for date in sorted(self.values):
+            values[date] = self.compute(date, values)
+        return values
+
+
+@settings(max_examples=examples(12), deadline=None)
+@given(graphs(), st.data())
+def test_one_command_gives_the_values_of_recomputing_everything(flows, data):
+    with pytest.MonkeyPatch.context() as patch:
+        world = Computing(patch, flows)
+        for number, flow in enumerate(flows):
+            for tick in () if flow.follows else world.model.ticks(number):
+                if BEGIN <= tick < END:
+                    world.start_date(number, tick)
+        assert (world.outdated(), world.values) == (set(), world.recomputed())
+
+        for date in data.draw(st.lists(st.sampled_from(sorted(world.values)), max_size=3)):
+            world.sources[date] = world.sources.get(date, 0) + 1
+            world.start_date(*date)
+        right, outdated = world.recomputed(), world.outdated()
+        wrong = {
+            (f"w{n}", tick) for (n, tick), value in right.items() if world.values[n, tick] != value
+        }
+        assert wrong <= outdated
+
+        world.executed.clear()
+        if data.draw(st.booleans()):
+            world.lead()
+        world.update("w0", dependents=True)
+        world.finish()
+        # Dates that don't depend on the first workflow take a command of their own.
+        for number in range(1, len(flows)):
+            world.update(f"w{number}")
+            world.finish()
+        assert world.values == right
+        assert sorted(each[:2] for each in world.executed) == sorted(outdated)
+        assert set(world.backfill_states().values()) <= {"SUCCEEDED"}
+        assert world.update("w0", dependents=True) is None
+        assert world.outdated() == set()

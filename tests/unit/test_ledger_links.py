@@ -1,0 +1,391 @@
+"""Which dates are outdated after something runs again, and how they are repaired or accepted."""
+
+from __future__ import annotations
+
+import pytest
+
+from grampus.api.definitions.partial_waits import describe_partial_waits
+from grampus.api.reruns.outdated_backfills import check_plan
+from grampus.domain.access.roles import Grant, Role
+from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.schedules.outdated import without_deadlocks
+from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
+from grampus.errors import Forbidden
+from grampus.ledger.backfills.commands import StartBackfill, SteerBackfill
+from grampus.ledger.backfills.queries import list_backfills
+from grampus.ledger.commands import RaiseVersion
+from grampus.ledger.links import leader_work
+from grampus.ledger.links.queries import count_outdated_by, is_filled, read_causes
+from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun
+from tests.unit import deadline_world
+from tests.unit.dates_world import Dates, tick
+from tests.unit.test_ledger_repairs import operator_of
+from tests.unit.waiting_world import at, waiting
+
+DAYS = [f"11-0{day} 02:00" for day in range(1, 6)]
+HOURLY = Schedule("0 */8 * * *", tz="Europe/Paris", overlap="allow")
+HOURS = ["11-01 08:00", "11-01 16:00", "11-02 00:00"]
+
+
+def following(name, **more):
+    return Schedule(after=(name,), tz="Europe/Paris", overlap="allow", **more)
+
+
+def dates(name, *days):
+    return {(name, tick(DAYS[day - 1])) for day in days}
+
+
+def ran(world):
+    executed, world.executed = world.executed, []
+    return [(name, (at - tick(DAYS[0])) // deadline_world.DAY + 1) for name, at, _ in executed]
+
+
+@pytest.fixture
+def world(monkeypatch):
+    return Dates(monkeypatch)
+
+
+@pytest.fixture
+def balance(world):
+    """A running balance over five days, and a mail that follows it from the third day on."""
+    world.add("balance", at(2), *waiting("balance", "previous"))
+    world.run("balance", *DAYS[:2])
+    world.add("mail", following("balance"))
+    world.run("balance", *DAYS[2:])
+    world.executed.clear()
+    return world
+
+
+def test_a_repair_outdates_the_later_dates_and_their_followers(balance):
+    assert balance.outdated() == set()
+    backfill = balance.repair("balance", DAYS[1])
+    assert balance.outdated() == set()
+    balance.finish()
+    assert balance.outdated() == dates("balance", 3, 4, 5) | dates("mail", 3, 4, 5)
+    assert count_outdated_by(balance.queries(), backfill, ALL_NAMES) == 6
+    assert count_outdated_by(balance.queries(), backfill, Visible(("balance",))) == 3
+    causes = list(read_causes(balance.queries(), "balance", ALL_NAMES).values())
+    assert causes[:2] == [("balance", tick(DAYS[1]), True), ("balance", tick(DAYS[2]), False)]
+    hidden = read_causes(balance.queries(), "mail", Visible(("mail",)))
+    assert {cause.used for cause in hidden.values()} == {""}
+
+
+def test_outdated_inputs_come_first_and_dependents_only_on_request(balance):
+    balance.run("balance", DAYS[2])
+    balance.executed.clear()
+    balance.update("balance")
+    balance.finish()
+    assert (ran(balance), balance.outdated()) == (
+        [("balance", 4), ("balance", 5)],
+        dates("mail", 3, 4, 5),
+    )
+    balance.run("balance", DAYS[3])
+    balance.executed.clear()
+    balance.update("mail", max_parallel=3)
+    balance.finish()
+    order = ran(balance)
+    assert sorted(order) == [("balance", 5), ("mail", 3), ("mail", 4), ("mail", 5)]
+    assert (order[-1], balance.outdated()) == (("mail", 5), set())
+
+
+def test_repairing_a_range_in_order_outdates_none_of_it(balance):
+    balance.repair("balance", DAYS[1], DAYS[4])
+    balance.finish()
+    assert balance.outdated() == dates("mail", 3, 4, 5)
+
+
+@pytest.mark.parametrize("last", [2, 3])
+def test_a_repair_with_dependents_includes_its_own_later_dates_once(balance, last):
+    balance.repair("balance", DAYS[1], DAYS[last - 1], dependents=True)
+    balance.finish()
+    order = ran(balance)
+    assert [day for name, day in order if name == "balance"] == [2, 3, 4, 5]
+    assert [day for name, day in order if name == "mail"] == [3, 4, 5]
+    assert balance.outdated() == set()
+
+
+@pytest.mark.parametrize("through", ["update", "repair"])
+def test_followers_without_a_run_start_only_on_request(balance, through):
+    if through == "update":
+        balance.run("balance", DAYS[0])
+        plan, _ = balance.plan("balance", dependents=True)
+        assert [(each.schedule, each.tick) for each in plan.drop_new()] == [*dates("mail", 2)]
+        balance.update("balance", dependents=True, without_run="run")
+    else:
+        balance.repair("balance", DAYS[1], dependents=True, without_run="run")
+    balance.finish()
+    order = ran(balance)
+    assert order.count(("mail", 2)) == 1
+    assert order.index(("mail", 2)) > order.index(("balance", 2))
+
+
+@pytest.mark.parametrize("through", ["update", "repair"])
+def test_links_outlive_their_runs(balance, through):
+    for run in balance.of("mail") + balance.of("balance")[3:]:
+        balance.do(DeleteRun(balance.now, run.id))
+    balance.repair("balance", DAYS[2], dependents=through == "repair")
+    balance.finish()
+    if through == "update":
+        assert balance.outdated() == dates("balance", 4, 5) | dates("mail", 3, 4, 5)
+        balance.update("balance", dependents=True)
+        balance.finish()
+    assert (len(ran(balance)), balance.outdated()) == (6, set())
+
+
+def test_a_failed_repair_leaves_the_later_dates_outdated_until_it_is_retried(balance):
+    balance.run("balance", DAYS[1])
+    balance.executed.clear()
+    balance.on_attempt = lambda name, at, task: (name, at) not in dates("balance", 4)
+    balance.update("balance", dependents=True)
+    balance.finish()
+    assert sorted(ran(balance)) == [("balance", 3), ("balance", 4), ("mail", 3)]
+    assert balance.outdated() == dates("balance", 4, 5) | dates("mail", 4, 5)
+    assert balance.backfill_states() == {"balance": "FAILED", "mail": "FAILED"}
+    del balance.on_attempt
+    backfills = list_backfills(balance.queries(), 9)
+    balance.propose(*(SteerBackfill(balance.now, each.id, "retry", "ann") for each in backfills))
+    balance.turn()
+    balance.work()
+    balance.finish()
+    assert (balance.outdated(), set(balance.backfill_states().values())) == (set(), {"SUCCEEDED"})
+
+
+def test_an_input_that_changes_during_a_repair_is_noticed(balance):
+    balance.run("balance", DAYS[3])
+    balance.update("balance")
+    balance.end_run(balance.run_for("balance", DAYS[3]))
+    balance.finish()
+    assert dates("balance", 5) <= balance.outdated()
+
+
+def test_a_date_that_became_current_meanwhile_is_not_run_again(balance):
+    balance.run("balance", DAYS[2])
+    backfill = balance.update("balance")
+    balance.do(SteerBackfill(balance.now, backfill, "pause", "ann"))
+    balance.finish()
+    balance.run("balance", DAYS[4])
+    balance.executed.clear()
+    balance.do(SteerBackfill(balance.now, backfill, "resume", "ann"))
+    assert (balance.attempts, balance.backfill_states()) == ({}, {"balance": "SUCCEEDED"})
+
+
+def test_an_outdated_date_satisfies_a_wait_with_a_warning(balance):
+    def warnings(run):
+        sql = "SELECT text FROM run_warning WHERE run = ?"
+        return [text for (text,) in balance.ledger.database.query(sql, (run,))]
+
+    assert warnings(balance.run("balance", DAYS[2])) == []
+    (text,) = warnings(run := balance.run("balance", "11-06 02:00"))
+    assert text.startswith("balance of 2026-11-05 02:00 is outdated")
+    assert balance.state(run) == "SUCCEEDED"
+    assert ("balance", tick("11-06 02:00")) in balance.outdated()
+
+
+def test_accepted_dates_are_current_until_an_input_runs_again(balance):
+    balance.run("balance", DAYS[2])
+    balance.do(*balance.acceptance("balance"))
+    assert balance.outdated() == dates("mail", 3)
+    balance.do(*balance.acceptance("balance", dependents=True))
+    assert (balance.outdated(), balance.attempts) == (set(), {})
+    balance.run("balance", DAYS[1])
+    assert balance.outdated() == dates("balance", 3, 4, 5) | dates("mail", 3, 4, 5)
+
+
+def test_accepting_leaves_other_workflows_and_later_changes_outdated(balance):
+    balance.run("balance", DAYS[2])
+    commands = balance.acceptance("mail")
+    balance.run("balance", DAYS[3])
+    balance.propose(*commands)
+    assert balance.outdated() == dates("balance", 5) | dates("mail", 4)
+
+
+def test_an_accepted_date_stays_current_when_a_rerun_reuses_its_wait(world):
+    world.add("load", at(2))
+    world.add("report", at(2), *waiting("load"), Task("send", Shell("x"), after=("load",)))
+    for name in ("load", "report", "load"):
+        world.run(name, DAYS[0])
+    world.repair("report", DAYS[0], task="send")
+    world.finish()
+    assert world.outdated() == dates("report", 1)
+    world.do(*world.acceptance("report"))
+    world.repair("report", DAYS[0], task="send")
+    world.finish()
+    assert world.outdated() == set()
+
+
+def test_order_only_also_covers_the_runs_before_it(balance):
+    balance.add("late", at(2), *waiting("balance"))
+    balance.run("late", DAYS[4])
+    balance.run("balance", DAYS[4])
+    assert balance.outdated() == dates("mail", 5) | dates("late", 5)
+    balance.add("mail", following("balance", order_only=True))
+    balance.add("late", at(2), *waiting("balance", order_only=True))
+    assert balance.outdated() == set()
+    balance.executed.clear()
+    balance.repair("balance", DAYS[4], dependents=True, without_run="run")
+    balance.finish()
+    assert (ran(balance), balance.outdated()) == ([("balance", 5)], set())
+
+
+def test_a_reused_task_keeps_its_stamp(world):
+    world.add("load", at(2), Task("a", Shell("x")), Task("b", Shell("x"), after=("a",)))
+    for task in "ab":
+        world.add(f"uses_{task}", at(2), *waiting(f"load/{task}"))
+    for name in ("load", "uses_a", "uses_b"):
+        world.run(name, DAYS[0])
+    world.repair("load", DAYS[0], task="b")
+    world.finish()
+    assert world.outdated() == dates("uses_b", 1)
+
+
+def test_a_task_is_outdated_only_by_the_waits_before_it(world):
+    world.add("source", at(2))
+    world.add("load", at(2), *waiting("source"), Task("free", Shell("x")))
+    world.run("source", DAYS[0])
+    world.run("load", DAYS[0])
+    for task in ("load", "free"):
+        world.add(f"uses_{task}", at(2), *waiting(f"load/{task}"))
+        world.run(f"uses_{task}", DAYS[0])
+    world.run("source", DAYS[0])
+    assert world.outdated() == dates("load", 1) | dates("uses_load", 1)
+
+
+def test_a_retry_renews_a_wait_if_everything_after_it_runs_again(world):
+    world.add("load", at(2))
+    world.add("report", at(2), *waiting("load"))
+    world.run("load", DAYS[0])
+    world.fail(run := world.run_for("report", DAYS[0]))
+    world.run("load", DAYS[0])
+    world.do(RetryRun(world.now, run, "", "ann"))
+    world.finish()
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
+
+
+def test_the_wait_of_a_sub_run_outdates_its_parent(world):
+    world.add("load", at(2))
+    world.add("inner", None, *waiting("load"))
+    world.add("outer", at(2), Task("etl", StartWorkflow("inner")))
+    for name in ("load", "outer", "load"):
+        world.run(name, DAYS[0])
+    (planned,) = world.plan("outer")[0].dates.values()
+    assert planned.tasks == {"etl/ready"}
+    world.executed.clear()
+    world.update("outer")
+    world.finish()
+    assert (ran(world), world.outdated()) == ([("inner", 1)], set())
+
+
+@pytest.mark.parametrize("tasks", [(Task("load", Shell("y")),), waiting("other")])
+def test_a_date_whose_wait_is_gone_is_repaired_for_good(world, tasks):
+    world.add("load", at(2))
+    world.add("other", at(2))
+    world.add("report", at(2), *waiting("load"))
+    for name in ("load", "other", "report", "load"):
+        world.run(name, DAYS[0])
+    world.add("report", at(2), *tasks)
+    world.update("report")
+    world.finish()
+    assert world.outdated() == set()
+
+
+def test_data_that_arrives_after_allow_missing_outdates_the_date(world):
+    world.add("load", at(2))
+    world.add("report", at(2), *waiting("load", allow_missing=True))
+    world.run("report", DAYS[0])
+    world.run("load", DAYS[0])
+    assert world.outdated() == dates("report", 1)
+
+
+def test_a_deleted_workflow_has_no_outdated_dates(balance):
+    balance.run("balance", DAYS[4])
+    balance.do(DeleteWorkflow(balance.now, "mail"))
+    assert balance.outdated() == set()
+
+
+def test_a_plan_beyond_your_role_is_refused_and_reveals_nothing(balance):
+    balance.run("balance", DAYS[2])
+    for name, dependents in (("mail", False), ("balance", True)):
+        plan, wanted = balance.plan(name, dependents)
+        with pytest.raises(Forbidden) as refusal:
+            check_plan(plan, operator_of(name), wanted)
+        assert not {"mail", "balance"} & set(str(refusal.value).split())
+        with pytest.raises(Forbidden, match="operator"):
+            check_plan(plan, operator_of(name, Grant(Role.VIEWER, "*")), wanted)
+        assert check_plan(plan, operator_of("*"), wanted) is None
+
+
+def test_a_wait_for_all_ticks_needs_each_one_of_its_window(world):
+    world.add("hourly", HOURLY)
+    world.add("daily", at(2), *waiting("hourly", "all"))
+    world.run("hourly", HOURS[0], HOURS[2])
+    run = world.run_for("daily", DAYS[1])
+    assert "hourly of 2026-11-01 16:00, which has no run" in world.ready(run)[1]
+    world.run("hourly", HOURS[1], "11-01 00:00", "11-02 08:00")
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
+    world.run("hourly", HOURS[0])
+    (cause,) = read_causes(world.queries(), "daily", ALL_NAMES).values()
+    assert cause == ("hourly", tick(HOURS[0]), True)
+
+
+@pytest.mark.parametrize(
+    ("schedule", "after", "moved", "count"),
+    [
+        (at(2), "hourly", None, 1),
+        (at(2), "hourly", "all", 0),
+        (at(2), "hourly", "0h", 0),
+        (HOURLY, "hourly", None, 0),
+        (Schedule("0 2 * * 1-5", tz="Europe/Paris"), "daily", None, 0),
+        (None, "hourly", None, 0),
+    ],
+)
+def test_publishing_suggests_waiting_for_all_ticks(world, schedule, after, moved, count):
+    world.add("hourly", HOURLY)
+    world.add("daily", at(1))
+    workflow = Workflow("report", waiting(after, moved), schedule=schedule)
+    assert len(describe_partial_waits(world.queries(), workflow, ALL_NAMES, world.now)) == count
+
+
+def test_a_backfill_of_a_follower_runs_the_dates_that_its_upstream_has(world):
+    world.add("sales", at(2))
+    world.run("sales", DAYS[0], DAYS[2])
+    world.add("mail", following("sales"))
+    world.backfill("sales", "11-04", "11-04")
+    ends = tick(DAYS[0]), tick(DAYS[4])
+    world.do(
+        StartBackfill(world.now, "bf-m", "mail", "mail", 1, b"{}", "missing", *ends, 5, 5, 9, "")
+    )
+    assert [run.tick for run in world.of("mail")] == [tick(DAYS[0]), tick(DAYS[2])]
+    assert "sales has to succeed" in list_backfills(world.queries(), 1)[0].reason
+    world.finish()
+    assert [run.tick for run in world.of("mail")] == [tick(DAYS[day]) for day in (0, 2, 3)]
+    view = list_backfills(world.queries(), 1)[0]
+    assert (view.state, view.succeeded, view.passed) == ("SUCCEEDED", 3, 2)
+
+
+def test_retained_runs_get_their_links_after_the_upgrade(monkeypatch):
+    monkeypatch.setattr(deadline_world, "newest", lambda: 10)
+    monkeypatch.setattr(leader_work, "MAX_RUNS", 2)
+    world = Dates(monkeypatch)
+    world.add("balance", at(2), *waiting("balance", "previous"))
+    world.add("mail", following("balance", per="day"))
+    world.run("balance", *DAYS)
+    world.do(DeleteRun(world.now, world.of("balance")[0].id))
+    world.propose(RaiseVersion(world.now, 11))
+    assert not is_filled(world.queries())
+    (repeated,) = leader_work.next_commands(world.queries(), world.now)
+    world.work()
+    assert (is_filled(world.queries()), world.outdated()) == (True, set())
+    assert world.propose(repeated)[0].code == "conflict"
+    world.run("balance", DAYS[3])
+    mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
+    assert world.outdated() == dates("balance", 5) | mails
+    assert world.plan("balance")[0].unlinked == 1
+
+
+def test_no_date_waits_for_a_later_one_of_its_own_or_in_a_circle():
+    a1, a2, b1, c1 = ("a", 1), ("a", 2), ("b", 1), ("c", 1)
+    assert without_deadlocks({a1: {a2}, a2: {a1}}) == {a1: set(), a2: {a1}}
+    kept = without_deadlocks({a1: {b1}, b1: {c1}, c1: {b1}})
+    assert (kept[a1], len(kept[b1] | kept[c1])) == ({b1}, 1)
+    chain = {a1: set(), b1: {a1}, a2: {b1, a1}}
+    assert without_deadlocks(chain) == chain
