@@ -7,6 +7,17 @@ export type paths = Record<string, never>;
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        AcceptRequest: {
+            /** @default false */
+            dependents: boolean;
+            /** @default false */
+            dry_run: boolean;
+            /** @default null */
+            first: string | null;
+            /** @default null */
+            last: string | null;
+            workflow: string;
+        };
         /** @enum {string} */
         Action: "remove" | "replace" | "transfer";
         AddDatasetVersionRequest: {
@@ -233,7 +244,7 @@ export interface components {
             max_parallel: number;
             next: string | null;
             /** @enum {string} */
-            only: "missing" | "failed" | "all";
+            only: "missing" | "failed" | "all" | "outdated";
             params: {
                 [key: string]: unknown;
             };
@@ -276,7 +287,9 @@ export interface components {
             max_parallel: number;
             next: string | null;
             /** @enum {string} */
-            only: "missing" | "failed" | "all";
+            only: "missing" | "failed" | "all" | "outdated";
+            /** @default 0 */
+            outdated: number;
             params: {
                 [key: string]: unknown;
             };
@@ -303,6 +316,8 @@ export interface components {
         };
         BackfillPreview: {
             /** @default [] */
+            dates: components["schemas"]["DateAnswer"][];
+            /** @default [] */
             dependents: components["schemas"]["DependentRun"][];
             first: string;
             /** @default [] */
@@ -314,12 +329,15 @@ export interface components {
             runs: number;
             ticks: number;
             version: number;
+            /** @default [] */
+            without_run: components["schemas"]["DateAnswer"][];
             workflow: string;
         };
         BackfillRequest: {
             /** @default false */
             dependents: boolean;
-            first: string;
+            /** @default null */
+            first: string | null;
             /** @default false */
             from_failure: boolean;
             /** @default null */
@@ -334,7 +352,7 @@ export interface components {
              * @default missing
              * @enum {string}
              */
-            only: "missing" | "failed" | "all";
+            only: "missing" | "failed" | "all" | "outdated";
             params?: {
                 [key: string]: unknown;
             };
@@ -395,10 +413,14 @@ export interface components {
             tz: string;
         };
         CalendarDayAnswer: {
+            /** @default  */
+            cause: string;
             /** Format: date */
             date: string;
             failed: number;
             missing: number;
+            /** @default 0 */
+            outdated: number;
             planned: number;
             run: string | null;
             running: number;
@@ -631,6 +653,13 @@ export interface components {
             trial: string;
             version: number;
             workflow: string;
+        };
+        DateAnswer: {
+            cause: string;
+            schedule: string;
+            /** @default [] */
+            tasks: string[];
+            tick: string;
         };
         Deadline: {
             /** @default null */
@@ -890,6 +919,8 @@ export interface components {
             history: components["schemas"]["RunBrief"][];
             name: string;
             next: string | null;
+            /** @default 0 */
+            outdated: number;
             owners: string[];
             paused: boolean;
             schedules: string[];
@@ -961,6 +992,10 @@ export interface components {
             cells: string[];
             legend: {
                 [key: string]: components["schemas"]["TaskState"];
+            };
+            /** @default {} */
+            outdated: {
+                [key: string]: string;
             };
             runs: components["schemas"]["RunBrief"][];
             tasks: string[];
@@ -2476,6 +2511,8 @@ export interface components {
             missed: "all" | "latest" | "none";
             /** @default [] */
             not_on: string[];
+            /** @default false */
+            order_only: boolean;
             /**
              * @default skip
              * @enum {unknown}
@@ -2506,6 +2543,8 @@ export interface components {
             name: string;
             next: string | null;
             next_local: string | null;
+            /** @default 0 */
+            outdated: number;
             paused: boolean;
             paused_by: string;
             schedule: {
@@ -3211,6 +3250,8 @@ export interface components {
             local: string;
             /** @enum {string} */
             outcome: "run" | "skipped" | "missed" | "paused" | "failed" | "waiting" | "refused";
+            /** @default  */
+            outdated: string;
             reason: string;
             run: string | null;
             /** Format: date-time */
@@ -3457,6 +3498,8 @@ export interface components {
             /** @default null */
             file: string | null;
             /** @default false */
+            order_only: boolean;
+            /** @default false */
             strict: boolean;
             /** @default null */
             tick: string | null;
@@ -3565,6 +3608,8 @@ export interface components {
             };
             name: string;
             origin: components["schemas"]["OriginAnswer"] | null;
+            /** @default 0 */
+            outdated: number;
             paused: boolean;
             trial: boolean;
             version: number;

@@ -6,9 +6,10 @@ import type { Calendar, CalendarDay, ScheduleAnswer } from "../api/types"
 import { ProblemText } from "../parts/problem_text"
 import { count, number } from "../parts/text"
 import { href, runPath } from "../routes/hash"
-import type { Param, Schedule } from "../workflow/definition"
+import type { Param } from "../workflow/definition"
 import { BackfillForm } from "./backfill_form"
 import { describeDay, gapsOf, type Range, select, stateOf, toMonths } from "./days"
+import { OutdatedDialog } from "./outdated_dialog"
 import "./calendar.css"
 
 const YEARS = 6
@@ -18,6 +19,7 @@ const KEY = [
   ["succeeded", "succeeded"],
   ["failed", "failed"],
   ["missing", "missing"],
+  ["outdated", "outdated"],
   ["running", "running"],
   ["planned", "before the first run"],
 ] as const
@@ -31,7 +33,7 @@ interface CalendarTabProps {
   params: Param[]
 }
 
-/** Which days of a schedule have succeeded, failed or are missing, and backfills for them. */
+/** Which days of a schedule have succeeded, failed, are missing or outdated, with their backfills. */
 export function CalendarTab({ schedule, params }: CalendarTabProps) {
   const [year, setYear] = useState("")
   const { data, error } = useRead<Calendar>(calendarPath(schedule.name, year), { keep: true })
@@ -39,15 +41,16 @@ export function CalendarTab({ schedule, params }: CalendarTabProps) {
   const [range, setRange] = useState<Range | null>(null)
   const [focused, setFocused] = useState("")
   const [form, setForm] = useState<Range | null>(null)
+  const [isUpdating, setUpdating] = useState(false)
   const mayStart = useMay("operator", schedule.workflow)
   if (!data) return error ? <ProblemText error={error} /> : <div aria-busy />
 
-  const { cron, every } = schedule.schedule as Schedule
-  const isPlanned = cron !== undefined || every !== undefined
   const days = months.flatMap((month) => month.days).filter(({ date }) => date <= data.today)
   const isChosen = ({ date }: CalendarDay) => range !== null && range[0] <= date && date <= range[1]
   const gaps = days.filter(({ failed, missing }) => failed + missing > 0)
-  const listed = (range ? days.filter(isChosen) : gaps).toReversed()
+  const outdated = days.filter((day) => day.outdated > 0)
+  const troubled = days.filter((day) => day.failed + day.missing + day.outdated > 0)
+  const listed = (range ? days.filter(isChosen) : troubled).toReversed()
   // The whole calendar is one tab stop.
   const stop = days.some(({ date }) => date === focused) ? focused : days.at(-1)?.date
   const thisYear = Number(data.today.slice(0, 4))
@@ -125,20 +128,30 @@ export function CalendarTab({ schedule, params }: CalendarTabProps) {
             ? [...new Set(range)].join(" to ")
             : gaps.length > 0
               ? `${count(gaps.length, "day")} failed or missing`
-              : "No failed or missing days"}
+              : outdated.length > 0
+                ? `${count(outdated.length, "day")} outdated`
+                : "No failed or missing days"}
         </h2>
         <p className="quiet">
           Click a day to select it, then another one to select a range. Days are in {data.tz}.
         </p>
         <div className="buttons">
-          {isPlanned && (
+          <button
+            type="button"
+            className="button"
+            disabled={!mayStart}
+            onClick={() => setForm(range ?? gapsOf(days) ?? [data.today, data.today])}
+          >
+            Backfill…
+          </button>
+          {(range ? outdated.some(isChosen) : outdated.length > 0) && (
             <button
               type="button"
               className="button"
               disabled={!mayStart}
-              onClick={() => setForm(range ?? gapsOf(days) ?? [data.today, data.today])}
+              onClick={() => setUpdating(true)}
             >
-              Backfill…
+              Bring up to date…
             </button>
           )}
           {range && (
@@ -162,6 +175,9 @@ export function CalendarTab({ schedule, params }: CalendarTabProps) {
           <p className="empty">and {count(listed.length - MAX_LISTED, "earlier day")}</p>
         )}
       </aside>
+      {isUpdating && (
+        <OutdatedDialog schedule={schedule} range={range} onClose={() => setUpdating(false)} />
+      )}
       {form && (
         <BackfillForm
           schedule={schedule}

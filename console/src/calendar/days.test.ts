@@ -2,13 +2,16 @@ import { expect, test } from "vitest"
 import type { CalendarDay } from "../api/types"
 import { describeDay, gapsOf, select, stateOf, toMonths } from "./days"
 
-const NOTHING = { planned: 0, succeeded: 0, failed: 0, running: 0, missing: 0, run: null }
+const COUNTS = { planned: 0, succeeded: 0, failed: 0, running: 0, missing: 0, outdated: 0 }
+const NOTHING = { ...COUNTS, run: null, cause: "" }
 const day = (date: string, fields: Partial<CalendarDay> = {}) => ({ ...NOTHING, date, ...fields })
 
 test.each([
   [{}, "none", "not scheduled"],
   [{ planned: 1 }, "planned", "not run"],
   [{ planned: 1, succeeded: 1 }, "succeeded", "succeeded"],
+  [{ planned: 1, succeeded: 1, outdated: 1, cause: "x" }, "outdated", "outdated: x"],
+  [{ planned: 2, succeeded: 2, outdated: 1, cause: "x" }, "outdated", "2 succeeded; 1 outdated: x"],
   [{ planned: 24, succeeded: 23, missing: 1 }, "missing", "23 succeeded, 1 missing"],
   [{ planned: 3, running: 1, missing: 1, failed: 1 }, "failed", "1 running, 1 failed, 1 missing"],
 ])("the worst outcome marks the day: %j", (fields, state, text) => {

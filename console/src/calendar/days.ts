@@ -3,18 +3,26 @@
 import type { CalendarDay } from "../api/types"
 import { number } from "../parts/text"
 
-export type DayState = "failed" | "missing" | "running" | "succeeded" | "planned" | "none"
+const STATES = ["failed", "missing", "running", "outdated", "succeeded", "planned"] as const
+
+export type DayState = (typeof STATES)[number] | "none"
 
 /** The worst outcome of the day. `planned` is a day before the workflow's first run. */
 export function stateOf(day: CalendarDay): DayState {
-  const states = ["failed", "missing", "running", "succeeded", "planned"] as const
-  return states.find((state) => day[state] > 0) ?? "none"
+  return STATES.find((state) => day[state] > 0) ?? "none"
 }
 
 const OUTCOMES = ["succeeded", "running", "failed", "missing"] as const
 
 /** As "succeeded", or "22 succeeded, 2 failed" for a day with several ticks. */
 export function describeDay(day: CalendarDay): string {
+  const outcomes = describeOutcomes(day)
+  if (day.outdated === 0) return outcomes
+  if (outcomes === "succeeded") return `outdated: ${day.cause}`
+  return `${outcomes}; ${number(day.outdated)} outdated: ${day.cause}`
+}
+
+function describeOutcomes(day: CalendarDay): string {
   const found = OUTCOMES.filter((outcome) => day[outcome] > 0)
   const [first] = found
   if (!first) return day.planned > 0 ? "not run" : "not scheduled"

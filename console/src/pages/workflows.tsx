@@ -115,6 +115,9 @@ const Row = memo(function Row({ workflow }: { workflow: FoundWorkflow }) {
       <span className="workflows-name">
         <a href={href(workflowPath(name) + (task ?? ""))}>{name}</a>
         <span className="quiet cut-text">
+          {workflow.outdated > 0 && (
+            <b className="workflows-outdated">{count(workflow.outdated, "date")} outdated </b>
+          )}
           {task ? `${tasks.length > 1 ? "Tasks" : "Task"}: ${tasks.join(", ")}` : description}
         </span>
       </span>

@@ -55,7 +55,7 @@ interface DependentsProps {
   onChange: (isChosen: boolean) => void
 }
 
-/** The runs of other workflows that used the old results. */
+/** The runs that used the old results. */
 function Dependents({ runs = [], isChosen, onChange }: DependentsProps) {
   if (runs.length === 0 && !isChosen) return null
   const byWorkflow = new Map<string, typeof runs>()
@@ -73,11 +73,15 @@ function Dependents({ runs = [], isChosen, onChange }: DependentsProps) {
       {[...byWorkflow].slice(0, MAX_ROWS).map(([workflow, own]) => (
         <p key={workflow} className="quiet">
           <b>{workflow}</b> ({own[0]?.reason}):{" "}
-          {own.slice(0, RUNS_NAMED).map(({ run }) => (
-            <Fragment key={run}>
-              <a className="text id" href={href(runPath(run))}>
-                {run}
-              </a>{" "}
+          {own.slice(0, RUNS_NAMED).map(({ run, tick }) => (
+            <Fragment key={run + tick}>
+              {run ? (
+                <a className="text id" href={href(runPath(run))}>
+                  {run}
+                </a>
+              ) : (
+                tick.slice(0, 10)
+              )}{" "}
             </Fragment>
           ))}
           {own.length > RUNS_NAMED && `and ${number(own.length - RUNS_NAMED)} more`}

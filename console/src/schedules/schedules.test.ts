@@ -46,6 +46,7 @@ const past = (outcome: Tick["outcome"], before: number, count = 1): Tick => ({
   at: at(-before),
   event: null,
   topic: "",
+  outdated: "",
 })
 
 test("ticks without a run are added up by outcome, with the newest reason", () => {

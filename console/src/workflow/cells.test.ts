@@ -7,6 +7,7 @@ const grid: Grid = {
   runs: [],
   cells: ["SF", "s-", "SS"],
   legend: { S: "SUCCEEDED", F: "FAILED" },
+  outdated: {},
 }
 
 test("a row has the newest run last", () => {

@@ -9,6 +9,7 @@ import {
   useRef,
   useState,
 } from "react"
+import { own } from "../api/names"
 import type { Grid as GridData, Run, RunBrief } from "../api/types"
 import { Ago } from "../parts/live"
 import { RunChart } from "../parts/run_chart"
@@ -140,6 +141,7 @@ export function Grid({ grid, width, details, selection }: GridProps) {
             letters={rows[index] ?? ""}
             runs={runs}
             legend={grid.legend}
+            outdated={grid.outdated}
             selection={selection}
             current={current.row === index ? current.column : null}
           />
@@ -157,6 +159,7 @@ interface RowProps {
   letters: string
   runs: RunBrief[]
   legend: GridData["legend"]
+  outdated: GridData["outdated"]
   /** Column of the cell that Tab reaches. */
   current: number | null
   selection: Selection | null
@@ -170,6 +173,7 @@ const Row = memo(function Row({
   letters,
   runs,
   legend,
+  outdated,
   current,
   selection,
 }: RowProps) {
@@ -180,6 +184,7 @@ const Row = memo(function Row({
       </span>
       {runs.map((run, column) => {
         const cell = readCell(letters[column] ?? "-", legend)
+        const cause = own(outdated, run.id)
         const isSelected =
           selection?.tasks.includes(name) && selection.runs.some(({ id }) => id === run.id)
         return (
@@ -187,8 +192,10 @@ const Row = memo(function Row({
             key={run.id}
             className={`grid-cell ${cell ? `grid-${tone(cell.state)}` : ""}`}
             href={href(runPath(run.id, cell ? name : undefined))}
-            aria-label={`${name}: ${describe(cell)}, run ${run.id}${isSelected ? ", selected" : ""}`}
+            aria-label={`${name}: ${describe(cell)}${cause ? ", outdated" : ""}, run ${run.id}${isSelected ? ", selected" : ""}`}
             data-selected={isSelected}
+            data-outdated={Boolean(cause)}
+            title={cause && `Outdated: ${cause}`}
             onClick={(event) => {
               if (!selection) return
               event.preventDefault()
@@ -266,6 +273,10 @@ export function GridKey() {
           {text}
         </span>
       ))}
+      <span>
+        <span className="grid-cell grid-ok" data-outdated="true" />
+        outdated
+      </span>
     </p>
   )
 }
