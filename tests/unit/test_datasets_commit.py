@@ -220,8 +220,11 @@ def test_a_secret_is_found_across_chunks_even_if_one_of_them_is_old(shelf, data,
     assert shelf.sent == 0
 
 
-@pytest.mark.parametrize(("name", "target"), [(SECRET, "db"), ("link", SECRET)])
+@pytest.mark.parametrize(("name", "target"), [(SECRET, "db"), ("link", SECRET), ("old", SECRET)])
 def test_a_secret_in_a_name_is_found_but_not_shown(shelf, data, name, target):
+    (data / "old").symlink_to("db")
+    shelf.commit(data)
+    (data / "old").unlink()
     (data / name).symlink_to(target)
     with pytest.raises(UsageError, match="the secret TOKEN") as caught:
         shelf.commit(data, secrets=Masks({"secrets.TOKEN": SECRET}))
@@ -235,9 +238,10 @@ def test_left_out_files_and_their_new_folders_are_no_change(shelf, data):
     write(data, deployed)
     assert shelf.commit(data, leave_out=deployed).content is None
     write(data, {"seeds/own": b""})
+    (data / "new").mkdir()
     shelf.commit(data, leave_out=deployed)
     names = [each.name for each in shelf.index.entries.values()]
-    assert names == ["db", "kept", "seeds", "seeds/own", "sub", "sub/cursor"]
+    assert names == ["db", "kept", "new", "seeds", "seeds/own", "sub", "sub/cursor"]
 
 
 def test_repacking_keeps_a_version_whole_and_small(shelf, tmp_path):

@@ -60,6 +60,7 @@ def test_without_a_version_the_folder_is_emptied(shelf, data):
 @pytest.mark.parametrize("content", [b"2", b"1", b"longer"])
 def test_nothing_is_written_through_a_link(shelf, data, tmp_path, make, content):
     before, outside = picture(data), write(tmp_path / "outside", {"cursor": content})
+    (outside / "cursor").chmod(0o444)
     untouched = picture(outside)
     (data / "sub/cursor").unlink()
     make(outside / "cursor", data / "sub/cursor")
@@ -107,7 +108,7 @@ def test_modes_do_not_stand_in_the_way(ordinary_folder, mode):
     for path in (data / "locked", data / "locked/a"):
         path.chmod(0o700)
     write(data, {"locked/a": b"x", "locked/b": b"longer", "locked/new/deep/file": b""})
-    os.link(data / "locked/d", data / "locked/new/d")
+    os.link(data / "locked/d", ordinary_folder / "d")
     for path in [*sorted(data.rglob("*"), reverse=True), data]:
         path.chmod(mode)
     shelf.restore(data)

@@ -9,7 +9,7 @@ import stat
 from array import array
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from itertools import groupby
 from typing import IO
 
@@ -143,16 +143,17 @@ def _prepare_file(
 
 
 def _separate(full: bytes, status: os.stat_result) -> None:
-    """Replaces a hard link with a copy, so that a patch changes no other file."""
-    if IS_WINDOWS or not os.access(full, os.R_OK):
+    """Replaces a hard link with a copy, so that a patch changes no other file. If it can't
+    be read, the copy has zeros."""
+    shared: IO[bytes] = io.BytesIO()
+    if not IS_WINDOWS:  # There, an open file can't be deleted.
+        with suppress(PermissionError):
+            shared = _open(full, os.O_RDONLY, "rb")
+    with shared:
         unlink(full, status)
-        with open(full, "xb") as empty:
-            empty.truncate(status.st_size)
-        return
-    with _open(full, os.O_RDONLY, "rb") as shared:
-        os.unlink(full)
         with open(full, "xb") as copy:
             shutil.copyfileobj(shared, copy)
+            copy.truncate(status.st_size)
 
 
 def _patch(
