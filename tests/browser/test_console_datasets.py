@@ -17,6 +17,6 @@ def test_versions_and_their_files(site, tabs, tmp_path):
         files = page.get_by_role("region", name="Files")
         expect(files).to_contain_text("second.csv")
         page.get_by_role("link", name="shop@1").click()
-        expect(files.get_by_role("cell")).to_have_text(["first.csv", "9 B"])
+        expect(files.get_by_role("cell")).to_have_text(["first.csv", "9 bytes"])
         page.goto("/#/datasets")
         client.datasets.delete("shop")
