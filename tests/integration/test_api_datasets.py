@@ -3,6 +3,7 @@
 import base64
 
 from grampus.ids import content_hash
+from grampus.ledger.reservations.commands import ReserveGroups
 from tests.integration.api_node import play, shell
 from tests.integration.api_team import add_user, begin_task, dataset_version, upgrade
 
@@ -48,7 +49,7 @@ def test_a_definition_needs_viewer_to_read_and_author_to_write_the_real_data(tmp
             body |= {"callees": callees} if callees else {}
             assert await status(anna, "POST", "/runs:trial", body) == tried, body
 
-        await root.do("POST", "/reservations", {"groups": ["safe"], "patterns": ["hr_*"]})
+        await node.proposer.propose(ReserveGroups(1, ("safe",), ("hr_*",), "root"))
         body = {"definition": using("etl_a", "reads", "hr_pay")}
         assert "stay in the reserved" in (await root.send("POST", "/workflows", body)).text
 

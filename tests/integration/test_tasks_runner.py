@@ -384,6 +384,10 @@ def test_a_file_of_sqlite_that_goes_with_the_attempt_is_told(bench: Bench) -> No
     assert "sqlite:////folder/own.db" in done.error.error
     assert bench.run(Sql("sqlite:///own.db", "SELECT count(*) AS n FROM t")).value == [{"n": 1}]
     assert bench.run(write, cwd=str(bench.folder)).value == []
+    (bench.bundle / "data").mkdir()
+    kept = Sql("sqlite:///data/own.db", write.statement)
+    assert bench.run(kept, writes={"shop": "data"}).value == []
+    assert "is lost" in bench.run(kept, reads={"shop": "data"}).error.error
     (bench.folder / "aaaaaaaaaaaa").mkdir()
     done = bench.run(write, cwd=str(bench.folder / "aaaaaaaaaaaa"))
     assert "is lost" in done.error.error

@@ -33,6 +33,7 @@ _GOTTEN = {
     "grampus.sdk.coordination.registration": ("Registration",),
     "grampus.sdk.coordination.write_queue": ("WriteQueue",),
     "grampus.sdk.packages": ("Packages",),
+    "grampus.sdk.datasets.registry": ("Datasets",),
     "grampus.sdk.pools": ("Pools",),
     "grampus.sdk.quotas": ("Quotas",),
     "grampus.sdk.variables": ("Variables",),

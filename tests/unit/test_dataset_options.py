@@ -123,6 +123,12 @@ def test_a_file_cannot_claim_to_be_a_job(tmp_path):
         loaded(tmp_path, "workflow: w\nis_job: true\ntasks: {a: {shell: ls}}")
 
 
+def test_a_workflow_function_has_no_datasets(tmp_path):
+    text = "import grampus\n@grampus.workflow(dynamic=True, reads={'a': 'b'})\ndef w(): pass"
+    with pytest.raises(InvalidInput, match="move it to @task"):
+        loaded(tmp_path, text, "body_reads.py")
+
+
 def test_only_a_mapped_writer_gets_a_hint(tmp_path):
     cases = {"map: [1], writes: {s: d}": 1, "map: [1], reads: {s: d}": 0, "writes: {s: d}": 0}
     for fields, count in cases.items():

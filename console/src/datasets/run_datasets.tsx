@@ -1,6 +1,7 @@
 import type { RunDetails } from "../api/types"
 import { datasetPath, href } from "../routes/hash"
 import "../lineage/lineage.css"
+import "./datasets.css"
 
 const SHOWN = 8
 
@@ -14,7 +15,7 @@ export function RunDatasets({ run }: { run: RunDetails }) {
     </a>
   )
   return (
-    <p className="lineage-models">
+    <p className="lineage-models dataset-uses">
       <span className="quiet">Datasets</span>
       {run.datasets.slice(0, SHOWN).map(({ task, name, version, trial, wrote }) => (
         <span key={`${task}/${name}@${version}/${trial}`}>

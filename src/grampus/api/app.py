@@ -151,6 +151,7 @@ TAGS = [
         "name": "interpreters",
         "description": "Processes that run the cells of notes, and the notebook server.",
     },
+    {"name": "datasets", "description": "Folders that last from run to run."},
     {"name": "pools", "description": "How many tasks use something at once."},
     {"name": "quotas", "description": "Limits on the slots, GPUs and priority of teams."},
     {"name": "workers", "description": "Processes that run the attempts of tasks."},

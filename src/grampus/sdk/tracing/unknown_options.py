@@ -45,6 +45,8 @@ def unknown_option(error: BaseException, options: Callable[..., Any]) -> str:
         return ""  # The error comes from a function of the user with the same name.
     if (name, option) == ("workflow", "catchup"):
         return "workflow() has no option `catchup`: write schedule=cron(..., missed=...)"
+    if name == "workflow" and option in ("reads", "writes"):
+        return f"workflow() has no option `{option}`: only tasks have datasets, so move it to @task"
     if option in ("connections", "secrets") and "env" in known:
         source = "connections.NAME.url" if option == "connections" else "secrets.NAME"
         return f'{name}() has no option `{option}`: write env={{"NAME": "{{{{ {source} }}}}"}}'
