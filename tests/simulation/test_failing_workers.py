@@ -152,6 +152,14 @@ def test_the_last_retry_waits_longer_for_a_worker_that_its_run_is_using(takes, l
     assert world.workers_of("w") == ["w1", "w2", "w1", "w1", "w1", *last]
 
 
+@pytest.mark.parametrize(("retries", "expected"), [(2, ["w1", "w2"]), (1, ["w1"])])
+def test_a_lone_failure_waits_longer_too_but_not_its_only_retry(retries, expected):
+    world = FailingWorld(slots=1, takes=200_000)
+    world.map(2, retries=retries)
+    world.finish()
+    assert world.workers_of("w") == ["w1", "w2", *expected]
+
+
 def with_w2_busy():
     world = FailingWorld(takes=HOUR, fails=lambda worker, sent: worker == "w1" and sent.run != "ok")
     world.publish(task(slots=4), name="long")

@@ -64,3 +64,7 @@ def test_a_spark_service_may_still_be_starting(booking):
     task = {"spark": "s", "definitions": 11} | booking
     assert find_unserved(waiting(task, [ABLE, ABLE])) == {}
     assert find_unserved(waiting(task, [{}, {}])) == {"g": True}
+
+
+def test_a_plain_task_takes_any_live_worker():
+    assert find_unserved(waiting({}, [{}], silent=True)) == {}
