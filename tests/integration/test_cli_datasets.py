@@ -245,6 +245,14 @@ def test_run_show_names_the_versions_and_what_was_undone(node, grampus):
     assert f"load/a ({run})" in grampus("dataset", "show", "shop")[1]
 
 
+def test_a_job_uses_the_real_dataset(grampus, monkeypatch):
+    grampus("dataset", "put", "shop", "data")
+    run = grampus("submit", "-d", "--no-folder", "--writes", "shop=data", "--", "true")[1].strip()
+    monkeypatch.setenv("GRAMPUS_RUN", run)
+    grampus("dataset", "get", "shop")
+    assert "a job: not published, but its datasets are the real" in grampus("run", "show", run)[1]
+
+
 def test_publishing_names_unknown_datasets_and_hidden_files(grampus):
     def apply(text):
         Path("flow.yaml").write_text(text)

@@ -143,7 +143,7 @@ def put(
     ],
     output: Output = Format.text,
 ) -> None:
-    """Upload a folder as a dataset's next version, or go back to an earlier one.
+    """Upload a folder as a new version, or go back to an old one.
 
     Only what has changed is uploaded. Going back adds a version too, so you can undo it.
 

@@ -61,6 +61,8 @@ def print_run(
 
     now = SystemClock().now()
     trial = ", a trial: not published" if run.trial else ""
+    if run.trial and run.datasets and not run.private_datasets:
+        trial = ", a job: not published, but its datasets are the real ones"
     print(f"run       {run.id} of {run.workflow}, version {run.version}{trial}")
     print_origin(origin)
     print(f"state     {run.state}{f': {escape(run.reason)}' if run.reason else ''}")
