@@ -143,6 +143,23 @@ def test_only_changed_chunks_travel(datasets, traffic):
     assert traffic == [CHUNK_BYTES] * 3
 
 
+def test_reordered_chunks_links_and_an_empty_target(datasets):
+    datasets.put("shop", "data")
+    write("data", big=BIG[3 * CHUNK_BYTES :] + BIG[: 3 * CHUNK_BYTES])
+    Path("data/link").symlink_to("sub")
+    datasets.put("shop", "data")
+    Path("copy").mkdir(0o700)
+    datasets.get("shop", "copy")
+    assert read("copy") == read("data")
+    assert (Path("copy/link").readlink().name, Path("copy").stat().st_mode & 0o777) == (
+        "sub",
+        0o700,
+    )
+    Path("copy/outside").symlink_to(Path("data").resolve())
+    datasets.get("shop@1", "copy", replace=True)
+    assert (read("copy")["big"], sorted(read("data"))) == (BIG, ["big", "sub/cursor"])
+
+
 def test_a_long_index_is_checked_and_listed(datasets):
     write("data", **{f"many/{n}": b"%d" % n for n in range(400)})
     datasets.put("shop", "data")

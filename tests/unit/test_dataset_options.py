@@ -244,6 +244,16 @@ def test_a_plain_call_needs_the_same_datasets(folder, monkeypatch, options, name
         outer(name)
 
 
+def test_a_task_reaches_its_own_function_whatever_its_options_are(folder, monkeypatch):
+    running = Task("t", Python(f"{__name__}:append"))
+    (folder / "spec").write_text(json.dumps({"task": msgspec.to_builtins(running)}))
+    monkeypatch.setenv("GRAMPUS_SPEC", str(folder / "spec"))
+    (folder / "data").mkdir()
+    append()
+    with pytest.raises(UsageError, match="plain function"):
+        count.map([1])
+
+
 def test_only_a_job_with_datasets_is_marked():
     sent = sent_files.select(None, [], [])
     for options in ({}, {"reads": SHOP}, {"writes": SHOP}):

@@ -76,7 +76,7 @@ def show(
 
     \b
     Examples:
-      grampus dataset show shop              its versions, and who wrote and read each
+      grampus dataset show shop              its versions, writers and readers
       grampus dataset show shop@41           the files of version 41
       grampus dataset show shop --run last   what your trial has made of it
     """
