@@ -204,6 +204,13 @@ def test_retries_do_not_run_out_on_a_broken_worker_while_the_other_is_full(runs,
     assert (world.shares()["w2"] == 1) == is_repaired
 
 
+def test_a_booked_last_retry_does_not_hold_its_room_for_long():
+    world = with_w2_busy()
+    world.map(2, **BOOKED)
+    world.wait(100_000)
+    assert world.workers_of("w") == ["w1"] * 6
+
+
 def test_a_booked_retry_keeps_its_room_while_it_waits():
     world = with_w2_busy()
     world.publish(task(resources=Resources(memory=6 * GIB)))
