@@ -102,7 +102,7 @@ def get(
     folder: Annotated[
         str | None,
         typer.Argument(
-            metavar="[FOLDER]", help="Where to save it (default: ./NAME).", show_default=False
+            metavar="FOLDER", help="Where to save it (default: ./NAME).", show_default=False
         ),
     ] = None,
     replace: Annotated[
