@@ -58,4 +58,4 @@ def test_the_guide_repairs_a_running_balance(tmp_path):
             "grampus backfill start mail --only outdated --accept"
         )
         assert [each.outdated for each in client.workflows()] == [1, 0]
-        assert "mail from 2026-01-03" in run("grampus audit")
+        assert "mail from 2026-01-03" in run("grampus audit list")
