@@ -4,8 +4,8 @@ whether one could have known.
     grampus run start examples/flights/flights.py -p out=$PWD/demo --wait
 
 A task is a few lines here and a plain function in `steps`. Tasks return data frames and models, and
-the slow ones have `cache=True`, so a second run reuses their results. `out` is for the report and
-for a SQLite file that stands in for a data warehouse, so all workers must see that folder.
+the slow ones have `cache=True`, so a second run reuses their results. `out` is for the report, and
+a SQLite file in the dataset `flights` stands in for a data warehouse.
 Each task imports what it needs when it runs: counting lines should not load scikit-learn, and
 applying the workflow needs nothing but Grampus.
 """
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 #: Counts the flights of each airline once more, with other tools than everybody else here.
 COUNT = """
 set -eu
-sort {{ params.out }}/work/carriers.txt | uniq -c | sort -rn > counts
+sort warehouse/carriers.txt | uniq -c | sort -rn > counts
 head -n 3 counts
 awk '{ all += $1 } NR == 1 { top = $2 }
   END { print "flights=" all; print "airlines=" NR; print "busiest=" top }
@@ -40,6 +40,9 @@ FROM flights GROUP BY month, day ORDER BY month, day
 
 #: One slot, one core: threads that outnumber the cores spin, and wait for each other.
 THREADS = {"OMP_NUM_THREADS": "1"}
+
+#: The dataset `flights`, in the folder `warehouse` of each task that uses it.
+WAREHOUSE = {"flights": "warehouse"}
 
 #: The sweep: `tune` runs once for each of these.
 SETTINGS = [
@@ -81,15 +84,13 @@ def airlines() -> dict[str, Any]:
     return {"names": dict(tables.read("airlines").itertuples(index=False)), "attempt": attempt}
 
 
-@task(timeout="5m", env=THREADS, reuse=True)
-def warehouse(out: str, flights: pd.DataFrame) -> int:
-    """Exports the flights for the SQL and shell tasks. It writes files, so it has no `cache`."""
+@task(timeout="5m", env=THREADS, writes=WAREHOUSE)
+def warehouse(flights: pd.DataFrame) -> int:
+    """Exports the flights for the SQL and shell tasks. They see the files once it has succeeded."""
     from steps import warehouse
-    from steps.files import replacing
 
-    with replacing(Path(out) / "work" / "carriers.txt") as draft:
-        draft.write_text("\n".join(flights.carrier.tolist()))
-    return warehouse.build(flights, Path(out) / "work" / "warehouse.db")
+    Path("warehouse/carriers.txt").write_text("\n".join(flights.carrier.tolist()))
+    return warehouse.build(flights, Path("warehouse/flights.db"))
 
 
 @task(timeout="5m", cache=True)
@@ -191,17 +192,17 @@ def report(
 
 @workflow
 def flights(out: str) -> None:
-    """`out`: absolute path of the folder for the report, its pictures and the working files."""
-    database = "sqlite:///{{ params.out }}/work/warehouse.db"
+    """`out`: absolute path of the folder for the report and its pictures."""
+    database = "sqlite:///warehouse/flights.db"
 
     checked = check_tables()
     named = airlines()
-    loaded = warehouse(out, checked["flights"])
-    counted = shell(COUNT, name="count", after=[loaded], cache=True)
+    loaded = warehouse(checked["flights"])
+    counted = shell(COUNT, name="count", after=[loaded], reads=WAREHOUSE, cache=True)
 
-    summary = sql(database, file="summary.sql", name="summary", after=[loaded])
-    days = sql(database, statement=DAYS, name="days", after=[loaded])
-    carriers = sql(database, file="airlines.sql", name="carriers", after=[loaded])
+    summary = sql(database, file="summary.sql", name="summary", after=[loaded], reads=WAREHOUSE)
+    days = sql(database, statement=DAYS, name="days", after=[loaded], reads=WAREHOUSE)
+    carriers = sql(database, file="airlines.sql", name="carriers", after=[loaded], reads=WAREHOUSE)
 
     joined = join_weather(checked["flights"])
     trained = train(joined, tune.map(SETTINGS, joined))
