@@ -11,6 +11,7 @@ from typing import Protocol
 
 from grampus.testing.node.invariants.node import NodeInvariants
 from grampus.testing.world.world import World
+from grampus.worker.process.warden_messages import Launch
 
 #: Seconds between two checks of the leases.
 LEASE_CHECK_INTERVAL_S = 0.5
@@ -59,6 +60,8 @@ class Machine:
         self.output_padding = 0
         #: The exit code of all its attempts, or None for random ones. A failure then comes at once.
         self.exit_code: int | None = None
+        #: What an attempt does with its files, at its start.
+        self.on_start: Callable[[Launch], None] = lambda launch: None
         self.durations = durations
         self.invariants = invariants
         self.folder = folder

@@ -228,6 +228,7 @@ class Warden:
         self.machine.invariants.on_processes_started(
             attempt.name, self.is_running, self.machine.was_asleep
         )
+        self.machine.on_start(launch)
         if launch.lease is not None:
             self._fence.add(launch.n, launch.lease)
             self.world.call_after(LEASE_CHECK_INTERVAL_S, self._check_leases_periodically)

@@ -25,7 +25,7 @@ class SimWardenClient:
     containment = "simulated"
     limits = "watched"
     cgroup = ""
-    takes_secrets = True
+    takes_secrets, takes_mounts = True, False
     definitions = DEFINITIONS_VERSION
 
     def __init__(
