@@ -56,6 +56,7 @@ def test_the_overview_shows_what_fails_and_what_waits(
         }  # fmt: skip
         shown = (await node.client.get(f"/api/v1/runs/{run}")).json()
         assert shown.pop("may_have_models") is False
+        assert shown.pop("outdated") == ""
         details = [shown.pop(name) for name in ("datasets", "private_datasets", "undone_writes")]
         assert details == [[], False, False]
         assert hello["failing"] == {

@@ -84,6 +84,9 @@ def print_run(
         print(f"deadline  {run.deadline.astimezone():%Y-%m-%d %H:%M:%S %Z}, in {left}")
     if run.late:
         print(f"late      {escape(run.late)}")
+    if run.outdated:
+        print(f"outdated  its date {escape(run.outdated)}")
+        print(f"          to repair it: grampus backfill start {run.workflow} --only outdated")
     for warning in run.warnings:
         print(f"warning   {describe_warning(warning)}")
     for name, value in shown_params(run).items():

@@ -98,6 +98,7 @@ class Run(Struct, frozen=True, kw_only=True):
     `datasets`: the versions that its tasks read and wrote. Lists of runs leave them out.
     `private_datasets`: whether those tasks write a trial's copies instead of the real datasets.
     `undone_writes`: whether a writer's attempt didn't succeed, so that its folder was undone.
+    `outdated`: why its date is outdated, or "". Lists of runs leave it out.
     """
 
     id: str
@@ -130,6 +131,7 @@ class Run(Struct, frozen=True, kw_only=True):
     datasets: tuple[DatasetUse, ...] = ()
     private_datasets: bool = False
     undone_writes: bool = False
+    outdated: str = ""
 
     @property
     def final(self) -> bool:

@@ -21,6 +21,7 @@ from grampus.api.requests.ledger_tag import NOT_MODIFIED, TheTag
 from grampus.api.requests.run_filter import PARAM_DOC, TheFilter
 from grampus.api.requests.task_waits import TheTaskWait
 from grampus.api.requests.version_support import propose_newer
+from grampus.api.reruns.outdated_views import describe_run
 from grampus.api.responses import respond, run_answers, task_answer, task_columns
 from grampus.api.rights.rights import TheRights
 from grampus.api.schemas.base import PAGE, PAGE_LIMIT
@@ -170,6 +171,7 @@ def _read_run(
         "datasets": [DatasetUseAnswer.of(use) for use in uses],
         "private_datasets": bool(uses and read_trial(queries, run)),
         "undone_writes": bool(uses) and has_undone_writes(queries, run),
+        "outdated": describe_run(queries, run, visible),
     }
 
 

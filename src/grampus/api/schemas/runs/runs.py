@@ -280,6 +280,7 @@ class RunDetails(RunAnswer):
         description="True if an attempt that wrote a dataset didn't succeed. Only that folder was"
         " undone, so a retry can repeat its writes to other systems."
     )
+    outdated: str = Field(description="Why the date of a finished run is outdated; else empty.")
 
 
 class RunPage(Answer):
