@@ -57,7 +57,7 @@ def imported(name):
     return module
 
 
-def supervisor(*runs, tasks=None, map_index=-1, **position):
+def supervisor(*runs, tasks=None, map_index=-1, operator="", **position):
     """That of the task `me` of the DAG `d`, at 10:00. `runs` are in the order of the servers."""
 
     def find(workflow, at=None, before=None, run_id=None, limit=100):
@@ -77,8 +77,8 @@ def supervisor(*runs, tasks=None, map_index=-1, **position):
     spec = SimpleNamespace(run="own", tick=10 * HOUR, params={}, task=task, attempt=2)
     cluster = Mock(runs=find, states=states)
     attempt = Attempt(
-        map_index, is_planned=True, spec=spec, step=Airflow("d.py", "d", "me"), cluster=cluster,
-        **position,
+        map_index, is_planned=True, spec=spec, step=Airflow("d.py", "d", "me", operator),
+        cluster=cluster, **position,
     )  # fmt: skip
     return imported("supervisor").Supervisor(attempt, Settings(3, prefix="p_"))
 
@@ -91,6 +91,14 @@ def send(to, kind, **fields):
 
 def ids(runs):
     return [each and each.id for each in runs]
+
+
+@pytest.mark.parametrize(("operator", "hours"), [("ExternalTaskSensor", [9]), ("Counter", [])])
+def test_a_sensor_depends_on_the_earlier_runs_of_its_own_dag(operator, hours):
+    asking = supervisor(run("later", 11), run("own", 10), run("earlier", 9), operator=operator)
+    asking.cluster.inputs = set()
+    send(asking, "GetDRCount", logical_dates=[at(9), at(10), at(11)])
+    assert [each.tick // HOUR for each in asking.cluster.inputs] == hours
 
 
 def test_a_run_is_found_by_its_id():

@@ -384,6 +384,11 @@ class Airflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tru
     max_per_dag: int | None = None
     max_per_run: int | None = None
 
+    @property
+    def is_sensor(self) -> bool:
+        """Goes by Airflow's convention for naming operators."""
+        return "sensor" in self.operator.lower()
+
 
 class Task(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """One node of the graph."""

@@ -39,7 +39,7 @@ class Position(Struct, frozen=True):
 
 
 class Input(Struct, frozen=True, order=True):
-    """A task or run of another DAG, whose state or XComs an attempt has read."""
+    """Another run, or one of its tasks, whose state or XComs an attempt has read."""
 
     workflow: _Name
     tick: _Time

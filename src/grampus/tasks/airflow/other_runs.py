@@ -59,10 +59,13 @@ class Runs:
         )  # fmt: skip
         self._triggered: set[str] = set()
 
-    def note_input(self, run: DagRun, task: str = "") -> None:
+    def note_input(self, run: DagRun, task: str = "", *, is_xcom: bool = False) -> None:
         """Makes the attempt a dependent of a run, or of one of its tasks. A task that waits for a
-        run that it has triggered is none, because rerunning it would trigger another."""
-        if run.dag != self.own.dag and run.dag not in self._triggered:
+        run that it has triggered is none, because rerunning it would trigger another. In its own
+        DAG, a task may look at other runs without needing their data, so less counts there."""
+        is_earlier = run.dates.run_after < self.own.dates.run_after
+        is_needed = is_earlier and (is_xcom or self._attempt.step.is_sensor)
+        if (run.dag != self.own.dag or is_needed) and run.dag not in self._triggered:
             workflow = name_of(self._settings.prefix + run.dag)
             self._attempt.cluster.inputs.add(Input(workflow, to_ms(run.dates.run_after), task))
 

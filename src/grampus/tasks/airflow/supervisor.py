@@ -152,7 +152,7 @@ class Supervisor:
             found = {}
             if run := self.runs.with_id(request.dag_id, request.run_id):
                 found = self.cluster.xcoms(name_of(task), run.id)
-                self.runs.note_input(run, name_of(task))
+                self.runs.note_input(run, name_of(task), is_xcom=True)
         elif task == self.attempt.step.task:
             found = (self.cluster.xcoms(name_of(task)) if index >= 0 else {}) | {index: self.xcom}
         elif only == index >= 0 and task not in self._fetched:

@@ -185,7 +185,7 @@ class History:
                 self._load_xcoms(connection, run, statuses)
         if is_named:
             for task in tasks or [""]:
-                self._runs.note_input(run, task and name_of(task))
+                self._runs.note_input(run, task and name_of(task), is_xcom="xcom" in need.tables)
 
     def _load_tasks(
         self,
