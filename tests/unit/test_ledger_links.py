@@ -6,19 +6,24 @@ import pytest
 
 from grampus.api.definitions.partial_waits import describe_partial_waits
 from grampus.api.reruns.outdated_backfills import check_plan
+from grampus.api.routes.runs.runs import _read_run
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES, Visible
+from grampus.domain.airflow.requests import Declare, Input
 from grampus.domain.schedules.outdated import without_deadlocks
-from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
+from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import Forbidden
+from grampus.ledger.airflow.commands import DeclareEnding
 from grampus.ledger.backfills.commands import StartBackfill, SteerBackfill
 from grampus.ledger.backfills.queries import list_backfills
+from grampus.ledger.cache.queries import why_fresh
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.links import leader_work
 from grampus.ledger.links.queries import count_outdated_by, is_filled, read_causes
 from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun
 from tests.unit import deadline_world
 from tests.unit.dates_world import Dates, tick
+from tests.unit.test_ledger_airflow import task as operator
 from tests.unit.test_ledger_repairs import operator_of
 from tests.unit.waiting_world import at, waiting
 
@@ -273,6 +278,131 @@ def test_the_wait_of_a_sub_run_outdates_its_parent(world):
     world.update("outer")
     world.finish()
     assert (ran(world), world.outdated()) == ([("inner", 1)], set())
+
+
+def test_order_only_does_not_cover_the_wait_of_a_sub_run(world):
+    world.add("load", at(2))
+    world.add("inner", None, *waiting("load"))
+    tasks = waiting("load", order_only=True)[0], Task("etl", StartWorkflow("inner"))
+    world.add("outer", at(2), *tasks)
+    for name in ("load", "outer", "load"):
+        world.run(name, DAYS[0])
+    world.add("outer", at(3), *tasks)
+    assert world.outdated() == dates("outer", 1)
+    world.repair("load", DAYS[0], dependents=True)
+    world.finish()
+    assert world.outdated() == set()
+
+
+def test_a_sub_run_that_runs_again_alone_does_not_renew_its_parent(world):
+    world.add("load", at(2))
+    world.add("inner", None, *waiting("load"))
+    send = Task("send", Shell("x"), after=("etl",))
+    world.add("outer", at(2), Task("etl", StartWorkflow("inner")), send, Task("free", Shell("x")))
+    for name in ("load", "outer", "load"):
+        world.run(name, DAYS[0])
+    world.do(RetryRun(world.now, world.of("inner")[0].id, "ready", "ann"))
+    world.finish()
+    world.do(RetryRun(world.now, world.of("outer")[0].id, "free", "ann"))
+    world.finish()
+    assert world.outdated() == dates("outer", 1)
+
+
+@pytest.mark.parametrize("failing", ["ready", "check"])
+def test_rerunning_an_unrelated_task_leaves_a_date_outdated(world, failing):
+    """An optional task has given up or failed, and the tasks behind it stay as they are."""
+    world.add("load", at(2))
+    ready = Task("ready", Wait(after="load", strict=True), optional=True, timeout=1)
+    check = Task("check", Shell("x"), after=("ready",), optional=True)
+    send, free = Task("send", Shell("x"), after=("check",)), Task("free", Shell("x"))
+    world.add("report", at(2), ready, check, send, free)
+    world.on_attempt = lambda name, at, task: task != failing
+    if failing == "check":
+        world.run("load", DAYS[0])
+    run = world.run_for("report", DAYS[0])
+    world.go(world.now + 10)
+    world.finish()
+    world.run("load", DAYS[0])
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", dates("report", 1))
+    world.executed.clear()
+    world.do(RetryRun(world.now, run, "free", "ann"))
+    world.finish()
+    assert (world.state(run), len(world.executed)) == ("SUCCEEDED", 1)
+    assert world.outdated() == dates("report", 1)
+
+
+@pytest.mark.parametrize("through", ["update", "repair"])
+def test_a_date_that_runs_completely_takes_nothing_from_the_cache(balance, through):
+    (first, *_) = balance.of("mail")
+    assert why_fresh(balance.ledger.database, first.id) == ""
+    balance.do(DeleteRun(balance.now, first.id))
+    balance.repair("balance", DAYS[2], dependents=through == "repair")
+    balance.finish()
+    balance.update("mail")
+    balance.finish()
+    repairs = balance.of("mail")[2:]
+    assert [why_fresh(balance.ledger.database, run.id) != "" for run in repairs] == [True] * 3
+
+
+def read_in_airflow(world, run, task, used=""):
+    """The live attempt of a task says that it has read the first date of `load`."""
+    label = world.queries().graph("dag", 1).label
+    (live,) = (x for x in world.attempts.values() if x.run == run and label(x.index) == task)
+    ending = Declare("success", inputs=(Input("load", tick(DAYS[0]), used),))
+    world.do(DeclareEnding(world.now, run, task, live.attempt, ending))
+
+
+@pytest.mark.parametrize(
+    ("kind", "had_succeeded", "is_outdated"),
+    [
+        ("PythonOperator", True, True),
+        ("WaitForLoad", False, False),
+        ("ExternalTaskSensor", True, False),
+    ],
+)
+def test_an_input_that_runs_again_while_an_operator_works(world, kind, had_succeeded, is_outdated):
+    world.add("load", at(2))
+    world.add("dag", at(2), operator("read", operator=kind))
+    if had_succeeded:
+        world.run("load", DAYS[0])
+    run = world.run_for("dag", DAYS[0])
+    world.end_run(world.run_for("load", DAYS[0]))
+    read_in_airflow(world, run, "read")
+    world.finish()
+    assert world.outdated() == (dates("dag", 1) if is_outdated else set())
+
+
+@pytest.mark.parametrize("used", ["", "load"])
+@pytest.mark.parametrize("kind", ["ExternalTaskSensor", "PythonOperator"])
+def test_only_a_reused_sensor_is_renewed_by_the_tasks_after_it(world, kind, used):
+    world.add("load", at(2))
+    world.add("dag", at(2), operator("read", operator=kind), operator("send", "read"))
+    world.run("load", DAYS[0])
+    read_in_airflow(world, world.run_for("dag", DAYS[0]), "read", used)
+    world.finish()
+    assert world.outdated() == set()
+    world.run("load", DAYS[0])
+    assert world.outdated() == dates("dag", 1)
+    world.repair("dag", DAYS[0], task="send")
+    world.finish()
+    assert world.outdated() == (set() if kind == "ExternalTaskSensor" else dates("dag", 1))
+
+
+def test_waiting_for_a_task_of_a_deleted_workflow_revives_none_of_its_dates(balance):
+    balance.do(DeleteWorkflow(balance.now, "mail"))
+    balance.add("late", at(2), *waiting("mail/load"))
+    balance.run("balance", DAYS[4])
+    assert balance.outdated() == set()
+
+
+def test_a_run_says_that_its_date_is_outdated(balance):
+    balance.run("balance", DAYS[3])
+    runs = balance.of("mail")
+    causes = [_read_run(balance.queries(), run.id, ALL_NAMES)[1]["outdated"] for run in runs]
+    assert causes[:2] == ["", "used balance of 2026-11-04 02:00, which ran again"]
+    hidden = _read_run(balance.queries(), runs[1].id, Visible(("mail",)))[1]["outdated"]
+    assert hidden.startswith("used ")
+    assert "balance" not in hidden
 
 
 @pytest.mark.parametrize("tasks", [(Task("load", Shell("y")),), waiting("other")])

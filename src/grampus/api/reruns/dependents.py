@@ -32,7 +32,7 @@ from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.replacements import newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
-from grampus.ledger.succeeded_ticks.run_links import head_of
+from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
 from grampus.storage.sqlite import Database
 
 #: The search stops when it has found more.
@@ -282,7 +282,7 @@ class _Search:
             for (schedule, tick), run, via in sorted(users):
                 workflow = workflow_of(schedule)
                 tasks = selection_for(self._newest(workflow), via, name)
-                if tasks and name not in self._order_only(workflow):
+                if tasks and (is_in_sub_run(via) or name not in self._order_only(workflow)):
                     newest = find_source(self._db, schedule, tick, run) or run
                     yield _Use(self._dependent(newest, schedule, tick), tasks, change)
 

@@ -185,7 +185,8 @@ def complete_dates(
         for date in followers_without_run(queries, workflow, each.tick) if dependents else ():
             if date not in plan.dates:
                 _facts(queries, plan, date[0])
-                plan.dates[date] = PlannedDate(*date, f"follows {workflow}", is_new=True)
+                name = workflow if visible.has(workflow) else "another workflow"
+                plan.dates[date] = PlannedDate(*date, f"follows {name}", is_new=True)
                 added.append(plan.dates[date])
             plan.dates[date].needs.add((each.schedule, each.tick))
     return added

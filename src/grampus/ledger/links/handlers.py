@@ -20,6 +20,7 @@ SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND t.tick = ? AND t.schedule = ? AND r.state = 'SUCCEEDED' AND r.version > ?
 ORDER BY r.ended DESC, r.seq DESC LIMIT 1
 """
+_WAS_THERE = "SELECT 1 FROM data WHERE name = ? AND tick = ? AND revision < ?"
 
 
 def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: bool) -> None:
@@ -28,6 +29,11 @@ def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: b
     task = "" if link.index is None else tx.graph(row.workflow, row.version).label(link.index)
     if (top := find_top(tx, link.run, task)) is None:
         return
+    if top[0] != link.run:
+        if link.index is None:
+            return  # Its parent has started it, so it hasn't followed anything.
+        # A sub-run may be retried alone. Then its parent still has the old result.
+        replaces &= tx.db.value("SELECT ended FROM run WHERE id = ?", (top[0],)) is None
     tx.db.execute(
         f"INSERT OR {'REPLACE' if replaces else 'IGNORE'} INTO run_link"
         " VALUES (?, ?, ?, ?, ?, ?, '')",
@@ -48,16 +54,25 @@ def link_wait(tx: RunTransaction, command: LinkWait) -> None:
 
 
 def link_inputs(tx: RunTransaction, command: DeclareEnding, answer: object) -> None:
-    """Records what a task of Airflow has read from other DAGs."""
+    """Records what a task of Airflow has read from other runs. Each element has its own links,
+    because it can run again without the others."""
     if isinstance(answer, Refusal) or not command.ending.inputs:
         return
     row = read_run(tx, command.run)
     assert row is not None
-    index = tx.graph(row.workflow, row.version).index[command.task.partition(".")[0]]
+    graph = tx.graph(row.workflow, row.version)
+    index = graph.find(command.task)
+    assert index is not None
+    step = graph.task(index).airflow
+    is_sensor = step is not None and step.is_sensor
+    sql = "SELECT token FROM attempt WHERE run = ? AND task = ? AND attempt = ?"
+    began = tx.db.value(sql, (row.id, index, command.attempt))  # The token is a revision.
     for each in command.ending.inputs:
         used = f"{each.workflow}/{each.task}" if each.task else each.workflow
+        # A sensor's last look counts. Other operators may have read at once what was there.
+        was_there = not is_sensor and tx.db.one(_WAS_THERE, (used, each.tick, began))
         link = FoundLink(row.id, index, used, each.tick, each.tick)
-        _add(tx, command.at, link, tx.batch.revision, replaces=True)
+        _add(tx, command.at, link, began if was_there else tx.batch.revision, replaces=True)
 
 
 def close_link(tx: RunTransaction, command: CloseLink) -> None:

@@ -213,10 +213,11 @@ def ask_for_task(tx: RunTransaction, at: int, workflow: str, task: str) -> None:
 
 
 def _is_newest(tx: RunTransaction, run: str, workflow: str, tick: int) -> bool:
+    """Runs from before the workflow was deleted don't count."""
     newest = tx.db.value(
         "SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run"
-        " WHERE t.workflow = ? AND t.tick = ? ORDER BY r.seq DESC LIMIT 1",
-        (workflow, tick),
+        " WHERE t.workflow = ? AND t.tick = ? AND r.version > ? ORDER BY r.seq DESC LIMIT 1",
+        (workflow, tick, last_deletion(tx.db, workflow)[0]),
     )
     return bool(newest == run)
 

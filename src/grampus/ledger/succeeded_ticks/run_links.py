@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from functools import cache
+
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import element_index
 from grampus.domain.reruns.selection import Selection
 from grampus.domain.schedules.schedule_names import find_schedule
-from grampus.domain.workflow import Wait
+from grampus.domain.workflow import Task, Wait
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.trials import is_trial
@@ -17,6 +19,9 @@ _PARENT = """
 SELECT r.id, r.workflow, r.version, o.idx FROM origin o CROSS JOIN run r ON r.id = o.owner
 WHERE o.run = ?
 """
+_HAS_ENDED = """
+SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state IN ('FAILED', 'TIMED_OUT', 'SKIPPED')
+"""
 
 
 class LinkOpened(Event, frozen=True, tag="link.opened", kw_only=True):
@@ -26,6 +31,10 @@ class LinkOpened(Event, frozen=True, tag="link.opened", kw_only=True):
 def head_of(via: str) -> str:
     """Returns the task of the top run in a path such as `etl.3/ready`."""
     return via.partition("/")[0].partition(".")[0]
+
+
+def is_in_sub_run(via: str) -> bool:
+    return "/" in via
 
 
 def find_top(tx: RunTransaction, run: str, task: str) -> tuple[str, str] | None:
@@ -81,19 +90,34 @@ def on_round(tx: RunTransaction, run: str, revision: int) -> None:
             return round > 1 or (selection is not None and graph.label(DRIVER) not in selected)
         return _keeps_results(tx, run, graph, index)
 
+    def is_kept(index: int) -> bool:
+        """An optional task that has failed or given up doesn't run again either."""
+        return is_reused(index) or (not graph.is_dynamic and bool(db.one(_HAS_ENDED, (run, index))))
+
+    @cache
+    def repeats_all_after(index: int) -> bool:
+        after = graph.all_downstream([index]) if _only_waits(graph.tasks[index]) else []
+        return bool(after) and not any(map(is_kept, after))
+
     for (via,) in vias:
         index = graph.index.get(head_of(via))
         if not via:
             is_renewed = not any(map(is_reused, range(len(graph.tasks))))
-        elif index is None or via in selected or not is_reused(index):
+        elif index is None or via in selected or not is_kept(index):
             db.execute("DELETE FROM run_link WHERE run = ? AND via = ?", (run, via))
             continue
         else:
-            after = graph.downstream[index] if isinstance(graph.tasks[index].action, Wait) else ()
-            is_renewed = bool(after) and not any(map(is_reused, after))
+            is_renewed = repeats_all_after(index)
         if is_renewed:
             sql = "UPDATE run_link SET seen = ? WHERE run = ? AND via = ?"
             db.execute(sql, (revision, run, via))
+
+
+def _only_waits(task: Task) -> bool:
+    """Returns False if the task may have kept something that it has read, such as an XCom."""
+    if task.airflow is not None:
+        return task.airflow.operator == "ExternalTaskSensor"
+    return isinstance(task.action, Wait)
 
 
 def _keeps_results(tx: RunTransaction, run: str, graph: Graph, index: int) -> bool:

@@ -6,7 +6,7 @@ from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.schedule_names import is_named, name_range, workflow_of
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.graph import Graph
-from grampus.ledger.succeeded_ticks.run_links import head_of
+from grampus.ledger.succeeded_ticks.run_links import head_of, is_in_sub_run
 
 #: SQL condition for the rows of a workflow and its tasks. Its values are `name_range`.
 OF_WORKFLOW = "(name = ? OR name > ? AND name < ?)"
@@ -54,10 +54,11 @@ def keep_links(tx: RunTransaction, run: str, schedule: str, tick: int, name: str
         sql = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
         if index is None or not db.one(sql, (run, index)):
             return
-        links = [link for link in links if _leads_to(graph, link[0], index)]
+        before = {via for via in {link[0] for link in links} if _leads_to(graph, via, index)}
+        links = [link for link in links if link[0] in before]
     ignored = order_only_names(tx, workflow)
     for via, used, first, last, seen in links:
-        if used in ignored:
+        if used in ignored and not is_in_sub_run(via):
             continue
         newer = db.value(
             "SELECT max(stamp) FROM data WHERE name = ? AND tick BETWEEN ? AND ? AND stamp > ?",
@@ -73,7 +74,8 @@ def _leads_to(graph: Graph, via: str, index: int) -> bool:
 
 
 def order_only_names(tx: RunTransaction, workflow: str) -> set[str]:
-    """The newest version decides, so that `order_only` also covers the runs before it."""
+    """The newest version decides, so that `order_only` also covers the runs before it. It says
+    nothing about the waits of sub-runs."""
     version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (workflow,))
     graph = tx.find_graph(workflow, version)
     return set() if graph is None else find_dependencies(graph.workflow)[1]
@@ -82,5 +84,5 @@ def order_only_names(tx: RunTransaction, workflow: str) -> set[str]:
 def forget_order_only(tx: RunTransaction, workflow: str) -> None:
     """Call it when a workflow is published."""
     for used in sorted(order_only_names(tx, workflow)):
-        sql = f"DELETE FROM tick_link WHERE {OF_WORKFLOW} AND used = ?"
+        sql = f"DELETE FROM tick_link WHERE {OF_WORKFLOW} AND used = ? AND instr(via, '/') = 0"
         tx.db.execute(sql, (*name_range(workflow), used))
