@@ -2416,6 +2416,7 @@ export interface components {
             job: components["schemas"]["JobAnswer"] | null;
             late: string;
             may_have_models: boolean;
+            outdated: string;
             params: {
                 [key: string]: unknown;
             };
