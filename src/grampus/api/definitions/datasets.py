@@ -10,8 +10,7 @@ from grampus.api.datasets.indexes import read_stored_index
 from grampus.api.definitions.code import Code, read_code
 from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
 from grampus.datasets.index import Index
-from grampus.domain.access.reservations import barred_in
-from grampus.domain.access.roles import covers
+from grampus.domain.access.reservations import refuse_dataset
 from grampus.domain.datasets.options import bundle_path, has_datasets, uses_of
 from grampus.domain.workflow import Workflow
 from grampus.errors import InvalidInput, Problem, Refused
@@ -27,17 +26,13 @@ async def check_reserved_datasets(backend: Backend, workflow: Workflow) -> None:
     """Raises InvalidInput if a task would take a dataset out of its reserved worker groups."""
     if not has_datasets(workflow):
         return
-    reserved, problems = await backend.reads.query(list_reservations), []
-    for task in workflow.tasks:
-        for use in uses_of(task):
-            for pattern in barred_in(reserved, task.group):
-                if covers(pattern, use.dataset):
-                    groups = " or ".join(each.group for each in reserved if each.pattern == pattern)
-                    text = (
-                        f"the datasets of {pattern} stay in the reserved worker group {groups}, and"
-                        f" this task runs in {task.group}: use it from a workflow of {pattern}"
-                    )
-                    problems.append(Problem(text, field=f"tasks.{task.name}.{use.option}"))
+    reserved = await backend.reads.query(list_reservations)
+    problems = [
+        Problem(text, field=f"tasks.{task.name}.{use.option}")
+        for task in workflow.tasks
+        for use in uses_of(task)
+        if (text := refuse_dataset(reserved, use.dataset, task.group))
+    ]
     if problems:
         raise InvalidInput(problems)
 

@@ -71,7 +71,7 @@ async def reserve_groups(
         backend,
         [*before, *added(before, groups, patterns)],
         f"First apply everything that matches {listed(list(patterns))} with `group: {groups[0]}`,"
-        " and everything else with another group",
+        " and everything else with another group, and without the datasets that match",
     )
     await propose_newer(
         backend, ReserveGroups(backend.clock.now(), groups, patterns, author), _newer

@@ -13,6 +13,7 @@ from itertools import product
 from msgspec import Struct
 
 from grampus.domain.access.roles import BUILT_IN, Grant, Role, covers, overlap
+from grampus.domain.datasets.options import uses_of
 from grampus.domain.flow.rules import runs_on_worker
 from grampus.domain.service import WORKBENCH
 from grampus.domain.workflow import Task, Workflow
@@ -73,9 +74,27 @@ def refuse_person(reserved: Sequence[Reservation], grants: Iterable[Grant], grou
 def find_misplaced(reserved: Sequence[Reservation], workflow: Workflow) -> tuple[Task, str] | None:
     """Returns the first task that a reservation bars from its group, and why."""
     for task in filter(runs_on_worker, workflow.tasks):
-        if why := refuse_group(reserved, workflow.name, task.group):
+        if why := refuse_task(reserved, workflow.name, task):
             return task, why
     return None
+
+
+def refuse_task(reserved: Sequence[Reservation], name: str, task: Task) -> str:
+    """Returns why a task of the workflow or service `name` cannot run in its group, or ""."""
+    reasons = (refuse_dataset(reserved, use.dataset, task.group) for use in uses_of(task))
+    return refuse_group(reserved, name, task.group) or next(filter(None, reasons), "")
+
+
+def refuse_dataset(reserved: Sequence[Reservation], dataset: str, group: str) -> str:
+    """Returns why a task in a group cannot read or write a dataset, or ""."""
+    for pattern in barred_in(reserved, group):
+        if covers(pattern, dataset):
+            groups = " or ".join(each.group for each in reserved if each.pattern == pattern)
+            return (
+                f"the datasets of {pattern} stay in the reserved worker group {groups}, and this"
+                f" task runs in {group}: use {dataset} from a workflow of {pattern}"
+            )
+    return ""
 
 
 def barred_in(reserved: Sequence[Reservation], group: str) -> tuple[str, ...]:

@@ -12,6 +12,7 @@ from grampus.domain.access.reservations import (
     find_misplaced,
     refuse_group,
     refuse_person,
+    refuse_task,
     remaining,
 )
 from grampus.domain.access.roles import BUILT_IN, overlap
@@ -185,6 +186,8 @@ def _describe_version(
         task, why = found
         if workflow.name.startswith(BUILT_IN):
             return why
+        if not refuse_group(reserved, workflow.name, task.group):
+            return f"tasks.{task.name}: {why}"  # The cause is one of its datasets.
         if workflow.service is not None:
             return f"{why}. Set `group` of the service {workflow.name}, and apply it"
         return f"tasks.{task.name}.group: {why}. Set `group` for the task, or in `defaults`"
@@ -205,7 +208,7 @@ def check_start(
         return handler(tx, command)
     graph, refused = tx.graph(row.workflow, row.version), ""
     for index, _ in command.tasks:
-        why = refuse_group(reserved, row.workflow, graph.task(index).group)
+        why = refuse_task(reserved, row.workflow, graph.task(index))
         if not why or row.workflow == WORKBENCH:
             continue
         refused, row = why, read_run(tx, command.run)
