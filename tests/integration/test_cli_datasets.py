@@ -10,7 +10,7 @@ from cli_node import caller, found
 
 from grampus.datasets.entries import CHUNK_BYTES
 from grampus.domain.run import AttemptState
-from grampus.errors import NotFound, Refused, ServerUnreachable
+from grampus.errors import NotFound, Refused, ServerUnreachable, UsageError
 from grampus.http_client.transport import Transport
 from grampus.ledger.datasets.commands import OfferChange
 from grampus.ledger.runs.commands import (
@@ -20,7 +20,7 @@ from grampus.ledger.runs.commands import (
     StartAttempts,
 )
 from grampus.sdk.client import Client
-from grampus.sdk.datasets import parts
+from grampus.sdk.datasets import folders, parts, registry
 from tests.unit.datasets_site import change
 
 BIG = random.Random(1).randbytes(40 * CHUNK_BYTES)
@@ -93,6 +93,30 @@ def test_a_dataset_from_its_creation_to_its_end(grampus):
     assert grampus("dataset", "delete", "shop", "--yes")[0] == 0
     assert "there is no dataset shop" in grampus("dataset", "show", "shop@1")[2]
     assert sorted(path.name for path in Path().iterdir()) == ["data", "shop"]
+
+
+@pytest.mark.parametrize("rows", [b"few", BIG], ids=["inline", "packed"])
+def test_the_list_of_replaced_files_is_hidden_and_survives_put(datasets, monkeypatch, rows):
+    listed = b'{"seed.csv":"0"}'
+    write("written", rows=rows, **{".grampus-replaced": listed})
+    with pytest.raises(UsageError, match="Rename or delete it"):
+        datasets.put("shop", "written")
+    with monkeypatch.context() as as_worker:
+        as_worker.setattr(folders, "check_source", lambda folder: None)
+        datasets.put("shop", "written")
+    version = datasets.get("shop", "copy")
+    assert (version.files, version.size, read("copy")) == (1, len(rows), {"rows": rows})
+    assert [each.path for each in datasets.files("shop")] == ["rows"]
+    datasets.get("shop", "copy")
+    assert not datasets.put("shop", "copy").created
+    write("copy", more=b"1")
+    assert datasets.put("shop", "copy").created
+    (Path("copy") / "more").unlink()
+    datasets.put("shop", "copy")
+    with monkeypatch.context() as as_worker:
+        as_worker.setattr(registry, "without_replaced", lambda index: index)
+        datasets.get("shop", "whole")
+    assert read("whole") == read("written")
 
 
 def test_mistakes_are_refused_with_their_fix(grampus):

@@ -52,6 +52,18 @@ def test_a_small_version_needs_no_blob(shelf, data, size):
     assert_whole(shelf, data)
 
 
+def test_the_time_of_an_empty_file_is_its_content(shelf, data):
+    """As in `find -newer data/stamp`, followed by `touch data/stamp`."""
+    write(data, {"stamp": b""})
+    os.utime(data / "stamp", ns=(0, 10**18 + 123))
+    shelf.commit(data)
+    os.utime(data / "stamp", ns=(0, 10**18 + 100))  # Some disks round times.
+    assert shelf.commit(data).content is None
+    os.utime(data / "stamp", ns=(0, 10**18 + 10**7))
+    assert shelf.commit(data).content is not None
+    assert_whole(shelf, data)
+
+
 def test_a_touch_is_no_change(shelf, data):
     shelf.commit(data)
     os.utime(data / "db", (1, 1))

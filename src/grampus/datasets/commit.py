@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from grampus.datasets import packing
 from grampus.datasets.blobs import Store
 from grampus.datasets.chunk_table import ChunkTable
-from grampus.datasets.entries import Entry
+from grampus.datasets.entries import REPLACED_PATH, Entry, Totals
 from grampus.datasets.index import Index, fits_inline, write_index
 from grampus.datasets.listing import Found, changed, list_folder
 from grampus.datasets.progress import Meter, Progress
@@ -23,6 +23,9 @@ from grampus.domain.datasets.versions import MAX_BLOBS, Change, Content, pack_ha
 from grampus.domain.run import INLINE_LIMIT
 from grampus.errors import TooLarge
 from grampus.ids import content_hash
+
+#: Times that are closer than this count as equal, because some disks round them.
+_SAME_TIME_NS = 1_000_000
 
 
 class Committed(NamedTuple):
@@ -41,6 +44,7 @@ def commit(
     path: str = "",
     leave_out: Iterable[str] = (),
     lost: Collection[str] = (),
+    replaced: bytes = b"",
     secrets: Secrets | None = None,
     progress: Progress | None = None,
 ) -> Committed:
@@ -56,11 +60,15 @@ def commit(
         leave_out: Relative paths to treat as absent. A new folder that is named here, or that
             has such a path in it, is left out too if nothing else is in it.
         lost: Blobs of `base` that are missing or damaged. Their chunks are stored again.
+        replaced: The bytes of REPLACED_FILE in `base`, for a folder that lacks that file.
         secrets: Searches the new bytes and names.
     """
     top, skipped = os.fsencode(folder), frozenset(map(os.fsencode, leave_out))
     before = base.entries if base else {}
-    listing = list_folder(top, before, skipped, Meter(progress, "listing"))
+    listing = first = list_folder(top, before, skipped, Meter(progress, "listing"))
+    if replaced and all(found.entry.path != REPLACED_PATH for found in first):
+        carried = Found(before[REPLACED_PATH], data=replaced)
+        listing = sorted([*first, carried], key=lambda found: found.entry.path)
     scanned = Scan(top, scan)
     entries = _hash_files(top, listing, before, scanned, secrets, progress)
     if base is not None and base.blobs.isdisjoint(lost) and _is_same(entries, before):
@@ -70,8 +78,8 @@ def commit(
         change = Change(dataset, replace(content, path=path), pack_hashes(blobs), added)
     # A database and its log must be from the same moment, so check the folder as a whole.
     again = list_folder(top, before, skipped, Meter(None, "listing"))
-    if again != listing:
-        raise changed(min(found.entry.path for found in set(again) ^ set(listing)))
+    if again != first:
+        raise changed(min(found.entry.path for found in set(again) ^ set(first)))
     return Committed(change, scanned.record())
 
 
@@ -105,6 +113,8 @@ def _hash_files(
 def _is_same(entries: Sequence[Entry], before: Mapping[bytes, Entry]) -> bool:
     return len(entries) == len(before) and all(
         replace(new, mtime_ns=old.mtime_ns, places=old.places) == old
+        # The time is all that an empty file says, such as when a script has last run.
+        and (new.size > 0 or abs(new.mtime_ns - old.mtime_ns) < _SAME_TIME_NS)
         for new, old in zip(entries, before.values(), strict=True)
     )
 
@@ -152,5 +162,8 @@ def _store_version(
         blobs.add(store_new(root))
     if len(blobs) > MAX_BLOBS:
         raise TooLarge(f"the folder needs more than {MAX_BLOBS:,} blobs. Use several datasets")
-    files = sum(entry.kind != "folder" for entry in entries)
-    return Content(content_hash(root), root if is_inline else None, size, files), blobs, added
+    totals = Totals()
+    for entry in entries:
+        totals.add(entry)
+    content = Content(content_hash(root), root if is_inline else None, totals.size, totals.files)
+    return content, blobs, min(added, totals.size)

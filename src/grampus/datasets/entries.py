@@ -18,6 +18,10 @@ DIGEST_BYTES = 32
 PLACE = struct.Struct("<II")
 #: The longest path inside a dataset, and the longest target of a link, in bytes.
 MAX_PATH = 1024
+#: A file that only workers use, to remember which deployed files tasks have replaced. It doesn't
+#: count as one of the version's files, and users never see it.
+REPLACED_FILE, MAX_REPLACED_BYTES = ".grampus-replaced", 16 * 1024**2
+REPLACED_PATH = REPLACED_FILE.encode()
 _NOT_NAMES = frozenset((b"", b".", b".."))
 _NOT_ON_WINDOWS = re.compile(
     r'.*[\x00-\x1f\\:*?"<>|\udc80-\udcff].*|.*[. ]'
@@ -51,6 +55,11 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
         return show_path(self.path)
 
     @property
+    def is_replaced_list(self) -> bool:
+        is_named = self.path == REPLACED_PATH
+        return is_named and self.kind == "file" and self.size <= MAX_REPLACED_BYTES
+
+    @property
     def chunks(self) -> int:
         return -(-self.size // CHUNK_BYTES)
 
@@ -73,6 +82,8 @@ class Totals:
 
     def add(self, entry: Entry) -> str | None:
         """Returns the limit that is exceeded now, if any."""
+        if entry.is_replaced_list:
+            return None
         self.size += entry.size
         if entry.kind == "folder":
             self._folders += 1

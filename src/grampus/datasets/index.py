@@ -107,6 +107,12 @@ def read_index(content: Content, fetch: Fetch) -> Index:
     return Index(content, entries, packs, root.inline_pack, blobs)
 
 
+def without_replaced(index: Index) -> Index:
+    """Returns the version as users see it."""
+    entries = {path: entry for path, entry in index.entries.items() if not entry.is_replaced_list}
+    return Index(index.content, entries, index.packs, index.inline_pack, index.blobs)
+
+
 def list_pieces(content: Content, fetch: Fetch) -> list[str]:
     """Returns the blobs that `read_index` fetches besides the root. Raises Damaged."""
     return [hash.hex() for hash in _read_root(content, fetch).pieces]

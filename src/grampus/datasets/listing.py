@@ -32,6 +32,8 @@ class Found(Struct, frozen=True, gc=False):
     entry: Entry
     #: None unless it is a file.
     stamp: Stamp | None = None
+    #: The bytes of a file that isn't in the folder. It has chunks, and no stamp.
+    data: bytes | None = None
 
 
 def kind_of(status: os.stat_result) -> Kind | None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -45,6 +46,9 @@ class OpenFile:
 def open_unchanged(top: bytes, found: Found) -> Iterator[OpenFile]:
     """Refuses a file that isn't as it was listed, before or after the block."""
     path = found.entry.path
+    if found.data is not None:
+        yield OpenFile(io.BytesIO(found.data), path)
+        return
     try:
         fd = os.open(os.path.join(top, path), os.O_RDONLY | BINARY | NO_FOLLOW | NO_BLOCK)
     except OSError as error:

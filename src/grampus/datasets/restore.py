@@ -15,7 +15,14 @@ from typing import IO
 
 from grampus.datasets.blobs import DAMAGED, Damaged, Fetch, open_blob
 from grampus.datasets.clearing import clear_strays, grant, unlink
-from grampus.datasets.entries import CHUNK_BYTES, PLACE, Entry, digest_of, fits_windows
+from grampus.datasets.entries import (
+    CHUNK_BYTES,
+    PLACE,
+    REPLACED_PATH,
+    Entry,
+    digest_of,
+    fits_windows,
+)
 from grampus.datasets.index import INLINE_PACK, Index, Pack
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.scans import Scan, Stamp
@@ -93,6 +100,14 @@ def read_file(index: Index, entry: Entry, fetch: Fetch) -> Iterator[bytes]:
         with _open_pack(index, number, fetch) as pack:
             for chunk in chunks:
                 yield _read_chunk(index, entry, chunk, pack)
+
+
+def read_replaced(index: Index, fetch: Fetch) -> bytes:
+    """Returns the bytes of the version's REPLACED_FILE, or b""."""
+    entry = index.entries.get(REPLACED_PATH)
+    if entry is None or not entry.is_replaced_list:
+        return b""
+    return b"".join(read_file(index, entry, fetch))
 
 
 def _create(top: bytes, entry: Entry) -> None:

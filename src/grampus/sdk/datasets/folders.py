@@ -10,6 +10,7 @@ from pathlib import Path
 
 from grampus.datasets.blobs import Fetch
 from grampus.datasets.commit import commit
+from grampus.datasets.entries import REPLACED_FILE
 from grampus.datasets.index import Index
 from grampus.datasets.progress import Progress
 from grampus.datasets.restore import restore
@@ -32,6 +33,8 @@ def check_source(folder: Path) -> None:
             f"{folder} is a file, but a dataset is a folder, because databases keep logs beside"
             " their file. Move it into a folder of its own, and put that"
         )
+    if os.path.lexists(reserved := folder / REPLACED_FILE):
+        raise UsageError(f"Grampus needs the name of {reserved} for itself. Rename or delete it")
     for parent, _, names in os.walk(folder):
         for log in (Path(parent, name) for name in names if name[-4:] in _LOGS):
             database = str(log)[:-4]

@@ -13,8 +13,9 @@ from typing import Any
 
 from grampus.datasets.blobs import Damaged
 from grampus.datasets.commit import commit
-from grampus.datasets.index import read_index
+from grampus.datasets.index import read_index, without_replaced
 from grampus.datasets.progress import Progress
+from grampus.datasets.restore import read_replaced
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import MAX_FILES, Content
 from grampus.errors import NotFound, Refused, UsageError
@@ -96,7 +97,7 @@ class Datasets:
             self._transport.request("POST", path, query={"run": run})
         fetch = Parts(self._transport, stored.name, run).fetch
         try:
-            index = read_index(stored.content, fetch)
+            index = without_replaced(read_index(stored.content, fetch))
             folders.download(_path(folder), index, fetch, replace, _progress(on_progress))
         except Damaged as error:
             self.version(str(stored), run=run)  # It may have expired meanwhile.
@@ -115,13 +116,17 @@ class Datasets:
         """
         source, parts, base = _path(folder), Parts(self._transport, _plain_name(name)), None
         folders.check_source(source)
+        replaced = b""
         with suppress(NotFound, Damaged):  # Then everything is uploaded.
             latest = self._api.get(_version_path(name), _Stored)
             base = read_index(latest.content, parts.fetch)
+            replaced = read_replaced(base, parts.fetch)
         # This also checks the name and your rights, before the folder is read.
         lost = parts.missing(base.blobs if base else ())
         progress = _progress(on_progress)
-        change = commit(name, source, base, parts.store, lost=lost, progress=progress).change
+        change = commit(
+            name, source, base, parts.store, lost=lost, replaced=replaced, progress=progress
+        ).change
         content = change.content or latest.content
         body = {
             "hash": content.hash, "root": content.data, "size": content.size,

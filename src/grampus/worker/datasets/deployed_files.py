@@ -2,7 +2,7 @@
 
 They are copied into the folder for each attempt, and left out of its commit if they are unchanged.
 Once a task changes or deletes one, the version remembers which deployed content it has replaced.
-That list is a file of the dataset, which tasks don't see.
+That list is REPLACED_FILE, which has the fingerprint of each by its path. Tasks don't see it.
 """
 
 from __future__ import annotations
@@ -19,11 +19,8 @@ from pathlib import Path
 
 import msgspec
 
-from grampus.datasets.entries import CHUNK_BYTES, Entry, digest_of
+from grampus.datasets.entries import CHUNK_BYTES, REPLACED_FILE, Entry, digest_of
 from grampus.datasets.index import Index
-
-#: In the dataset's folder: the fingerprint of each deployed file that was replaced, by its path.
-REPLACED_FILE = ".grampus-replaced"
 
 
 class DeployedFiles:

@@ -9,15 +9,14 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from grampus.datasets.blobs import Fetch
-from grampus.datasets.entries import Entry
+from grampus.datasets.entries import REPLACED_PATH, Entry
 from grampus.datasets.index import Index, read_index
 from grampus.datasets.progress import Meter, Progress
-from grampus.datasets.restore import read_file
+from grampus.datasets.restore import read_replaced
 from grampus.domain.datasets.versions import GivenDataset
-from grampus.worker.datasets.deployed_files import REPLACED_FILE, DeployedFiles
+from grampus.worker.datasets.deployed_files import DeployedFiles
 
 _PIECE_BYTES = 8 * 1024 * 1024
-_MAX_REPLACED_BYTES = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True)
@@ -30,18 +29,15 @@ class Opened:
     def files(self) -> list[Entry]:
         """The files and links that the task gets from the version."""
         entries = () if self.index is None else self.index.entries.values()
-        return [e for e in entries if e.kind != "folder" and e.path != REPLACED_FILE.encode()]
+        return [e for e in entries if e.kind != "folder" and e.path != REPLACED_PATH]
 
 
 def open_version(given: GivenDataset, deployed: str, fetch: Fetch) -> Opened:
     """`deployed` is the dataset's folder in the bundle, or "". Raises Damaged and OSError."""
     if given.content is None:
         return Opened(None, DeployedFiles(deployed, None, b""))
-    index, replaced = read_index(given.content, fetch), b""
-    entry = index.entries.get(REPLACED_FILE.encode())
-    if entry is not None and entry.size <= _MAX_REPLACED_BYTES:
-        replaced = b"".join(read_file(index, entry, fetch))
-    return Opened(index, DeployedFiles(deployed, index, replaced))
+    index = read_index(given.content, fetch)
+    return Opened(index, DeployedFiles(deployed, index, read_replaced(index, fetch)))
 
 
 def clone(source: str, target: Path, index: Index, progress: Progress) -> None:

@@ -199,7 +199,7 @@ async def list_files(
     files = (
         DatasetFile(path=each.name, kind=each.kind, size=each.size, target=show_path(each.target))
         for each in index.entries.values()
-        if each.kind != "folder"
+        if each.kind != "folder" and not each.is_replaced_list
     )
     return DatasetFileList(items=list(islice(files, limit)))
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.commit import Committed, commit
+from grampus.datasets.entries import REPLACED_FILE
 from grampus.datasets.index import Index
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import MAX_BLOBS, Change, unpack_hashes, version_name
@@ -24,7 +25,6 @@ from grampus.tasks.tracking.file_archive import name_files
 from grampus.worker.core.inputs import ResultRead
 from grampus.worker.datasets.copies import Copy, Loan
 from grampus.worker.datasets.copy_thread import CopyThread
-from grampus.worker.datasets.deployed_files import REPLACED_FILE
 from grampus.worker.datasets.reader_changes import find_changes
 from grampus.worker.datasets.versions import Opened, open_version
 from grampus.worker.staging.blob_transfer import BlobTransfer, retry_delays
