@@ -49,8 +49,8 @@ def test_a_definition_needs_viewer_to_read_and_author_to_write_the_real_data(tmp
             body |= {"callees": callees} if callees else {}
             assert await status(anna, "POST", "/runs:trial", body) == tried, body
 
-        await node.proposer.propose(ReserveGroups(1, ("safe",), ("hr_*",), "root"))
-        body = {"definition": using("etl_a", "reads", "hr_pay")}
+        await node.proposer.propose(ReserveGroups(1, ("safe",), ("fin_*",), "root"))
+        body = {"definition": using("etl_a", "reads", "fin_pay")}
         assert "stay in the reserved" in (await root.send("POST", "/workflows", body)).text
 
     play(tmp_path, scenario)
@@ -108,5 +108,21 @@ def test_a_trials_credential_reaches_only_its_branch_with_and_without_users(tmp_
             assert await status(task, "DELETE", "/datasets/etl_own") == (403 if has_users else 401)
             (real,) = (await by.do("GET", "/datasets/etl_own"))["versions"]
             assert run in [each["run"] for each in real["readers"]]
+
+    play(tmp_path, scenario)
+
+
+def test_naming_a_trial_in_a_header_does_not_open_its_private_versions(tmp_path):
+    async def scenario(node):
+        root = await upgrade(node)
+        await root.put_dataset("etl_own", b"real")
+        anna = await add_user(node, "anna", "author", "etl_*")
+        run = (await root.do("POST", "/runs:trial", {"definition": shell("hr_a")}))["id"]
+        anna.headers = root.headers = {"Grampus-Run": run}
+        assert (await anna.do("GET", "/datasets/etl_own"))["latest"]["version"] == 1
+        (pack,) = await root.put_dataset("etl_own", ROWS)
+        for path in ("", "/versions/2", f"/parts/{pack}"):
+            assert await status(root, "GET", f"/datasets/etl_own{path}") == 200
+            assert await status(anna, "GET", f"/datasets/etl_own{path}") == 403
 
     play(tmp_path, scenario)

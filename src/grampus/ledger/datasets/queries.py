@@ -95,6 +95,17 @@ def read_trial(queries: RunQueries, run: str) -> str:
     return trial_of(queries.database, run) if queries.has_version(DATASET_VERSION) else ""
 
 
+def find_private_owner(queries: RunQueries, run: str) -> str:
+    """Returns the workflow of a run whose trial has private versions, or ""."""
+    if not (trial := read_trial(queries, run)):
+        return ""
+    sql = (
+        "SELECT workflow FROM run WHERE id = ?"
+        " AND EXISTS (SELECT 1 FROM dataset WHERE trial = ? AND trial != '')"
+    )
+    return queries.database.value(sql, (run, trial)) or ""
+
+
 def list_datasets(
     queries: RunQueries, visible: Visible = ALL_NAMES, sender: str = ""
 ) -> list[DatasetView]:

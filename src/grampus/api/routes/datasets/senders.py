@@ -9,10 +9,10 @@ from fastapi import Depends, Query, Request
 from grampus.api.dependencies import TheBackend
 from grampus.api.rights.rights import TheRights
 from grampus.api.routes.runs.runs import find_run
-from grampus.errors import Refused
+from grampus.errors import Forbidden, Refused
 from grampus.http_client.author import NO_RUN, RUN_HEADER
 from grampus.ids import RUN_ID
-from grampus.ledger.datasets.queries import read_trial
+from grampus.ledger.datasets.queries import find_private_owner, read_trial
 
 
 async def get_sender(request: Request, rights: TheRights) -> str:
@@ -36,6 +36,15 @@ async def get_viewpoint(
 ) -> str:
     """Returns the run whose view of the datasets a read gets, or ""."""
     if run is None:
+        if sender != rights.caller.run and (
+            workflow := await backend.reads.query(find_private_owner, sender)
+        ):
+            # Anybody can send the header.
+            if not rights.visible.has(workflow):
+                raise Forbidden(
+                    f"run {sender} uses a trial's private datasets, and this token may not see its"
+                    " workflow. Use the task's own credential, or a viewer's token"
+                )
         return sender
     found = await find_run(backend, rights, run)
     if not await backend.reads.query(read_trial, found):
