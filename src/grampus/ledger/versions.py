@@ -32,6 +32,7 @@ from grampus.ledger.bookings import handlers as bookings
 from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.datasets.handlers import DATASETS
+from grampus.ledger.datasets.trial_guard import TRIAL_GUARD
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
 from grampus.ledger.deployments import handlers as deployments
@@ -118,6 +119,7 @@ SUBJECTS: tuple[Subject, ...] = (
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES,
     deployments.DEPLOYMENTS,
+    TRIAL_GUARD,
     access.LEAVERS,
     access.ACTORS,
 )  # fmt: skip

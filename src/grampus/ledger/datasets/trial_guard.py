@@ -1,0 +1,75 @@
+"""Refuses the requests of a trial's task that would make other runs write the real datasets.
+
+The runs that a trial creates get its private versions. But a run that exists already keeps the real
+ones, and so do the runs of a backfill, which the leader creates.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from grampus.domain.workflow import StartWorkflow
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.backfills.commands import (
+    StartBackfill,
+    StartRepair,
+    StartReverseBackfill,
+    SteerBackfill,
+)
+from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
+from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.commands import Refusal, RetryRun
+from grampus.ledger.runs.dataset_rows import trial_of
+from grampus.ledger.runs.events import RunRetried
+from grampus.ledger.subject import Handler, Subject, around
+
+#: `again` changes when the failed ticks of a backfill are retried.
+_BACKFILLS = "SELECT id, again, workflow, version FROM backfill WHERE state = 'RUNNING' ORDER BY id"
+
+
+def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> object:
+    """Undoes the command afterward, because only its handler knows what it sets going."""
+    if tx.actor is None or not trial_of(tx.db, tx.actor.run):
+        return handler(tx, command)
+    events, backfills = len(tx.batch.events), set(tx.db.query(_BACKFILLS))
+    with tx.savepoint() as undo:
+        answer = handler(tx, command)
+        started = [row[2:] for row in tx.db.query(_BACKFILLS) if row not in backfills]
+        started += [
+            (event.workflow, event.version)
+            for event in tx.batch.events[events:]
+            if isinstance(event, RunRetried) and not trial_of(tx.db, event.run)
+        ]
+        for workflow, version in started:
+            if dataset := _find_written(tx, workflow, version):
+                undo()
+                text = (
+                    f"a trial never changes the real data, so it can't rerun or backfill"
+                    f" {workflow}, which writes dataset {dataset}. Start a new run instead, or"
+                    " publish the workflow that sends this request"
+                )
+                answer = Refusal("conflict", text)
+                break
+    return answer
+
+
+def _find_written(tx: RunTransaction, workflow: str, version: int) -> str:
+    """Returns a dataset that a workflow writes, also through those that it starts, or ""."""
+    todo, seen = [tx.find_graph(workflow, version)], set[str]()
+    while todo:
+        graph = todo.pop()
+        for task in graph.tasks if graph is not None else ():
+            if task.writes:
+                return min(task.writes)
+            if isinstance(task.action, StartWorkflow) and (name := task.action.name) not in seen:
+                seen.add(name)
+                newest = tx.db.value("SELECT version FROM workflow WHERE name = ?", (name,))
+                todo.append(tx.find_graph(name, newest or 0))
+    return ""
+
+
+_REPEATING = (
+    RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
+    WithDependents,
+)  # fmt: skip
+TRIAL_GUARD = Subject(DATASET_VERSION, wraps=[around(guard_real_data, *_REPEATING)])
