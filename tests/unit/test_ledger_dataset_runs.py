@@ -12,10 +12,13 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workbench import INTERPRETER
 from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.actor import NO_STAMP, As
+from grampus.ledger.backfills.commands import StartBackfill, SteerBackfill
 from grampus.ledger.datasets.commands import DeleteDataset, RestoreDataset
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.datasets.wait_cycles import Waiter, find_cycle
 from grampus.ledger.elastic.demand import read_demand
+from grampus.ledger.reservations.commands import ReserveGroups
+from grampus.ledger.reservations.queries import list_misplaced, list_reservations
 from grampus.ledger.runs.commands import (
     DeleteRun,
     OpenWorkerSession,
@@ -141,6 +144,64 @@ def test_the_client_of_a_trial_leaves_the_real_data_alone(site):
     assert from_task(site, "t", RestoreDataset(site.now, "shop", 1, "x", "r")) == (3, True)
     assert "a trial never" in refused(site.do(DeleteDataset(site.now, "shop", "t")), "conflict")
     assert (site.versions(), site.latest(sender="t")) == ([1], (3, "real"))
+
+
+@pytest.mark.parametrize("workflow", ["load", "outer", "report"])
+def test_a_trial_cannot_backfill_what_writes_the_real_data(site, workflow):
+    site.publish("outer", Task("sub", StartWorkflow("load")))
+    site.publish("report", reader())
+    site.trial("t", PLAIN)
+    start = StartBackfill(site.now, "b", workflow, workflow, 1, b"{}", "all", 0, 9, 1, 1, 1, "ann")
+    if workflow == "report":
+        assert from_task(site, "t", start) == ("b", True)
+        return
+    assert "dataset shop" in refused(from_task(site, "t", start), "conflict")
+    assert site.do(start) == ("b", True)
+    assert from_task(site, "t", SteerBackfill(site.now, "b", "pause", "ann")) == "PAUSED"
+    refused(from_task(site, "t", SteerBackfill(site.now, "b", "resume", "ann")), "conflict")
+
+
+def test_a_trial_can_rerun_only_its_own_writers(site):
+    site.trial("t", PLAIN)
+    from_task(site, "t", SubmitRun(site.now, "own", "load", 1, b"{}", "x", 0, site.now))
+    site.submit("real", "load")
+    for run in ("own", "real"):
+        site.end(run, state=AttemptState.FAILED)
+    refused(from_task(site, "t", RetryRun(site.now, "real", "", "ann")), "conflict")
+    from_task(site, "t", RetryRun(site.now, "own", "", "ann"))
+    assert (site.state("real"), site.state("own")) == ("FAILED", "RUNNING")
+
+
+@pytest.mark.parametrize(
+    ("task", "has_put", "counts"),
+    [(writer(), False, False), (reader(), True, False), (reader(), False, True)],
+)
+def test_a_date_is_not_done_if_its_run_used_private_data(site, task, has_put, counts):
+    """Otherwise backfills would skip the date, and its followers would write the real data."""
+    site.publish("daily", task)
+    site.trial("t", PLAIN)
+    if has_put:
+        site.put("tried", sender="t")
+    from_task(site, "t", SubmitRun(site.now, "dated", "daily", 1, b"{}", "x", 0, site.now - 500))
+    site.end("dated", *(change("new") for _ in task.writes))
+    assert site.state("dated") == "SUCCEEDED"
+    assert site.ledger.database.value("SELECT count(*) FROM data WHERE name = 'daily'") == counts
+
+
+@pytest.mark.parametrize("task", [reader(dataset="hr_pay"), writer(dataset="hr_pay")])
+def test_a_later_reservation_keeps_datasets_from_published_tasks(site, task):
+    reserve = ReserveGroups(site.now, ("safe",), ("hr_*",), "ann")
+    site.put("salaries", "hr_pay")
+    site.publish("outside", task)
+    site.submit("a", "outside")
+    assert "run a of outside" in refused(site.do(reserve), "conflict")
+    site.end("a", state=AttemptState.FAILED)
+    assert site.do(reserve) == "reserved"
+    assert list_misplaced(site.queries(), list_reservations(site.queries())) == ["outside"]
+    assert "hr_pay" in refused(site.do(RetryRun(site.now, "a", "", "ann")), "conflict")
+    site.submit("b", "outside")
+    site.submit("c", "load")
+    assert (site.state("b"), site.running()) == ("FAILED", ["c"])
 
 
 def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):

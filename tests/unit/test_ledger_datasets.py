@@ -205,7 +205,7 @@ def test_going_back_adds_a_version_that_keeps_the_old_blobs(site):
     site.put("x d")
     assert expire(site) == [3, 4, 5]
     assert site.kept(*"xabcd") == list("xacd")
-    released = site.ledger.database.query("SELECT hash FROM note_released")
+    released = site.ledger.database.query("SELECT hash FROM dataset_released")
     assert (blob("b"),) in released
 
 

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import os
+from types import SimpleNamespace
 
 import pytest
 
+from grampus.domain.run import AttemptState
 from grampus.ledger.commands import RaiseVersion, encode_command
+from grampus.ledger.datasets.commands import DeleteDataset
 from grampus.ledger.ledger import Ledger
 from grampus.ledger.notes.commands import ANY, ChangeNotes, NoteEdit, SaveNote
+from grampus.ledger.runs.commands import PauseRun
 from grampus.ledger.runs.queries.reader_pool import RunReaders
 from grampus.server.maintenance.released_blobs import INTERVAL_S, KEEP_MS, ReleasedBlobs
 from grampus.storage.blob_store import LocalBlobStore
+from tests.unit.datasets_site import Site, writer
 
 MIB = 1 << 20
 
@@ -96,3 +101,28 @@ def test_a_server_that_is_behind_catches_up_before_it_removes_a_blob(server):
 
     asyncio.run(ReleasedBlobs(server.blobs, server.reads, catch_up, server).run_once())
     assert server.blobs.size(saved_again) == 1
+
+
+@pytest.mark.parametrize("state", [None, AttemptState.LOST, AttemptState.FAILED])
+def test_a_slow_commit_keeps_a_released_pack_that_it_has_uploaded_again(server, state):
+    site = Site()
+    site.publish("load", writer())
+    site.put("again unneeded")
+    server.time = site.now - 2 * KEEP_MS
+    server.upload(b"unneeded")
+    site.do(DeleteDataset(site.now, "shop"))
+    site.submit("a", "load")
+    server.time = site.now + 1
+    again = server.upload(b"again")
+    if state is not None:
+        site.do(PauseRun(site.now, "a", "ann"))
+        site.end("a", state=state)  # The success of a lost attempt can still count.
+    server.time += 2 * KEEP_MS
+
+    async def ask(query, *arguments):
+        return query(site.queries(), *arguments)
+
+    reads = SimpleNamespace(query_with_retries=ask)
+    asyncio.run(ReleasedBlobs(server.blobs, reads, lambda: asyncio.sleep(0), server).run_once())
+    kept = [hash for hash, _ in server.blobs.hashes()]
+    assert kept == ([] if state == AttemptState.FAILED else [again])

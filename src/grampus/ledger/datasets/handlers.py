@@ -17,7 +17,6 @@ from grampus.ledger.datasets.commands import (
     RestoreDataset,
 )
 from grampus.ledger.datasets.expiry import read_expired
-from grampus.ledger.notes.history import trim_released
 from grampus.ledger.runs.apply.datasets.versions import (
     Source,
     add_version,
@@ -134,9 +133,7 @@ def delete_dataset(tx: RunTransaction, command: DeleteDataset) -> int | Refusal:
     if user is not None:
         text = f"run {user} uses dataset {name}. Try again when it has ended, or cancel it:"
         return Refusal("conflict", f"{text} grampus run cancel {user}")
-    deleted = delete_all_versions(tx, command.at, name, "")
-    trim_released(tx, command.at)
-    return deleted
+    return delete_all_versions(tx, command.at, name, "")
 
 
 def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
@@ -153,7 +150,6 @@ def record_read(tx: RunTransaction, command: RecordDatasetRead) -> None:
 def expire_versions(tx: RunTransaction, command: ExpireVersions) -> None:
     expired = read_expired(tx.db, command.name, command.trial, command.at)
     delete_versions(tx, command.at, command.name, command.trial, expired[:MAX_EXPIRED])
-    trim_released(tx, command.at)
 
 
 DATASETS = Subject(

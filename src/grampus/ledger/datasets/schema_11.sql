@@ -30,6 +30,10 @@ CREATE TABLE dataset_blob (
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX dataset_blob_by_hash ON dataset_blob (hash);
 
+-- The blobs that deleted versions have needed. Servers remove them sooner than other blobs.
+CREATE TABLE dataset_released (hash TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_released_by_time ON dataset_released (at);
+
 -- The live attempt that holds a dataset.
 CREATE TABLE dataset_writer (
     name TEXT NOT NULL, trial TEXT NOT NULL, session INTEGER NOT NULL, n INTEGER NOT NULL,

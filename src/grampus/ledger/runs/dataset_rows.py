@@ -13,6 +13,8 @@ from grampus.storage.sqlite import Database
 
 #: In place of a task's index: some task of the run has read the version through the API.
 THROUGH_API = -1
+#: How long the ledger remembers that a blob was released, in ms.
+KEEP_RELEASED_MS = 3_600_000
 
 
 class VersionKey(NamedTuple):

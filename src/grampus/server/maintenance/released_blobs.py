@@ -1,5 +1,5 @@
-"""Removes the blobs that notes have released: old versions that programs have saved, and the pieces
-of uploads.
+"""Removes the blobs that notes and datasets have released: old versions that programs have saved,
+and the pieces of uploads.
 
 Other blobs without a reference stay for a day (`scheduler.retention`). In that time, a program that
 rewrites one large file would fill every server.
@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 
 from grampus.clock import Clock
 from grampus.errors import GrampusError
+from grampus.ledger.datasets.released import oldest_writer, released_parts
 from grampus.ledger.notes.sync_queries import released_blobs
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.reader_pool import RunReaders
@@ -53,14 +54,24 @@ class ReleasedBlobs:
                 log.info("old versions of notes could not be removed yet: %s", error)
 
     async def run_once(self) -> None:
-        blobs, before = self._blobs, self._clock.now() - KEEP_MS
-        released = await self._reads.query_with_retries(released_blobs, before)
-        stored = await on_blob_thread(lambda: [hash for hash in released if blobs.size(hash) >= 0])
-        if stored:
+        query, before = self._reads.query_with_retries, self._clock.now() - KEEP_MS
+        of_notes = await self._stored(await query(released_blobs, before))
+        of_datasets = await self._stored(await query(released_parts, before))
+        if of_notes or of_datasets:
             await self._barrier()
-        for start in range(0, len(stored), PAGE_SIZE):
-            page = stored[start : start + PAGE_SIZE]
+        await self._remove(of_notes, before)
+        if of_datasets and (started := await query(oldest_writer)) is not None:
+            before = min(before, started - KEEP_MS)  # The margin is for the leader's clock.
+        await self._remove(of_datasets, before)
+
+    async def _stored(self, hashes: list[str]) -> list[str]:
+        return await on_blob_thread(lambda: [h for h in hashes if self._blobs.size(h) >= 0])
+
+    async def _remove(self, hashes: list[str], before: int) -> None:
+        """Removes those that have no reference, and weren't uploaded since `before`."""
+        for start in range(0, len(hashes), PAGE_SIZE):
+            page = hashes[start : start + PAGE_SIZE]
             needed = set(await self._reads.query_with_retries(RunQueries.referenced_blobs, page))
             for hash in page:
-                if hash not in needed and not blobs.backups:
-                    await on_blob_thread(blobs.remove, hash, before / 1000)
+                if hash not in needed and not self._blobs.backups:
+                    await on_blob_thread(self._blobs.remove, hash, before / 1000)

@@ -11,7 +11,7 @@ from grampus.domain.datasets.damage import advise, find_damage
 from grampus.domain.datasets.versions import Change, unpack_hashes, version_name
 from grampus.domain.flow.elements import element_index
 from grampus.domain.run import AttemptState
-from grampus.ledger.runs.apply.datasets.versions import Source, add_version
+from grampus.ledger.runs.apply.datasets.versions import Source, add_version, forget_ticks
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, ReportAttempt
@@ -55,6 +55,8 @@ def give_versions(
     for name in sorted(task.writes):
         db.execute("INSERT INTO dataset_writer VALUES (?, ?, ?, ?)", (name, trial, *attempt))
         _record_use(tx, run, index, latest_key(db, name, trial), (round, at, 1, *attempt))
+    if trial and (task.writes or any(latest_key(db, name, trial).trial for name in task.reads)):
+        forget_ticks(tx, trial)
     reader = reader_index(graph, index)
     for name in sorted(task.reads):
         if _keeps_version(tx, run, graph, reader, name, round):

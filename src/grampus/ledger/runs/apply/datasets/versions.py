@@ -6,9 +6,8 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from grampus.domain.datasets.versions import Content
-from grampus.ledger.runs.apply.rows.blob_rows import release
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_rows import latest_key, read_content
+from grampus.ledger.runs.dataset_rows import KEEP_RELEASED_MS, latest_key, read_content
 
 
 class Source(NamedTuple):
@@ -38,6 +37,7 @@ def add_version(
     """Adds a version on top of the latest one, and returns its number. Returns None if the latest
     one has this content already."""
     base = latest_key(tx.db, name, trial)
+    forget_ticks(tx, trial)
     before = read_content(tx.db, base)
     if before is not None and before.hash == content.hash:
         return None
@@ -53,6 +53,17 @@ def add_version(
     tx.db.execute(f"INSERT INTO dataset_version VALUES ({', '.join('?' * len(row))})", row)
     _refer(tx, name, trial, version, set(blobs))
     return version
+
+
+def forget_ticks(tx: RunTransaction, trial: str) -> None:
+    """Call it when a trial uses private versions. If it has started runs for certain ticks, they no
+    longer count for those: backfills would skip the ticks, and followers would write real data."""
+    if trial:
+        tx.db.execute(
+            "DELETE FROM run_tick WHERE backfill = '' AND run IN (SELECT t.run FROM trial_run t"
+            " JOIN run r ON r.id = t.run WHERE t.trial = ? AND r.ended IS NULL)",
+            (trial,),
+        )
 
 
 def _refer(tx: RunTransaction, name: str, trial: str, version: int, blobs: set[str]) -> None:
@@ -90,7 +101,8 @@ def delete_versions(
             "DELETE FROM dataset_blob WHERE name = ? AND trial = ? AND hash = ? AND first = ?",
             (name, trial, hash, first),
         )
-        release(tx, at, hash)
+        tx.db.execute("INSERT OR REPLACE INTO dataset_released VALUES (?, ?)", (hash, at))
+    tx.db.execute("DELETE FROM dataset_released WHERE at < ?", (at - KEEP_RELEASED_MS,))
 
 
 def delete_all_versions(tx: RunTransaction, at: int, name: str, trial: str) -> int:
