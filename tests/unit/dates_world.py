@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from itertools import count
 from types import SimpleNamespace
 
@@ -16,7 +17,7 @@ from grampus.domain.access.roles import Role
 from grampus.domain.access.visible import ALL_NAMES
 from grampus.ledger.backfills.commands import StartRepair
 from grampus.ledger.backfills.queries import list_backfills
-from grampus.ledger.links.queries import read_outdated
+from grampus.ledger.links.queries import count_outdated, read_outdated
 from tests.unit.deadline_world import ms
 from tests.unit.waiting_world import Waiting
 
@@ -70,7 +71,9 @@ class Dates(Waiting):
         return run
 
     def outdated(self):
-        return read_outdated(self.queries()).dates()
+        dates = read_outdated(self.queries()).dates()
+        assert count_outdated(self.queries()) == Counter(schedule for schedule, _ in dates)
+        return dates
 
     def plan(self, name, dependents=False, first=0, last=2**60):
         wanted = Wanted(name, first, last, dependents)

@@ -10,7 +10,7 @@ from grampus.api.routes.runs.runs import _read_run
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.airflow.requests import Declare, Input
-from grampus.domain.schedules.outdated import without_deadlocks
+from grampus.domain.schedules.outdated import Link, find_outdated, without_deadlocks
 from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import Forbidden
 from grampus.ledger.airflow.commands import DeclareEnding
@@ -19,7 +19,7 @@ from grampus.ledger.backfills.queries import list_backfills
 from grampus.ledger.cache.queries import why_fresh
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.links import leader_work
-from grampus.ledger.links.queries import count_outdated_by, is_filled, read_causes
+from grampus.ledger.links.queries import count_outdated_by, is_filled, read_causes, read_outdated
 from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun
 from tests.unit import deadline_world
 from tests.unit.dates_world import Dates, tick
@@ -510,6 +510,51 @@ def test_retained_runs_get_their_links_after_the_upgrade(monkeypatch):
     mails = {("mail", tick(f"11-0{day} 00:00")) for day in (4, 5)}
     assert world.outdated() == dates("balance", 5) | mails
     assert world.plan("balance")[0].unlinked == 1
+
+
+def test_the_search_follows_ranges_in_any_order_and_ends_in_a_circle():
+    def link(name, tick, used, first, last):
+        return Link(name, tick, name, "", used, first, last)
+
+    windows = [link("b", last, "a", last - 2, last) for last in (9, 3, 12, 6)]
+    links = {"a": windows, "b": [link("a", 1, "b", 3, 3)]}
+    found = find_outdated([link("a", 1, "x", 1, 1)], links.__getitem__)
+    assert found.successes == {("a", 1), ("b", 3)}
+
+
+def test_an_outdated_hour_outdates_only_the_day_whose_window_has_it(world):
+    world.add("source", HOURLY)
+    world.add("hourly", HOURLY, *waiting("source"))
+    world.add("daily", at(2), *waiting("hourly", "all"))
+    for name in ("source", "hourly"):
+        world.run(name, *HOURS, "11-02 08:00", "11-02 16:00", "11-03 00:00")
+    world.run("daily", *DAYS[1:3])
+    world.run("source", HOURS[0])
+    assert world.outdated() == {("hourly", tick(HOURS[0]))} | dates("daily", 2)
+
+
+def test_order_only_also_covers_a_retry_of_an_earlier_run(world):
+    world.add("load", at(2))
+    world.add("report", at(2), *waiting("load"), Task("free", Shell("x")))
+    world.run("load", DAYS[0])
+    run = world.run("report", DAYS[0])
+    world.add("report", at(2), *waiting("load", order_only=True))
+    world.run("load", DAYS[0])
+    world.do(RetryRun(world.now, run, "free", "ann"))
+    world.finish()
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
+
+
+def test_a_task_that_has_failed_has_no_links(world):
+    world.add("source", at(2))
+    optional = Task("load", Shell("x"), after=("ready",), optional=True)
+    world.add("load", at(2), waiting("source")[0], optional)
+    world.add("report", at(2), *waiting("load/load"))
+    world.run("source", DAYS[0])
+    world.fail(run := world.run_for("load", DAYS[0]))
+    world.run("source", DAYS[0])
+    assert world.state(run) == "SUCCEEDED"
+    assert read_outdated(world.queries()).successes == {("load", tick(DAYS[0]))}
 
 
 def test_no_date_waits_for_a_later_one_of_its_own_or_in_a_circle():

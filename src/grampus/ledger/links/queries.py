@@ -22,6 +22,17 @@ _USING = (
     "used = ?1 AND last = first AND first = ?2",
     "used = ?1 AND last > first AND last >= ?2 AND first <= ?2",
 )
+#: The search of `find_outdated`, for counts only. `?` is the length of the longest range.
+_COUNT = """
+WITH RECURSIVE found (name, tick, schedule) AS (
+    SELECT name, tick, schedule FROM tick_link WHERE stale > 0
+    UNION SELECT l.name, l.tick, l.schedule FROM found f CROSS JOIN tick_link l
+    WHERE used = f.name AND stale >= 0 AND last = first AND first = f.tick
+    UNION SELECT l.name, l.tick, l.schedule FROM found f CROSS JOIN tick_link l
+    WHERE ?1 AND used = f.name AND stale >= 0 AND last > first
+    AND last BETWEEN f.tick AND f.tick + ?1 AND first <= f.tick
+) SELECT schedule, count(DISTINCT tick) FROM found GROUP BY schedule
+"""
 
 
 class Cause(NamedTuple):
@@ -50,8 +61,16 @@ def _links_to(db: Database, name: str) -> list[Link]:
 
 def count_outdated(queries: RunQueries) -> Counter[str]:
     """Returns the number of outdated ticks of each schedule that has any, by its full name. Ticks
-    that a user started in a workflow with several schedules count under the workflow's name."""
-    return Counter(schedule for schedule, _ in read_outdated(queries).dates())
+    that a user started in a workflow with several schedules count under the workflow's name.
+
+    Lists and metrics ask often, and SQLite does this several times faster than `read_outdated`."""
+    db = queries.database
+    if not (
+        queries.has_version(LINK_VERSION) and db.one("SELECT 1 FROM tick_link WHERE stale > 0")
+    ):
+        return Counter()
+    longest = db.value("SELECT max(last - first) FROM tick_link WHERE last > first")
+    return Counter(dict(db.query(_COUNT, (longest or 0,))))
 
 
 def read_causes(
