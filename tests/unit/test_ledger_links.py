@@ -10,6 +10,7 @@ from grampus.api.routes.runs.runs import _read_run
 from grampus.domain.access.roles import Grant, Role
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.airflow.requests import Declare, Input
+from grampus.domain.run import TaskState
 from grampus.domain.schedules.outdated import Link, find_outdated, without_deadlocks
 from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Wait, Workflow
 from grampus.errors import Forbidden
@@ -19,8 +20,15 @@ from grampus.ledger.backfills.queries import list_backfills
 from grampus.ledger.cache.queries import why_fresh
 from grampus.ledger.commands import RaiseVersion
 from grampus.ledger.links import leader_work
-from grampus.ledger.links.queries import count_outdated_by, is_filled, read_causes, read_outdated
+from grampus.ledger.links.queries import (
+    count_outdated_by,
+    is_filled,
+    read_causes,
+    read_outdated,
+    read_users,
+)
 from grampus.ledger.runs.commands import DeleteRun, DeleteWorkflow, RetryRun
+from grampus.ledger.runs.flow_commands import SetTask
 from tests.unit import deadline_world
 from tests.unit.dates_world import Dates, tick
 from tests.unit.test_ledger_airflow import task as operator
@@ -424,6 +432,30 @@ def test_data_that_arrives_after_allow_missing_outdates_the_date(world):
     world.run("report", DAYS[0])
     world.run("load", DAYS[0])
     assert world.outdated() == dates("report", 1)
+
+
+def test_data_that_arrives_after_a_wait_was_ended_by_hand_outdates_the_date(world):
+    world.add("load", at(2))
+    world.add("report", at(2), *waiting("load"))
+    run = world.run_for("report", DAYS[0])
+    assert read_users(world.ledger.database, "load", tick(DAYS[0])) == ([], [])
+    world.do(SetTask(world.now, run, "ready", TaskState.SUCCEEDED, None, "ann"))
+    world.finish()
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
+    world.run("load", DAYS[0])
+    assert world.outdated() == dates("report", 1)
+    world.update("report")
+    world.finish()
+    assert world.outdated() == set()
+
+
+def test_a_wait_that_moves_to_another_tick_has_not_used_the_first(world):
+    world.add("load", at(1))
+    world.add("report", at(2), *waiting("load"))
+    run = world.run_for("report", DAYS[0])
+    world.add("load", at(2))
+    world.run("load", DAYS[0], "11-01 01:00")
+    assert (world.state(run), world.outdated()) == ("SUCCEEDED", set())
 
 
 def test_a_deleted_workflow_has_no_outdated_dates(balance):

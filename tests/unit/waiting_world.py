@@ -68,7 +68,7 @@ class Waiting(Flows):
     def _waits(self) -> list[Any]:
         found = look_at_workflows(self.queries(), waits_for_workflows(self.queries()), self.now)
         new = tuple(each.decision for each in found if each.is_new)
-        links = [each.link for each in found if each.link]
+        links = [each.link for each in found if each.link and each.is_new]
         return [*links, DecideWaits(self.now, self.epoch, new)] if new else []
 
     def _decisions(self) -> list[Any]:

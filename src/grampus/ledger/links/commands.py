@@ -17,14 +17,16 @@ class FoundLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True
 
 
 class LinkWait(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="link-wait"):
-    """Records what a wait has used. It precedes the `DecideWaits` that ends the wait, and does
-    nothing if that has been applied."""
+    """Records what a wait has used, or is still waiting for. It precedes its `DecideWaits`, and
+    does nothing once the wait has ended."""
 
     at: int
     link: FoundLink
     #: As in `WaitDecision`.
     opened: int
     warning: str = ""
+    #: False while it goes on. A user may end it, and then the run has done without those ticks.
+    is_over: bool = True
 
 
 class CloseLink(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, tag="close-link"):

@@ -12,7 +12,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.subject import Subject, after
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
-from grampus.ledger.succeeded_ticks.run_links import find_top
+from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top
 from grampus.ledger.succeeded_ticks.tick_links import keep_links_of_run, names_of
 
 _NEWEST_SUCCESS = """
@@ -34,6 +34,8 @@ def _add(tx: RunTransaction, at: int, link: FoundLink, seen: int, *, replaces: b
             return  # Its parent has started it, so it hasn't followed anything.
         # A sub-run may be retried alone. Then its parent still has the old result.
         replaces &= tx.db.value("SELECT ended FROM run WHERE id = ?", (top[0],)) is None
+    # A new schedule may have changed the tick that it waits for.
+    tx.db.execute("DELETE FROM run_link WHERE run = ? AND via = ? AND seen = ?", (*top, UNSEEN))
     tx.db.execute(
         f"INSERT OR {'REPLACE' if replaces else 'IGNORE'} INTO run_link"
         " VALUES (?, ?, ?, ?, ?, ?, '')",
@@ -48,7 +50,8 @@ def link_wait(tx: RunTransaction, command: LinkWait) -> None:
     link = command.link
     sql = "SELECT 1 FROM work WHERE run = ? AND idx = ? AND opened = ? AND kind = 'wait'"
     if tx.db.one(sql, (link.run, link.index, command.opened)):
-        _add(tx, command.at, link, tx.batch.revision, replaces=True)
+        seen = tx.batch.revision if command.is_over else UNSEEN
+        _add(tx, command.at, link, seen, replaces=True)
         if command.warning:
             add_warning(tx, link.run, command.warning, index=link.index, counts=False)
 

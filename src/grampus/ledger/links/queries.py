@@ -14,6 +14,7 @@ from grampus.domain.schedules.outdated import Date, Link, Outdated, find_outdate
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
+from grampus.ledger.succeeded_ticks.run_links import UNSEEN
 from grampus.storage.sqlite import Database
 
 _LINK = f"SELECT {', '.join(Link._fields)} FROM tick_link"
@@ -120,8 +121,9 @@ def first_outdated(outdated: Outdated, need: Need) -> int | None:
 
 def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]], list[Link]]:
     """Returns the runs that have used a tick, each with the task that waited, and the links of the
-    ticks that have."""
-    runs = " UNION ALL ".join(f"SELECT run, via FROM run_link WHERE {each}" for each in _USING)
+    ticks that have. A run that is still waiting will see new data by itself."""
+    of_runs = f"SELECT run, via FROM run_link WHERE seen != {UNSEEN} AND"
+    runs = " UNION ALL ".join(f"{of_runs} {each}" for each in _USING)
     links = " UNION ALL ".join(f"{_LINK} WHERE {each}" for each in _USING)
     return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
 

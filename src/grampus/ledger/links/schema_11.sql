@@ -5,8 +5,9 @@
 ALTER TABLE data ADD COLUMN stamp INTEGER NOT NULL DEFAULT 0;
 
 -- A run has used the ticks of `used`, a workflow or a task, from `first` to `last`, as they were at
--- the revision `seen`. via: the task that waited, with the path of its sub-run, or '' if the run
--- followed `used`. open: the schedule with `per` whose period the leader has yet to compute, or ''.
+-- the revision `seen`, which is -1 until its wait ends by itself. via: the task that waited, with
+-- the path of its sub-run, or '' if the run followed `used`. open: the schedule with `per` whose
+-- period the leader has yet to compute, or ''.
 CREATE TABLE run_link (
     run TEXT NOT NULL, via TEXT NOT NULL, used TEXT NOT NULL, first INTEGER NOT NULL,
     last INTEGER NOT NULL, seen INTEGER NOT NULL, open TEXT NOT NULL,

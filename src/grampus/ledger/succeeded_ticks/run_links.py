@@ -15,6 +15,8 @@ from grampus.ledger.runs.apply.workflows.trials import is_trial
 from grampus.ledger.runs.events import Event, RunSubmitted
 from grampus.ledger.runs.graph import Graph
 
+#: `seen` of a wait that has neither passed nor failed by itself.
+UNSEEN = -1
 _PARENT = """
 SELECT r.id, r.workflow, r.version, o.idx FROM origin o CROSS JOIN run r ON r.id = o.owner
 WHERE o.run = ?

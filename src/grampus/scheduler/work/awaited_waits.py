@@ -36,7 +36,7 @@ class Looked(NamedTuple):
     #: The workflow, and the run of its tick, whose events can end the wait; "" for none.
     workflow: str
     run: str
-    #: For a wait that ends: what it has used. Propose it before the decision.
+    #: What it has used, or is waiting for. Propose it before the decision.
     link: LinkWait | None = None
 
 
@@ -63,18 +63,20 @@ def _look(
         if borrower := find_borrower(queries.database, queries.graph, name, wait.run):
             text = f"for the end of run {borrower}, which has its place"
             found = Awaited("later", text, borrower)
-    if found.outcome != "later" or gives_up <= now:
+    is_over, link = found.outcome != "later" or gives_up <= now, None
+    if queries.has_version(LINK_VERSION):
+        link = _link(wait, found, now, outdated, is_over=is_over)
+    if is_over:
         outcome: Literal["done", "fail", "expire"]
         outcome = "expire" if found.outcome == "later" else found.outcome
-        link = _link(wait, found, now, outdated) if queries.has_version(LINK_VERSION) else None
         return Looked(WaitDecision(*key, outcome, found.reason), True, "", "", link)
     decision = WaitDecision(*key, "later", found.reason, gives_up)
     is_new = (wait.due, wait.reason) != (gives_up, found.reason)
-    return Looked(decision, is_new, name, found.run)
+    return Looked(decision, is_new, name, found.run, link)
 
 
 def _link(
-    wait: OpenWait, found: Awaited, now: int, outdated: Callable[[], Outdated]
+    wait: OpenWait, found: Awaited, now: int, outdated: Callable[[], Outdated], *, is_over: bool
 ) -> LinkWait | None:
     """A wait that has failed gets a link too, so that `--dependents` reruns it."""
     if (need := found.need) is None or wait.wait.order_only:
@@ -85,7 +87,7 @@ def _link(
             f"{describe_tick(need.name, tick, wait.tz)} is outdated, so this run is too. To bring"
             f" both up to date: grampus backfill start {wait.workflow} --only outdated"
         )
-    return LinkWait(now, FoundLink(wait.run, wait.index, *need), wait.opened, warning)
+    return LinkWait(now, FoundLink(wait.run, wait.index, *need), wait.opened, warning, is_over)
 
 
 def _has_time_zones(queries: RunQueries, wait: OpenWait, workflow: str) -> bool:
