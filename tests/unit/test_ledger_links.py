@@ -565,6 +565,19 @@ def test_an_outdated_hour_outdates_only_the_day_whose_window_has_it(world):
     assert world.outdated() == {("hourly", tick(HOURS[0]))} | dates("daily", 2)
 
 
+def test_a_follower_with_a_period_has_used_each_tick_in_it(world):
+    world.add("hourly", HOURLY)
+    world.add("daily", following("hourly", per="day"))
+    world.run("hourly", "11-01 00:00", *HOURS[:2])
+    world.run("hourly", HOURS[2])
+    assert (len(world.of("daily")), world.outdated()) == (1, set())
+    world.run("hourly", HOURS[1])
+    assert world.outdated() == {("daily", tick("11-01 00:00"))}
+    world.update("daily")
+    world.finish()
+    assert world.outdated() == set()
+
+
 def test_order_only_also_covers_a_retry_of_an_earlier_run(world):
     world.add("load", at(2))
     world.add("report", at(2), *waiting("load"), Task("free", Shell("x")))
