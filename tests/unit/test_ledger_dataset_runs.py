@@ -216,6 +216,9 @@ def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):
     assert site.do(again) == "created"
     site.do(DeleteRun(site.now, "t"))
     assert (site.given("u"), site.kept("tried")) == (["tried"], ["tried"])
+    site.end("u")
+    site.do(DeleteRun(site.now, "u"))
+    assert site.kept("tried") == []
 
 
 def test_the_elements_of_a_writer_take_turns_and_each_commits(site):
@@ -248,6 +251,30 @@ def test_the_elements_of_a_reader_share_one_version_also_in_a_rerun(site, rerun)
     decide(site, total=2)
     assert site.attempts[site.attempt_of(rerun)].index == element_index(0, 1)
     assert site.given(rerun) == ["real"]
+
+
+def test_a_rerun_of_a_map_warns_if_the_version_of_its_other_elements_is_gone(site):
+    site.publish("many", reader(map=[0, 1], max_parallel=1))
+    site.submit("a", "many")
+    decide(site, total=2)
+    for state in (AttemptState.SUCCEEDED, AttemptState.FAILED):
+        site.end("a", state=state)
+        fill(site)
+    site.do(DeleteDataset(site.now, "shop"))
+    site.put("newer")
+    site.do(RetryRun(site.now, "a", "", "ann"))
+    decide(site, total=2)
+    assert site.given("a") == ["newer"]
+    assert "shop@1, which is no longer kept" in site.warnings("a")[0]
+
+
+def test_a_date_is_not_done_if_its_run_has_put_a_private_version(site):
+    site.publish("daily", PLAIN)
+    site.trial("t", PLAIN)
+    from_task(site, "t", SubmitRun(site.now, "dated", "daily", 1, b"{}", "x", 0, site.now - 500))
+    site.put("tried", sender="dated")
+    site.end("dated")
+    assert site.ledger.database.value("SELECT count(*) FROM data") == 0
 
 
 def reasons(site, run):
@@ -301,6 +328,18 @@ def test_a_writer_that_waits_for_its_own_dataset_is_a_cycle(site):
     site.submit("c", "outer")
     decide(site, start=NewRun(1, b"{}"))
     assert "waits to write dataset shop" in cycle(site, "a/load", {"a/load": "c"})
+
+
+def test_waits_that_no_writer_holds_up_are_no_cycle_of_datasets():
+    site = Site(slots=2)
+    site.publish("load", writer())
+    site.publish("plain", PLAIN)
+    site.publish("crawl", writer(dataset="crawl"))
+    for run, workflow in (("a", "load"), ("b", "plain"), ("c", "crawl")):
+        site.submit(run, workflow)
+    assert site.running() == ["a", "b"]
+    assert cycle(site, "a/load", {"a/load": "c"}) == ""
+    assert cycle(site, "a/load", {"a/load": "b", "b/plain": "a"}) == ""
 
 
 def test_a_cycle_can_lead_through_other_tasks_and_datasets(site):

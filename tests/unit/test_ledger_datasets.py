@@ -9,6 +9,7 @@ from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import Change
 from grampus.domain.run import AttemptState, RunState
 from grampus.domain.workflow import Retry
+from grampus.ledger.datasets import handlers
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
     RecordDatasetRead,
@@ -16,6 +17,7 @@ from grampus.ledger.datasets.commands import (
 )
 from grampus.ledger.datasets.expiry import next_expiries, read_expired
 from grampus.ledger.datasets.queries import list_datasets, read_uses, read_versions
+from grampus.ledger.datasets.writers import has_undone_writes
 from grampus.ledger.runs.commands import (
     DeleteRun,
     PauseRun,
@@ -209,6 +211,34 @@ def test_going_back_adds_a_version_that_keeps_the_old_blobs(site):
     assert (blob("b"),) in released
 
 
+def test_the_previous_version_keeps_the_blobs_that_the_latest_one_lacks(site):
+    for text in ("a", "a b", "a b c", "d", "e"):
+        site.put(text)
+    assert (expire(site), site.kept(*"abc")) == ([3, 4, 5], list("abc"))
+
+
+def test_the_ledger_forgets_old_releases(site):
+    for word in ("old", "new"):
+        site.put(word)
+        site.now += DAY
+        site.do(DeleteDataset(site.now, "shop"))
+    assert list(site.ledger.database.query("SELECT hash FROM dataset_released")) == [(blob("new"),)]
+
+
+def test_put_creates_no_dataset_beyond_the_limit(site, monkeypatch):
+    monkeypatch.setattr(handlers, "MAX_DATASETS", 1)
+    assert [site.put("a"), site.put("b")] == [(1, True), (2, True)]
+    refused(site.put("a", "other"), "too-many")
+
+
+def test_requests_without_a_key_are_no_repetitions(site):
+    site.submit("a", "load")
+    site.end("a", change("written"))
+    site.put("newer")
+    assert site.do(RestoreDataset(site.now, "shop", 1, "ann", "")) == (3, True)
+    assert not has_undone_writes(site.queries(), "a")
+
+
 def test_delete_releases_everything_and_numbers_continue(site):
     site.put("one")
     site.put("two")
@@ -276,13 +306,14 @@ def test_a_version_expires_when_its_reader_has_ended(site):
     assert site.ledger.database.value("SELECT count(*) FROM dataset_use") == 0
 
 
+@pytest.mark.parametrize("workflow", ["load", "report"])
 @pytest.mark.parametrize(
     ("word", "advice"), [("b", "grampus dataset put shop shop@1"), ("a", "Every version needs")]
 )
-def test_the_error_about_a_damaged_version_names_the_last_whole_one(site, word, advice):
+def test_the_error_about_a_damaged_version_names_the_last_whole_one(site, workflow, word, advice):
     for text in ("a", "a b", "a b c"):
         site.put(text)
-    site.submit("a", "load")
+    site.submit("a", workflow)
     error = describe_damage("shop", 3, blob(word), "is missing")
     site.end("a", state=AttemptState.FAILED, error=error)
     assert advice in site.queries().tasks("a")[0].reason
