@@ -239,6 +239,11 @@ class LaunchSteps:
         assert datasets is not None
         record = staged.folder_record or FolderRecord(attempt.folder)
         staged.folder_record = replace(record, shown=datasets.shown, datasets=datasets.folders)
+        if attempt.task.writes and "DLT_DATA_DIR" not in process.env:
+            # A cursor that dlt keeps in the home folder would outlast a failure, and skip the rows
+            # that were undone. Without one, dlt reads the cursor from its destination.
+            process.env["DLT_DATA_DIR"] = f"{self.tracking.scratch_folder(staged.stem)}/dlt"
+            staged.has_files_folder = True
         # A fork server has imported its modules from another path, and has other mounts.
         return replace(process, why_no_fork="it uses a dataset")
 
