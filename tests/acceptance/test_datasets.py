@@ -149,6 +149,32 @@ def test_other_options_work_with_datasets(ground):
         assert printed(client, succeed(client, "all"), "cached") == "2\nnote\n"
 
 
+def test_state_outside_the_folder_doesnt_get_ahead_of_it_unnoticed(ground):
+    fail_once = 'test "$GRAMPUS_ATTEMPT" = 2'
+    save = 'touch "$GRAMPUS_CHECKPOINTS/step"'
+    cursor = 'mkdir -p "$DLT_DATA_DIR"; ls "$DLT_DATA_DIR"; touch "$DLT_DATA_DIR/cursor"'
+    commands = {
+        "ahead": f"touch data/part; {save}; {fail_once}",
+        "at_the_end": f"{save}; {fail_once} && touch data/model",
+        "no_checkpoint": f"touch data/part; {fail_once}",
+        "dlt": f"{cursor}; {fail_once}",
+        "chosen": "echo $DLT_DATA_DIR",
+    }
+    options = {"retry": {"max": 1, "delay": 0}, "checkpoints": True}
+    tasks = {
+        name: {"shell": command, "writes": {name: "data"}, **options}
+        for name, command in commands.items()
+    }
+    tasks["chosen"]["env"] = {"DLT_DATA_DIR": "data/dlt"}
+    with ground.up(slots=2), ground.client(60) as client:
+        deploy(ground, client, "state", tasks)
+        run = succeed(client, "state")
+        (warning,) = warnings_of(client, run)
+        assert warning.startswith("ahead: it continued from checkpoints")
+        assert printed(client, run, "dlt") == ""
+        assert printed(client, run, "chosen") == "data/dlt\n"
+
+
 REFUSED = {
     "secret": ('echo "$T" > data/key', "key contains the value of the secret"),
     "pipe": ("mkfifo data/pipe", "pipe is a named pipe"),

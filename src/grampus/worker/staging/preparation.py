@@ -32,6 +32,7 @@ from grampus.worker.cache.surroundings import surroundings_of
 from grampus.worker.cache.task_cache import Hit, Miss, TaskCache
 from grampus.worker.core.inputs import CacheHit, PrepareFailed
 from grampus.worker.core.journal_state import Launched
+from grampus.worker.datasets import unsaved_writes
 from grampus.worker.endpoints.ports import Ports
 from grampus.worker.endpoints.spark_servers import SparkServers
 from grampus.worker.process.file_tree import TreeModified, is_top_unmodified
@@ -294,6 +295,20 @@ class Preparation:
             partial(self._fetch_input, staged, limit),
             on_progress,
         )
+        if staged.checkpoints and (writes := plan(invocation.spec).task.writes):
+            path, origin = self._checkpoints.path, invocation.checkpoint_origin
+            folders = path(staged.checkpoints), path(origin) if origin else None
+            if await asyncio.to_thread(unsaved_writes.begin, *folders, staged.stem):
+                assert staged.datasets is not None
+                staged.datasets.warnings[unsaved_writes.describe_gap(writes.values())] = None
+
+    async def note_writes(self, staged: StagedAttempt, *, is_saved: bool) -> None:
+        """Records beside an ended attempt's checkpoints whether they are ahead of its datasets."""
+        if staged.checkpoints and staged.datasets is not None:
+            path = self._checkpoints.path(staged.checkpoints)
+            await asyncio.to_thread(
+                unsaved_writes.end, path, staged.stem, staged.datasets, is_saved=is_saved
+            )
 
     async def _fetch_all(self, staged: StagedAttempt, limit: asyncio.Timeout) -> None:
         """Fetches inputs and bundle, and takes a working directory."""

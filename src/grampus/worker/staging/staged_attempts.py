@@ -255,6 +255,9 @@ class StagedAttempts:
                     async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
                         await self._preparation.sync_checkpoints(staged.checkpoints)
             read = await self._output.read(staged, ended)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(FINAL_SYNC_TIMEOUT_S):
+                    await self._preparation.note_writes(staged, is_saved=bool(read.datasets))
             read = await self._with_cache_use(staged, ended, read)
         except Exception as error:
             read = _not_read(staged, error)
