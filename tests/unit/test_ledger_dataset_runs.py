@@ -23,6 +23,7 @@ from grampus.ledger.runs.commands import (
     DeleteRun,
     OpenWorkerSession,
     RetryRun,
+    StartAttempts,
     SubmitRun,
     SubmitTrialPart,
     pack_definition,
@@ -219,6 +220,13 @@ def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):
     site.end("u")
     site.do(DeleteRun(site.now, "u"))
     assert site.kept("tried") == []
+
+
+def test_two_writers_cannot_start_with_one_command(site):
+    site.publish("both", writer("one"), writer("two"))
+    site.propose(SubmitRun(site.now, "a", "both", 1, b"{}", "a", 0, site.now))
+    start = StartAttempts(site.now, site.scheduler.epoch, site.session, "a", [(0, 1), (1, 1)])
+    assert "another writer" in refused(site.propose(start)[-1], "no-place")
 
 
 def test_the_elements_of_a_writer_take_turns_and_each_commits(site):
