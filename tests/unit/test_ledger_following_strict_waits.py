@@ -35,6 +35,15 @@ def test_a_backfill_waits_for_days_before_the_other_workflow_and_names_the_comma
     assert world.ready(run.id) == PASSED
 
 
+def test_the_advice_for_a_gap_does_not_repeat_the_days_that_have_succeeded() -> None:
+    world = pair()
+    for name in ("load", "report"):
+        world.backfill(name, "11-01", "11-01" if name == "load" else "11-03")
+        world.end(name)
+    (run,) = [each for each in world.of("report") if each.state == "RUNNING"]
+    assert world.ready(run.id)[1].endswith("load --from 2026-11-01 --to 2026-11-03)")
+
+
 def test_a_stored_definition_passes_and_says_that_it_did_not_wait() -> None:
     world = pair(strict=False)
     assert world.ready(world.run_for("report", "11-01 04:00")) == (

@@ -220,7 +220,7 @@ class _StrictWait:
             sources = [each for each in self._sources if each.name == schedule]
             ends = filter(None, map(self._end_of_search, until))
             ticks += filter(None, (newest_tick(sources, end) for end in ends))
-        return f"(to run it: {self._history.command_for(schedule, min(ticks), max(ticks))})"
+        return f"(to run it: {self._history.command_for(schedule, tick, min(ticks), max(ticks))})"
 
     def _local(self, tick: int) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(tick / 1000, zoneinfo.ZoneInfo(self._tz))

@@ -189,9 +189,9 @@ class TickHistory:
             before = min(before, applied_at + 1)
         return None
 
-    def command_for(self, schedule: str, first: int, last: int) -> str:
-        """Returns the command that runs the ticks of a schedule from `first` to `last`; only the
-        first one if no backfill can run it."""
+    def command_for(self, schedule: str, awaited: int, first: int, last: int) -> str:
+        """Returns the command that runs the `awaited` tick of a schedule, and the missing ones from
+        `first` to `last`; only the first one if no backfill can run it."""
         planned = self.schedules.get(schedule)
         if planned is None or not is_planned(planned) or schedule not in self.planners(first):
             tz = self.sources[0].tz
@@ -207,7 +207,7 @@ class TickHistory:
             return shown.isoformat(timespec="seconds" if local.second else "minutes")
 
         # A backfill would leave out a tick that has succeeded without the awaited task.
-        is_done = self._has_succeeded(schedule if is_named(schedule) else self._name, first)
+        is_done = self._has_succeeded(schedule if is_named(schedule) else self._name, awaited)
         again = " --only all" if is_done else ""
         return f"grampus backfill start {schedule} --from {name(first)} --to {name(last)}{again}"
 
