@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import date, timedelta
 from pathlib import Path
 
 from playwright.sync_api import expect
@@ -11,6 +12,11 @@ from tests.browser.conftest import Site, Tabs
 
 #: A workflow of which the second version differs in one command.
 PRICES = "workflow: prices\ntasks:\n  read: {{shell: 'echo {words}'}}\n"
+BALANCE = """
+workflow: balance
+schedule: "0 2 * * *"
+tasks: {before: {wait: {after: balance, tick: previous}}}
+"""
 STOCK = """
 from grampus import shell, workflow
 
@@ -127,3 +133,25 @@ def test_from_the_search_to_a_task_its_code_and_a_backfill(
     expect(page.get_by_role("region", name="Log", exact=True)).to_contain_text("<b>shelves</b>")
     with site.client() as client:
         client.delete_workflow("stock")
+
+
+def test_outdated_dates_are_repaired_from_the_calendar(
+    site: Site, tabs: Tabs, tmp_path: Path
+) -> None:
+    """Each day of the balance uses the day before, and the first of three has run again."""
+    file = tmp_path / "balance.yaml"
+    file.write_text(BALANCE)
+    days = [str(date.today() - timedelta(back)) for back in (5, 4, 3)]
+    with site.client() as client:
+        client.apply(file)
+        client.backfills.wait(client.backfills.start("balance", days[0], days[2]).id, timeout=60)
+        client.wait(client.start("balance", tick=days[0]), timeout=60)
+        page = tabs.open("/workflows/balance?show=calendar")
+        expect(page.get_by_role("heading", name="2 days outdated")).to_be_visible()
+        page.get_by_role("button", name="Bring up to date…").click()
+        expect(page.get_by_role("dialog")).to_contain_text(f"used balance of {days[0]} 02:00")
+        page.get_by_role("button", name="Run 2 dates").click()
+        succeeded = page.get_by_role("link").filter(has_text="succeeded").filter(has_text="balance")
+        expect(succeeded).to_have_count(2)
+        assert not client.backfills.preview("balance", only="outdated").dates
+        client.delete_workflow("balance")
