@@ -609,3 +609,25 @@ def test_no_date_waits_for_a_later_one_of_its_own_or_in_a_circle():
     assert (kept[a1], len(kept[b1] | kept[c1])) == ({b1}, 1)
     chain = {a1: set(), b1: {a1}, a2: {b1, a1}}
     assert without_deadlocks(chain) == chain
+
+
+@pytest.mark.parametrize("order_only", [False, True])
+@pytest.mark.parametrize("state", ["running", "succeeded", "deleted"])
+def test_a_backfilled_follower_does_not_rerun_by_itself(world, order_only, state):
+    world.add("sales", at(2))
+    world.add("mail", following("sales", order_only=order_only))
+    world.backfill("sales", "11-01", "11-01")
+    world.finish()
+    day = tick(DAYS[0])
+    world.do(
+        StartBackfill(world.now, "bf-m", "mail", "mail", 1, b"{}", "missing", day, day, 1, 1, 9, "")
+    )
+    (mail,) = world.of("mail")
+    if state != "running":
+        world.finish()
+    if state == "deleted":
+        world.do(DeleteRun(world.now, mail.id))
+    world.end_run(world.run_for("sales", DAYS[0]))
+    world.finish()
+    assert [name for name, _ in ran(world)].count("mail") == 1
+    assert world.outdated() == (set() if order_only else dates("mail", 1))

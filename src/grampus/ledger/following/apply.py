@@ -10,14 +10,14 @@ from typing import Any
 
 from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.domain.workflow import Wait, Workflow
-from grampus.ledger.apply_versions import RERUN_VERSION
+from grampus.ledger.apply_versions import LINK_VERSION, RERUN_VERSION
 from grampus.ledger.commands import Refusal
 from grampus.ledger.following.commands import FireFollower
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.apply.workflows.queued_starts import start_or_queue
 from grampus.ledger.runs.apply.workflows.schedules import Outcome, record_tick
 from grampus.ledger.runs.commands import SubmitRun
-from grampus.ledger.succeeded_ticks.apply import ask_for_task
+from grampus.ledger.succeeded_ticks.apply import ask_for_task, name_in_data
 
 #: The successes that a schedule has not processed.
 UNSEEN = """
@@ -29,6 +29,12 @@ WHERE f.schedule = ? AND d.follows = 1
 _REPAIRED = """
 SELECT 1 FROM backfill_dependent d CROSS JOIN backfill b ON b.id = d.backfill
 WHERE d.tick = ? AND b.schedule = ?
+"""
+#: A backfill has run this tick, or is running it. A success that came from one has `follows = 0`.
+_BACKFILLED = """
+SELECT 1 FROM data WHERE name = ?1 AND tick = ?2 AND follows = 0 UNION ALL
+SELECT 1 FROM run_tick t CROSS JOIN run r ON r.id = t.run CROSS JOIN backfill b ON b.id = t.backfill
+WHERE t.workflow = ?3 AND t.tick = ?2 AND b.schedule = ?4 AND r.state NOT IN ('FAILED', 'CANCELLED')
 """
 
 
@@ -63,6 +69,9 @@ def _start(tx: RunTransaction, command: FireFollower, tick: int, paused: str) ->
     if tx.db.one("SELECT 1 FROM tick WHERE workflow = ? AND tick = ?", (name, tick)) is not None:
         return Outcome("known")
     if tx.version >= RERUN_VERSION and tx.db.one(_REPAIRED, (tick, name)) is not None:
+        return Outcome("known")
+    values = name_in_data(name), tick, workflow_of(name), name
+    if tx.version >= LINK_VERSION and tx.db.one(_BACKFILLED, values) is not None:
         return Outcome("known")
     if paused:
         outcome: Outcome | Refusal = Outcome("paused", paused)
