@@ -147,7 +147,7 @@ def test_outdated_dates_are_repaired_from_the_calendar(
         client.backfills.wait(client.backfills.start("balance", days[0], days[2]).id, timeout=60)
         client.wait(client.start("balance", tick=days[0]), timeout=60)
         page = tabs.open("/workflows/balance?show=calendar")
-        expect(page.get_by_role("heading", name="2 days outdated")).to_be_visible()
+        expect(page.get_by_role("button", name=re.compile(": outdated"))).to_have_count(2)
         page.get_by_role("button", name="Bring up to date…").click()
         expect(page.get_by_role("dialog")).to_contain_text(f"used balance of {days[0]} 02:00")
         page.get_by_role("button", name="Run 2 dates").click()
