@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from grampus.api.definitions.partial_waits import describe_partial_waits
+from grampus.api.reruns.former_ticks import describe_former_ticks
 from grampus.api.reruns.outdated_backfills import check_plan
 from grampus.api.routes.runs.runs import _read_run
 from grampus.domain.access.roles import Grant, Role
@@ -474,6 +475,25 @@ def test_a_plan_beyond_your_role_is_refused_and_reveals_nothing(balance):
         with pytest.raises(Forbidden, match="operator"):
             check_plan(plan, operator_of(name, Grant(Role.VIEWER, "*")), wanted)
         assert check_plan(plan, operator_of("*"), wanted) is None
+
+
+@pytest.mark.parametrize("hour", [1, 3])
+def test_a_backfill_names_the_used_ticks_that_its_schedule_no_longer_has(world, hour):
+    def notes(day, visible=ALL_NAMES):
+        sales = world.queries().workflow("sales").definition
+        ticks = [tick(f"{day} 0{hour}:00")]
+        return describe_former_ticks(world.queries(), sales, ticks, "Europe/Paris", visible)
+
+    world.add("sales", at(2))
+    world.add("report", at(4), *waiting("sales"))
+    world.run("sales", *DAYS[:2])
+    world.run("report", "11-01 04:00")
+    assert notes("11-01") == []
+    world.add("sales", at(hour))
+    assert notes("11-02") == notes("11-01", Visible(("sales",))) == []
+    assert notes("11-01")[0].endswith("grampus run start sales --tick 2026-11-01T02:00:00+01:00")
+    world.run("sales", DAYS[0])
+    assert world.outdated() == {("report", tick("11-01 04:00"))}
 
 
 def test_a_wait_for_all_ticks_needs_each_one_of_its_window(world):

@@ -31,6 +31,7 @@ from grampus.api.reruns.dependent_backfills import (
 )
 from grampus.api.reruns.dependents import dependents_of_range
 from grampus.api.reruns.follower_ticks import describe_lacking, read_followed, without_inputs
+from grampus.api.reruns.former_ticks import describe_former_ticks
 from grampus.api.reruns.ranges import RangePlan, plan_range
 from grampus.api.responses import local_text, respond, run_answer
 from grampus.api.rights.held import require_not_held
@@ -248,6 +249,9 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
     skipped = describe_lacking(lacking, schedule.tz, rights.visible)
     runs = len(wanted) - len(lacking)
     written = await backend.reads.query(find_written, view.definition.tasks, rights.visible)
+    former = await backend.reads.query(
+        describe_former_ticks, view.definition, ticks, schedule.tz, rights.visible
+    )
     answer = BackfillPreview(
         workflow=view.name,
         version=view.version,
@@ -256,7 +260,7 @@ async def preview_backfill(backend: TheBackend, rights: TheRights, body: Body) -
         first=local_text(ticks[0], schedule.tz),
         last=local_text(ticks[-1], schedule.tz),
         groups=skipped,
-        notes=backfill_notes(written) if runs or body.is_repair else [],
+        notes=backfill_notes(written) + former if runs or body.is_repair else [],
     )
     if not body.is_repair:
         return answer
