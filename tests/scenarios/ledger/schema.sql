@@ -205,12 +205,50 @@ CREATE TABLE cluster_session (
 
 CREATE TABLE data (
     name TEXT NOT NULL, tick INTEGER NOT NULL, revision INTEGER NOT NULL, run TEXT NOT NULL,
-    at INTEGER NOT NULL, follows INTEGER NOT NULL,
+    at INTEGER NOT NULL, follows INTEGER NOT NULL, stamp INTEGER NOT NULL DEFAULT 0,
     PRIMARY KEY (name, tick)
 ) WITHOUT ROWID;
 CREATE INDEX data_by_revision ON data (name, revision);
 
 CREATE TABLE data_name (name TEXT PRIMARY KEY, ticks INTEGER NOT NULL) WITHOUT ROWID;
+
+CREATE TABLE dataset (
+    name TEXT NOT NULL, trial TEXT NOT NULL, numbered INTEGER NOT NULL, PRIMARY KEY (name, trial)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_by_trial ON dataset (trial) WHERE trial != '';
+
+CREATE TABLE dataset_blob (
+    name TEXT NOT NULL, trial TEXT NOT NULL, hash TEXT NOT NULL, first INTEGER NOT NULL,
+    last INTEGER,
+    PRIMARY KEY (name, trial, hash, first)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_blob_by_hash ON dataset_blob (hash);
+
+CREATE TABLE dataset_released (hash TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_released_by_time ON dataset_released (at);
+
+CREATE TABLE dataset_use (
+    run TEXT NOT NULL, idx INTEGER NOT NULL, name TEXT NOT NULL, trial TEXT NOT NULL,
+    version INTEGER NOT NULL, round INTEGER NOT NULL, at INTEGER NOT NULL, writes INTEGER NOT NULL,
+    session INTEGER NOT NULL, n INTEGER NOT NULL, wrote INTEGER, change BLOB,
+    PRIMARY KEY (run, idx, name, trial, version)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX dataset_use_by_version ON dataset_use (name, trial, version);
+
+CREATE TABLE dataset_version (
+    name TEXT NOT NULL, trial TEXT NOT NULL, version INTEGER NOT NULL, base INTEGER NOT NULL,
+    at INTEGER NOT NULL, keep INTEGER, added INTEGER NOT NULL,
+    run TEXT NOT NULL, workflow TEXT NOT NULL, task TEXT NOT NULL, attempt INTEGER NOT NULL,
+    worker TEXT NOT NULL, author TEXT NOT NULL, request TEXT NOT NULL, restored INTEGER NOT NULL,
+    hash TEXT NOT NULL, size INTEGER NOT NULL, files INTEGER NOT NULL, path TEXT NOT NULL,
+    data BLOB,
+    PRIMARY KEY (name, trial, version)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE dataset_writer (
+    name TEXT NOT NULL, trial TEXT NOT NULL, session INTEGER NOT NULL, n INTEGER NOT NULL,
+    PRIMARY KEY (name, trial)
+) STRICT, WITHOUT ROWID;
 
 CREATE TABLE deadline (
     workflow TEXT PRIMARY KEY, version INTEGER NOT NULL, moment INTEGER, since INTEGER,
@@ -303,8 +341,8 @@ CREATE TABLE gateway (url TEXT PRIMARY KEY) WITHOUT ROWID;
 
 CREATE TABLE health_condition (
     kind TEXT NOT NULL, subject TEXT NOT NULL, cause TEXT NOT NULL, remedy TEXT NOT NULL,
-    severity TEXT NOT NULL, since INTEGER NOT NULL, present INTEGER NOT NULL,
-    incident TEXT NOT NULL, incidents INTEGER NOT NULL,
+    severity TEXT NOT NULL, since INTEGER NOT NULL, evidence TEXT NOT NULL,
+    present INTEGER NOT NULL, incident TEXT NOT NULL, incidents INTEGER NOT NULL,
     PRIMARY KEY (kind, subject)
 ) WITHOUT ROWID;
 CREATE INDEX health_condition_incident ON health_condition (incident);
@@ -627,6 +665,15 @@ CREATE TABLE run_deadline (
 ) WITHOUT ROWID;
 CREATE INDEX run_deadline_due ON run_deadline (due, run) WHERE due IS NOT NULL;
 
+CREATE TABLE run_link (
+    run TEXT NOT NULL, via TEXT NOT NULL, used TEXT NOT NULL, first INTEGER NOT NULL,
+    last INTEGER NOT NULL, seen INTEGER NOT NULL, open TEXT NOT NULL,
+    PRIMARY KEY (run, via, used, first)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX run_link_of_range ON run_link (used, last) WHERE last > first;
+CREATE INDEX run_link_of_tick ON run_link (used, first) WHERE last = first;
+CREATE INDEX run_link_open ON run_link (open) WHERE open != '';
+
 CREATE TABLE run_model (
     run TEXT NOT NULL, task INTEGER NOT NULL, model TEXT NOT NULL, version INTEGER NOT NULL,
     PRIMARY KEY (run, task)
@@ -765,6 +812,15 @@ CREATE TABLE tick (
 ) WITHOUT ROWID;
 CREATE INDEX tick_by_time ON tick (at);
 
+CREATE TABLE tick_link (
+    name TEXT NOT NULL, tick INTEGER NOT NULL, schedule TEXT NOT NULL, via TEXT NOT NULL,
+    used TEXT NOT NULL, first INTEGER NOT NULL, last INTEGER NOT NULL, stale INTEGER NOT NULL,
+    PRIMARY KEY (name, tick, schedule, via, used, first)
+) STRICT, WITHOUT ROWID;
+CREATE INDEX tick_link_of_range ON tick_link (used, last, stale) WHERE last > first;
+CREATE INDEX tick_link_of_tick ON tick_link (used, first, last, stale) WHERE last = first;
+CREATE INDEX tick_link_stale ON tick_link (schedule, tick, last) WHERE stale > 0;
+
 CREATE TABLE topic_event (
     revision INTEGER PRIMARY KEY, topic TEXT NOT NULL, at INTEGER NOT NULL, data BLOB NOT NULL
 , request BLOB NOT NULL DEFAULT x'', sender TEXT NOT NULL DEFAULT '');
@@ -782,6 +838,11 @@ CREATE INDEX topic_log_by_topic ON topic_log (topic, revision);
 
 CREATE TABLE topic_schedule (schedule TEXT PRIMARY KEY, topic TEXT NOT NULL) WITHOUT ROWID;
 CREATE INDEX topic_schedule_by_topic ON topic_schedule (topic, schedule);
+
+CREATE TABLE trial_run (run TEXT PRIMARY KEY, trial TEXT NOT NULL) STRICT, WITHOUT ROWID;
+CREATE INDEX trial_run_by_trial ON trial_run (trial);
+
+CREATE TABLE unlinked (below INTEGER PRIMARY KEY) STRICT;
 
 CREATE TABLE vault_item (
     name TEXT NOT NULL, scope TEXT NOT NULL, kind TEXT NOT NULL, fields BLOB NOT NULL,
