@@ -121,7 +121,7 @@ def arrivals(at: str = "06:00") -> None:
         ("{until: '06:00'}, poll: 30s", "is for tasks that poll for something themselves"),
         ("{after: load, until: '06:00'}", "found until and after"),
         ("{after: a/b/c}", "is neither a workflow nor one of its tasks"),
-        ("{after: load, tick: soon}", "'soon' is not a tick: write -4h, -1d or previous"),
+        ("{after: load, tick: soon}", "'soon' is not a tick: write -4h, -1d, previous or all"),
         ("{until: '06:00', tick: -4h}", "is for a wait with `after`"),
         ("{after: w/a}", "waits for its own run: to wait for the previous one, use `tick: prev"),
     ],

@@ -64,6 +64,7 @@ LAUNCH = Launch(
                 None,
                 "",
                 None,
+                [],
             ],
         ),
         (End(1, 2), ["end", 1, 2]),  # Earlier releases do not read the last item.
@@ -75,7 +76,20 @@ LAUNCH = Launch(
         (
             Ready("i", "cgroup", 2, [KnownAttempt(1, 0, 5, False, 6, 7)], 200, True, 5, True),
             # Earlier releases do not read the last items.
-            ["ready", "i", "cgroup", 2, [[1, 0, 5, False, 6, 7]], 200, True, 5, True, "", ""],
+            [
+                "ready",
+                "i",
+                "cgroup",
+                2,
+                [[1, 0, 5, False, 6, 7]],
+                200,
+                True,
+                5,
+                True,
+                "",
+                "",
+                False,
+            ],
         ),
         (KeptSecrets(1, {"secrets.s": "v"}), ["secrets", 1, {"secrets.s": "v"}]),
         (Started(1, 0, 5, 6, 7), ["started", 1, 0, 5, 6, 7]),

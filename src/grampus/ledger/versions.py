@@ -32,7 +32,7 @@ from grampus.ledger.bookings import handlers as bookings
 from grampus.ledger.bucket import handlers as bucket
 from grampus.ledger.calls import handlers as calls
 from grampus.ledger.datasets.handlers import DATASETS
-from grampus.ledger.datasets.trial_guard import TRIAL_GUARD
+from grampus.ledger.datasets.trial_guard import TRIAL_GUARD, TRIAL_GUARD_OF_DEPENDENTS
 from grampus.ledger.deadlines import handlers as deadlines
 from grampus.ledger.dependents.handlers import DEPENDENTS, OUTDATED
 from grampus.ledger.deployments import handlers as deployments
@@ -93,7 +93,7 @@ SUBJECTS: tuple[Subject, ...] = (
     packages.PACKAGES,
     LINEAGE,
     RESTORES,
-    DATASETS,
+    DATASETS, TRIAL_GUARD,
     # These observe the events of all commands above. A subject that changes runs belongs there.
     SUCCEEDED_TICKS,
     deadlines.DEADLINES,
@@ -105,7 +105,7 @@ SUBJECTS: tuple[Subject, ...] = (
     # These contain the commands above, and apply them by their complete handlers.
     topics.DELIVERIES,
     windows.WINDOWS,
-    DEPENDENTS,
+    DEPENDENTS, TRIAL_GUARD_OF_DEPENDENTS,
     DAG_RULES,
     publishing.TRIAL_PARTS,
     alerts.CHAINS,
@@ -119,7 +119,6 @@ SUBJECTS: tuple[Subject, ...] = (
     publishing.PUBLISHING,
     publishing.TRIAL_CALLEES,
     deployments.DEPLOYMENTS,
-    TRIAL_GUARD,
     access.LEAVERS,
     access.ACTORS,
 )  # fmt: skip

@@ -21,7 +21,7 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, RetryRun
 from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.runs.events import RunRetried
-from grampus.ledger.subject import Handler, Subject, around
+from grampus.ledger.subject import Handler, Handlers, Subject, around
 
 #: `again` changes when the failed ticks of a backfill are retried.
 _BACKFILLS = "SELECT id, again, workflow, version FROM backfill WHERE state = 'RUNNING' ORDER BY id"
@@ -68,8 +68,13 @@ def _find_written(tx: RunTransaction, workflow: str, version: int) -> str:
     return ""
 
 
+def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDependents) -> object:
+    return guard_real_data(handlers[WithDependents], tx, command)
+
+
 _REPEATING = (
     RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
-    WithDependents,
 )  # fmt: skip
 TRIAL_GUARD = Subject(DATASET_VERSION, wraps=[around(guard_real_data, *_REPEATING)])
+#: That command starts the backfills of the dependents without their handlers.
+TRIAL_GUARD_OF_DEPENDENTS = Subject(DATASET_VERSION, extends={WithDependents: guard_dependents})
