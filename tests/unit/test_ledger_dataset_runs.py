@@ -112,16 +112,28 @@ def start_through_the_api(site):
     site.do(DeleteRun(site.now, "t"))
 
 
-def start_with_an_event(site):
+def start_with_an_event(site, deletes_the_trial=False):
     site.publish("on_event", writer(), schedule=Schedule(event="orders"))
     site.trial("t", PLAIN)
     event, _ = from_task(site, "t", PublishEvent(site.now, "orders", "", b"{}"))
     site.end("t")
+    if deletes_the_trial:
+        site.do(DeleteRun(site.now, "t"))
     epoch = site.scheduler.epoch
     site.do(FireEvent(site.now, epoch, "on_event", 1, event, "started", b"{}", "run", ""))
 
 
-@pytest.mark.parametrize("start", [start_sub_run, start_through_the_api, start_with_an_event])
+def start_with_an_event_that_outlives_the_trial(site):
+    start_with_an_event(site, deletes_the_trial=True)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        start_sub_run, start_through_the_api, start_with_an_event,
+        start_with_an_event_that_outlives_the_trial,
+    ],
+)  # fmt: skip
 def test_whatever_a_trial_starts_leaves_the_real_data_alone(site, start):
     start(site)
     (run,) = site.running()
@@ -187,6 +199,18 @@ def test_a_date_is_not_done_if_its_run_used_private_data(site, task, has_put, co
     site.end("dated", *(change("new") for _ in task.writes))
     assert site.state("dated") == "SUCCEEDED"
     assert site.ledger.database.value("SELECT count(*) FROM data WHERE name = 'daily'") == counts
+
+
+@pytest.mark.parametrize(("last", "counts"), [(writer(), False), (reader(), True)])
+def test_a_trial_starts_no_followers_that_write_the_real_data(site, last, counts):
+    site.publish("daily", PLAIN)
+    site.publish("next", PLAIN, schedule=Schedule(after=("daily",)))
+    site.publish("last", last, schedule=Schedule(after=("next",)))
+    site.trial("t", PLAIN)
+    from_task(site, "t", SubmitRun(site.now, "dated", "daily", 1, b"{}", "x", 0, site.now - 500))
+    site.end("dated")
+    assert site.ledger.database.value("SELECT count(*) FROM data WHERE name = 'daily'") == counts
+    assert len(site.warnings("dated")) == (not counts)
 
 
 @pytest.mark.parametrize("task", [reader(dataset="hr_pay"), writer(dataset="hr_pay")])

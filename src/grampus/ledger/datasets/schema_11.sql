@@ -54,3 +54,6 @@ CREATE INDEX dataset_use_by_version ON dataset_use (name, trial, version);
 -- The runs that use the private versions of a trial: itself, and whatever it has started.
 CREATE TABLE trial_run (run TEXT PRIMARY KEY, trial TEXT NOT NULL) STRICT, WITHOUT ROWID;
 CREATE INDEX trial_run_by_trial ON trial_run (trial);
+
+-- The waiting events that such runs have sent. A sender can be deleted before its event starts a run.
+CREATE TABLE trial_event (event INTEGER PRIMARY KEY, trial TEXT NOT NULL) STRICT;

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.backfills.commands import (
     StartBackfill,
@@ -17,6 +16,7 @@ from grampus.ledger.backfills.commands import (
     SteerBackfill,
 )
 from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
+from grampus.ledger.runs.apply.datasets.trials import find_written
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, RetryRun
 from grampus.ledger.runs.dataset_rows import trial_of
@@ -41,7 +41,7 @@ def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> objec
             if isinstance(event, RunRetried) and not trial_of(tx.db, event.run)
         ]
         for workflow, version in started:
-            if dataset := _find_written(tx, workflow, version):
+            if dataset := find_written(tx, workflow, version):
                 undo()
                 text = (
                     f"a trial never changes the real data, so it can't rerun or backfill"
@@ -51,21 +51,6 @@ def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> objec
                 answer = Refusal("conflict", text)
                 break
     return answer
-
-
-def _find_written(tx: RunTransaction, workflow: str, version: int) -> str:
-    """Returns a dataset that a workflow writes, also through those that it starts, or ""."""
-    todo, seen = [tx.find_graph(workflow, version)], set[str]()
-    while todo:
-        graph = todo.pop()
-        for task in graph.tasks if graph is not None else ():
-            if task.writes:
-                return min(task.writes)
-            if isinstance(task.action, StartWorkflow) and (name := task.action.name) not in seen:
-                seen.add(name)
-                newest = tx.db.value("SELECT version FROM workflow WHERE name = ?", (name,))
-                todo.append(tx.find_graph(name, newest or 0))
-    return ""
 
 
 def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDependents) -> object:

@@ -14,7 +14,13 @@ from msgspec import UNSET
 
 from grampus.domain.run import RunState, TaskState
 from grampus.domain.schedules.schedule_names import name_range
-from grampus.ledger.apply_versions import DELETION_VERSION, LINK_VERSION, RERUN_VERSION
+from grampus.ledger.apply_versions import (
+    DATASET_VERSION,
+    DELETION_VERSION,
+    LINK_VERSION,
+    RERUN_VERSION,
+)
+from grampus.ledger.runs.apply.datasets.trials import may_count_for_tick
 from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.events import (
@@ -70,7 +76,7 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
             if of_run is not None:
                 _on_change(tx, event, of_run, follow)
         elif isinstance(event, RunSubmitted):
-            if event.tick is not None and event.trial is UNSET:
+            if event.tick is not None and event.trial is UNSET and _counts(tx, event):
                 run, of_run = event.run, _keep_tick(tx, event, event.tick)
                 if of_run.backfill:
                     follow(tx, event, of_run)
@@ -79,6 +85,12 @@ def record_ticks(tx: RunTransaction, events: list[object], follow: Follow) -> No
         elif isinstance(event, WorkflowDeleted):
             _forget_workflow(tx, event.workflow)
             _record_deletion(tx, event)
+
+
+def _counts(tx: RunTransaction, event: RunSubmitted) -> bool:
+    if tx.version < DATASET_VERSION or event.backfill:
+        return True
+    return may_count_for_tick(tx, event.run, event.workflow)
 
 
 def _update_links(tx: RunTransaction, event: object) -> None:

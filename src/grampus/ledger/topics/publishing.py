@@ -9,9 +9,15 @@ from __future__ import annotations
 
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
 from grampus.domain.schedules.schedule_names import name_range, schedules_of
-from grampus.ledger.apply_versions import DELIVERY_VERSION, KEY_AGE_VERSION, RERUN_VERSION
+from grampus.ledger.apply_versions import (
+    DATASET_VERSION,
+    DELIVERY_VERSION,
+    KEY_AGE_VERSION,
+    RERUN_VERSION,
+)
 from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.transaction import RunTransaction
+from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.topics.commands import PublishEvent
 from grampus.ledger.topics.events import TopicEventPublished
 
@@ -55,6 +61,8 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
         if tx.actor is not None and tx.actor.run and tx.version >= RERUN_VERSION:
             sql = "UPDATE topic_event SET sender = ? WHERE revision = ?"
             db.execute(sql, (tx.actor.run, event))
+            if tx.version >= DATASET_VERSION and (trial := trial_of(db, tx.actor.run)):
+                db.execute("INSERT INTO trial_event VALUES (?, ?)", (event, trial))
         db.executemany(
             "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"
             " received, at) VALUES (?, ?, ?, 1, ?, 'waiting', '', '', ?, ?)",
@@ -129,6 +137,8 @@ def release_event(tx: RunTransaction, event: int) -> None:
         )
         if size is not None:
             _count_bytes(tx, -size - EVENT_OVERHEAD)
+        if tx.version >= DATASET_VERSION:
+            tx.db.execute("DELETE FROM trial_event WHERE event = ?", (event,))
 
 
 def follow_topics(tx: RunTransaction, at: int, workflow: str) -> None:

@@ -6,7 +6,9 @@ recorded for each such run when it is created, because the run that started it c
 
 from __future__ import annotations
 
+from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workbench import is_interpreter
+from grampus.domain.workflow import StartWorkflow
 from grampus.ledger.runs.apply.datasets.versions import delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -30,8 +32,9 @@ def record_trial(
     db, workflow = tx.db, graph.workflow
     starter = parent or (tx.actor.run if tx.actor is not None else "")
     if event is not None:
-        starter = db.value("SELECT sender FROM topic_event WHERE revision = ?", (event,)) or ""
-    inherited = trial_of(db, starter) if starter else ""
+        inherited = db.value("SELECT trial FROM trial_event WHERE event = ?", (event,)) or ""
+    else:
+        inherited = trial_of(db, starter) if starter else ""
     earlier = trial_of(db, source) if source else ""
     is_trial = is_unpublished and not (workflow.is_job or is_interpreter(workflow.name))
     trial = inherited or (run if is_trial else earlier)
@@ -49,6 +52,45 @@ def record_trial(
             f" {listed(sorted(private))}, and the real data doesn't change"
         )
         add_warning(tx, run, text)
+
+
+def find_written(tx: RunTransaction, workflow: str, version: int) -> str:
+    """Returns a dataset that a workflow writes, also through those that it starts, or ""."""
+    todo, seen = [tx.find_graph(workflow, version)], set[str]()
+    while todo:
+        graph = todo.pop()
+        for task in graph.tasks if graph is not None else ():
+            if task.writes:
+                return min(task.writes)
+            if isinstance(task.action, StartWorkflow) and (name := task.action.name) not in seen:
+                seen.add(name)
+                newest = tx.db.value("SELECT version FROM workflow WHERE name = ?", (name,))
+                todo.append(tx.find_graph(name, newest or 0))
+    return ""
+
+
+def may_count_for_tick(tx: RunTransaction, run: str, workflow: str) -> bool:
+    """Returns False, and warns, if a trial has started the run and its success would start a
+    follower that writes real data."""
+    if not (trial := trial_of(tx.db, run)):
+        return True
+    following = tx.db.query("SELECT schedule, name FROM follower_name ORDER BY schedule, name")
+    reached = [workflow]
+    for upstream in reached:
+        for schedule, name in following:
+            follower = workflow_of(schedule)
+            if workflow_of(name) != upstream or follower in reached:
+                continue
+            reached.append(follower)
+            version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (follower,))
+            if dataset := find_written(tx, follower, version):
+                text = (
+                    f"it comes from the trial {trial}, so it doesn't count for its date. Otherwise"
+                    f" it would start {follower}, which writes dataset {dataset}"
+                )
+                add_warning(tx, run, text)
+                return False
+    return True
 
 
 def _copy_latest(tx: RunTransaction, earlier: str, trial: str) -> None:
