@@ -95,6 +95,15 @@ def test_all_mistakes_of_a_trace_come_at_once_with_their_lines() -> None:
         ), (offset, field, [str(p) for p in found])
 
 
+@pytest.mark.parametrize("argument", [load, [1, load], {"a": load.options(retry=1)}])
+def test_a_task_that_is_passed_without_a_call_gets_that_advice(argument):
+    def flow() -> None:
+        load(argument)
+
+    (found,) = problems(flow)
+    assert "call it: load(…)" in found
+
+
 def lines(flow: Any) -> list[tuple[int, str]]:
     """Returns the line in the function and the message of each problem."""
     start = line_of(flow, 0)

@@ -219,6 +219,12 @@ tasks:
     assert len(found) == len(expected), found
 
 
+def test_all_fields_are_listed_only_if_there_is_no_better_hint():
+    hinted, unknown = wrong("workflow: w\ntasks:\n  a: {shell: x, retires: 1, zzz: 1}")
+    assert hinted.endswith("(here it is `retry`)")
+    assert "allowed: " in unknown
+
+
 @pytest.mark.parametrize(
     ("text", "expected"),
     [

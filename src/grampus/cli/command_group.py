@@ -49,6 +49,10 @@ _NEEDS_LINUX = (
     " run: docker run -v grampus:/data -p 127.0.0.1:8470-8479:8470-8479 grampus. Then"
     " connect from here with `grampus login`"
 )
+_HOW_TO_STOP = (
+    "To stop a node, press Ctrl-C in its terminal, or send it SIGTERM."
+    " If it runs as a service, use `systemctl stop`"
+)
 
 
 class LeafCommand(TyperCommand):
@@ -185,6 +189,11 @@ class RootGroup(Group):
         super().__init__(**options)
         self._own_commands = dict(self.commands)
         self.commands: Any = _LazyCommands(self._own_commands)
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if args[0] in ("down", "shutdown") and not ctx.resilient_parsing:
+            ctx.fail(f"No such command '{args[0]}'. {_HOW_TO_STOP}")
+        return super().resolve_command(ctx, args)
 
     def commands_elsewhere(self, word: str) -> list[str]:
         if word in SUGGESTIONS:

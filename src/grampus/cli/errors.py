@@ -39,6 +39,7 @@ _NO_SUCH = re.compile(
     r" (?:of )?(?!yet$)\S+"
 )
 _NO_TASK = re.compile(r"run (\S+) has no task \S+")
+_STRAY_PARAM = re.compile(r"unexpected extra argument\S* \(\w+=")
 
 
 def run_guarded(call: Callable[[], object]) -> int:
@@ -145,6 +146,9 @@ def _report_usage(error: Exception) -> int:
     else:
         note(f"{_error_label()} {message[:1].lower()}{message[1:]}")
         if context is not None:
+            takes_params = any("--param" in each.opts for each in context.command.params)
+            if takes_params and _STRAY_PARAM.search(message):
+                note("  to pass params, write -p before each: -p KEY=VALUE")
             note(f"see: {context.command_path} --help")
     return 2
 

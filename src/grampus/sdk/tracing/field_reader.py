@@ -139,8 +139,9 @@ class FieldReader:
             if name not in known and advice and name in advice:
                 self.add_problem(path, advice[name])
             elif name not in known:
-                message = f"unknown field `{name}`{our_name(name, known)}"
-                self.add_problem(path, message, allowed=", ".join(known))
+                hint = our_name(name, known)
+                allowed = None if hint else ", ".join(known)
+                self.add_problem(path, f"unknown field `{name}`{hint}", allowed=allowed)
             elif value is not None:
                 convert = known[name]
                 wanted = self.as_written(value, path) if convert in _TEXT_CONVERTERS else value

@@ -69,10 +69,20 @@ def located(trace: Recording, value: object, field: str) -> Tree:
     try:
         tree = to_tree(value)
     except ValueError as error:
-        trace.add_problem(field, f"{error}. Create it in a task, and pass that task's result")
+        trace.add_problem(field, _why_not_stored(value, error))
         return ["value", None]
     file, line = value._place if isinstance(value, Computed) else trace.place()
     return ["at", escape(f"{os.path.basename(file or '')}:{line}"), tree]
+
+
+def _why_not_stored(value: object, error: ValueError) -> str:
+    from grampus.sdk.dynamic.current import HasTarget  # That module imports this one.
+
+    for each in values_in(value):
+        if isinstance(each, HasTarget):
+            name = each._target.function.__name__
+            return f"`{name}` isn't called here. To pass its result, call it: {name}(…)"
+    return f"{error}. Create it in a task, and pass that task's result"
 
 
 def hint_of(function: Callable[..., Any], name: str) -> Any:
