@@ -81,7 +81,7 @@ class ClusterClock:
         """Why this server shouldn't act on the time, or ""."""
         if self.is_outvoted:
             offset = describe_offset(self.offsets()[self._id])
-            return f"the clock of this server is {offset} those of the others"
+            return f"the clock of this server is {offset} the others"
         if dispute := self._verdict.dispute:
             return f"the clocks of the servers are {describe_gap(dispute)} apart"
         return ""
@@ -142,7 +142,7 @@ class ClusterClock:
         elif before is None:
             self._corrected = agreed.middle
             log.error(
-                "the clock of this machine is %s those of the other servers. Until you correct it,"
+                "the clock of this machine is %s the other servers. Until you correct it,"
                 " this server uses their time and doesn't lead",
                 describe_offset(own.ahead_of(agreed)),
             )

@@ -128,7 +128,7 @@ def _member_conditions(view: ClusterView, row: MemberStatus) -> Iterator[Conditi
         yield Condition(
             "clock_skew",
             name,
-            f"the clock of server {name} is {describe_offset(health.clock_offset)} those of the"
+            f"the clock of server {name} is {describe_offset(health.clock_offset)} the"
             " other servers, so it uses their time and doesn't lead",
             f"correct the clock of its machine, {SET_CLOCK}",
         )

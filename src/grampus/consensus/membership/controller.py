@@ -352,7 +352,7 @@ class MembershipController:
             raise Refused(f"{member.name} does not respond, and cannot lead")
         if self._peers.vitals.has_wrong_clock(member.id):
             raise Refused(
-                f"{member.name} cannot lead, because its clock disagrees with those of the other"
+                f"{member.name} cannot lead, because its clock disagrees with the other"
                 " servers: correct it first"
             )
         if member.id != self._replica.id:
