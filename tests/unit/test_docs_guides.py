@@ -43,7 +43,8 @@ def test_the_workflows_load(page, name, block, tmp_path):
         (tmp_path / "dbt/target").mkdir()
         (tmp_path / "dbt/target/manifest.json").write_text("{}")
     (tmp_path / name).write_text(block)
-    (loaded,) = load(tmp_path / name)
+    loaded, *others = load(tmp_path / name)
+    assert len(others) == block.count("\n---\n")
     assert loaded.workflow.name == Path(name).stem
     assert [each for each in loaded.notes if "runs once" in each.message] == []
     if page == "data/dbt.md":
