@@ -44,7 +44,8 @@ def name_outdated(view: Backfill) -> None:
     """Prints how many dates the runs of a finished backfill have outdated, and the remedy."""
     if view.outdated:
         dates = "1 date is" if view.outdated == 1 else f"{view.outdated:,} dates are"
-        note(f"{dates} now outdated by these runs. To bring everything up to date:")
+        what = "still outdated" if view.only == "outdated" else "now outdated by these runs"
+        note(f"{dates} {what}. To bring everything up to date:")
         note(f"  grampus backfill start {view.workflow} --only outdated --dependents")
 
 

@@ -77,6 +77,10 @@ def left_out(
     return max(found, default=None)
 
 
+def without_start(sources: Sequence[TickSource]) -> list[TickSource]:
+    return [each._replace(ticks=replace(each.ticks, start=None)) for each in sources]
+
+
 def _unbounded(sources: Sequence[TickSource], now: int, free_days: bool) -> list[TickSource]:
     """Returns the sources without `end` if all have ended by `now`, and with `free_days` without
     `not_on`."""

@@ -17,15 +17,17 @@ from grampus.domain.schedules.awaited_tick import (
     end_of_search,
     left_out,
     newest_tick,
+    without_start,
 )
 from grampus.domain.schedules.following import MAX_TICKS, period_of
-from grampus.domain.schedules.needs import Need, ticks_of
+from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.schedule import is_planned
 from grampus.domain.schedules.window import common_zone
 from grampus.domain.templates.references import TemplateError
 from grampus.domain.workflow import Workflow
 from grampus.ledger.following.awaited import Awaited, look_at_awaited
 from grampus.ledger.following.tick_history import TickHistory, TickRun
+from grampus.ledger.links.queries import used_before
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
 from grampus.ledger.runs.queries.work.waits import OpenWait
@@ -69,19 +71,31 @@ class _StrictWait:
         tick = None if before is None else newest_tick(self._sources, before)
         if before is None or tick is None:
             if before is not None and (self._is_own or self._is_previous):
-                return self._first_tick()
-            return self._missing(f"{self._name} has no tick that early: its schedule starts later")
+                return self._before_start(self._first_tick())
+            text = f"{self._name} has no tick that early: its schedule starts later"
+            return self._before_start(self._missing(text))
         if not self._is_own and (free := left_out(self._sources, before, tick, self._is_previous)):
             return self._needing(self._look_at_free_day(*free), free[0], free[0])
         if not self._history.lacking(tick) and self._is_same_day(tick, before - 1):
             return self._needing(Awaited("done"), tick, tick)
         planned = self._history.planned_before(before)
+        if planned is None:  # An earlier version may have been backfilled.
+            date = self._wait.workflow, self._wait.tick
+            planned = used_before(self._queries, date, self._history.target, before)
         if planned is not None and self._replaces(planned, tick):
             tick = planned
         return self._needing(self._look_at_tick(tick, before, is_first=planned is None), tick, tick)
 
     def _needing(self, found: Awaited, first: int, last: int) -> Awaited:
         return found._replace(need=Need(self._history.target, first, last))
+
+    def _before_start(self, found: Awaited) -> Awaited:
+        """Adds the ticks that the run does without, because `start` may be moved back one day."""
+        wait, sources = self._wait, without_start(self._sources)
+        before = end_of_search(sources, wait.tick, wait.tz, wait.wait.tick, self._is_own)
+        if before is None or (tick := newest_tick(sources, before)) is None:
+            return found
+        return self._needing(found, tick if wait.start is None else min(wait.start + 1, tick), tick)
 
     def _look_at_window(self) -> Awaited | None:
         """Looks at every tick after the start of the run's window, up to its tick. Returns None if
@@ -90,7 +104,7 @@ class _StrictWait:
         if start is None:
             text = "`tick: all` needs a window, but this run has no previous tick"
             return Awaited("fail", f"{text}: give its workflow a schedule")
-        ticks = ticks_of(self._sources, start + 1, end, MAX_TICKS + 1)
+        ticks = self._history.planned_between(start + 1, end, MAX_TICKS + 1)
         if len(ticks) > MAX_TICKS:
             text = f"{self._name} has more than {MAX_TICKS:,} ticks in this run's window"
             return Awaited("fail", f"{text}, which is the limit for `tick: all`")

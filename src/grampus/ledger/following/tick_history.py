@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import datetime
 import zoneinfo
+from collections.abc import Iterator
 from functools import partial
 from typing import NamedTuple
 
 from grampus.domain.run import RunState
 from grampus.domain.schedules.awaited_tick import newest_tick
+from grampus.domain.schedules.needs import ticks_of
 from grampus.domain.schedules.planned_ticks import previous_tick
 from grampus.domain.schedules.schedule import is_planned, next_tick
 from grampus.domain.schedules.schedule_names import is_named, schedules_of
-from grampus.domain.schedules.window import tick_sources
+from grampus.domain.schedules.window import TickSource, tick_sources
 from grampus.domain.workflow import Workflow
 from grampus.ledger.runs.queries.queries import RunQueries
 from grampus.ledger.runs.queries.windows import newest_version
@@ -174,20 +176,45 @@ class TickHistory:
     def planned_before(self, before: int) -> int | None:
         """Returns the newest tick earlier than `before` that a version has planned while it was the
         newest one; None if there is none."""
-        versions = self._db.query(
-            "SELECT version, applied_at FROM workflow_version WHERE name = ? AND version > ?"
-            " AND trial = 0 AND applied_at < ? ORDER BY version DESC LIMIT ?",
-            (self._name, self._deleted_version, before, MAX_VERSIONS),
-        )
-        tick = None
-        for number, (version, applied_at) in enumerate(list(versions), 1):
-            graph = self._queries.graph(self._name, version)
-            sources = [] if graph is None else tick_sources(graph.workflow, "", self._find)
+        for number, (sources, applied_at) in enumerate(self._versions(before), 1):
             tick = newest_tick(sources, before)
             if tick is not None and (tick > applied_at or number == MAX_VERSIONS):
                 return tick
             before = min(before, applied_at + 1)
         return None
+
+    def _versions(self, before: int) -> Iterator[tuple[list[TickSource], int]]:
+        """Yields the sources of the versions that were published earlier than `before`, each with
+        that time, the newest first."""
+        versions = self._db.query(
+            "SELECT version, applied_at FROM workflow_version WHERE name = ? AND version > ?"
+            " AND trial = 0 AND applied_at < ? ORDER BY version DESC LIMIT ?",
+            (self._name, self._deleted_version, before, MAX_VERSIONS),
+        )
+        for version, applied_at in list(versions):
+            graph = self._queries.graph(self._name, version)
+            yield [] if graph is None else tick_sources(graph.workflow, "", self._find), applied_at
+
+    def planned_between(self, first: int, last: int, limit: int) -> list[int]:
+        """Returns the ticks that cover a time, in order. Each part of it has those of the version
+        that was the newest then, unless it has been backfilled with another one."""
+        ticks: list[int] = []
+        for sources, applied_at in self._versions(last):
+            had_ticks = newest_tick(sources, last + 1) is not None
+            begin, expected = max(first, applied_at + 1), sources if had_ticks else self.sources
+            ticks += self._covering(expected, self.sources, begin, last, limit)
+            if (last := min(last, applied_at)) < first:
+                return sorted(ticks)
+        oldest, _ = next(self._versions(self.published() + 1))
+        return sorted([*ticks, *self._covering(self.sources, oldest, first, last, limit)])
+
+    def _covering(
+        self, expected: list[TickSource], other: list[TickSource], first: int, last: int, limit: int
+    ) -> set[int]:
+        """The other ticks count if all have succeeded, unless they are among the expected."""
+        ticks = set(ticks_of(expected, first, last, limit))
+        others = ticks if other == expected else set(ticks_of(other, first, last, limit))
+        return ticks if others <= ticks or any(map(self.lacking, others)) else others
 
     def command_for(self, schedule: str, awaited: int, first: int, last: int) -> str:
         """Returns the command that runs the `awaited` tick of a schedule, and the missing ones from

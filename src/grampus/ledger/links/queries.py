@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from grampus.domain.access.visible import Visible
 from grampus.domain.schedules.needs import Need
-from grampus.domain.schedules.outdated import Date, Link, Outdated, find_outdated
+from grampus.domain.schedules.outdated import Date, Link, Outdated, Success, find_outdated
 from grampus.domain.schedules.schedule_names import name_range, workflow_of
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -111,6 +111,11 @@ def _changed_tick(db: Database, link: Link) -> int:
     return db.value(f"{sql} LIMIT 1", (link.used, link.first, link.last)) or link.first
 
 
+def has_links(db: Database, need: Need) -> bool:
+    """Returns False if the needed ticks have used nothing, so that they can't be outdated."""
+    return bool(db.one("SELECT 1 FROM tick_link WHERE name = ? AND tick BETWEEN ? AND ?", need))
+
+
 def first_outdated(outdated: Outdated, need: Need) -> int | None:
     """Returns the oldest of the needed ticks that is outdated, or None."""
     if need.first == need.last:
@@ -126,6 +131,19 @@ def read_users(db: Database, name: str, tick: int) -> tuple[list[tuple[str, str]
     runs = " UNION ALL ".join(f"{of_runs} {each}" for each in _USING)
     links = " UNION ALL ".join(f"{_LINK} WHERE {each}" for each in _USING)
     return db.query(runs, (name, tick)), list(map(Link._make, db.query(links, (name, tick))))
+
+
+def used_before(queries: RunQueries, user: Success, used: str, before: int) -> int | None:
+    """Returns the newest tick of `used` earlier than `before` that has succeeded, if `user` has
+    used it."""
+    if not queries.has_version(LINK_VERSION):
+        return None
+    tick: int | None = queries.database.value(
+        "SELECT first FROM tick_link WHERE name = ?1 AND tick = ?2 AND used = ?3 AND last = first"
+        " AND first = (SELECT max(tick) FROM data WHERE name = ?3 AND tick < ?4)",
+        (*user, used, before),
+    )
+    return tick
 
 
 def dates_of_successes(outdated: Outdated) -> dict[tuple[str, int], set[Date]]:
@@ -151,11 +169,14 @@ def read_downstream(db: Database, workflow: str) -> set[str]:
 
 
 def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> int:
-    """Returns how many dates are outdated because of the runs of a backfill."""
+    """Returns how many dates are outdated because of the runs of a backfill, or although it was
+    meant to bring them up to date."""
     if not queries.has_version(LINK_VERSION):
         return 0
     db = queries.database
-    workflow, began = db.one("SELECT workflow, seq FROM backfill WHERE id = ?", (backfill,))
+    workflow, own, began, selected = db.one(
+        "SELECT workflow, schedule, seq, selected FROM backfill WHERE id = ?", (backfill,)
+    )
     rows = db.query(
         f"{_LINK} l WHERE stale > 0 AND stale > ?4 AND (used = ?1 OR used > ?2 AND used < ?3)"
         " AND EXISTS (SELECT 1 FROM backfill_tick WHERE backfill = ?5"
@@ -163,6 +184,9 @@ def count_outdated_by(queries: RunQueries, backfill: str, visible: Visible) -> i
         (*name_range(workflow), began, backfill),
     )
     dates = find_outdated(list(map(Link._make, rows)), partial(_links_to, db)).dates()
+    if selected == "outdated":
+        listed = db.query("SELECT tick FROM backfill_dependent WHERE backfill = ?", (backfill,))
+        dates |= read_outdated(queries).dates() & {(own, tick) for (tick,) in listed}
     return sum(visible.has(workflow_of(schedule)) for schedule, _ in dates)
 
 

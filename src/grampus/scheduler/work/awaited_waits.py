@@ -7,14 +7,14 @@ from functools import cache, partial
 from typing import Literal, NamedTuple
 
 from grampus.domain.definition.polling import looking_limit
-from grampus.domain.schedules.outdated import Outdated
+from grampus.domain.schedules.needs import Need
 from grampus.domain.schedules.tick_names import describe_tick
 from grampus.domain.schedules.window import tick_sources
 from grampus.ledger.apply_versions import LINK_VERSION
 from grampus.ledger.following.awaited import Awaited
 from grampus.ledger.following.strict_waits import look_at_wait
 from grampus.ledger.links.commands import FoundLink, LinkWait
-from grampus.ledger.links.queries import first_outdated, read_outdated
+from grampus.ledger.links.queries import first_outdated, has_links, read_outdated
 from grampus.ledger.runs.flow_commands import WaitDecision
 from grampus.ledger.runs.queries.lending import find_borrower
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -25,6 +25,7 @@ from grampus.scheduler.starts.tick_calendar import has_time_zone
 
 #: Reason of a wait that continues, because this machine cannot compute whether it is over.
 UNKNOWN_TIME_ZONE = "for a leader that knows the time zone: update tzdata on the servers"
+_FirstOutdated = Callable[[Need], int | None]
 
 
 class Looked(NamedTuple):
@@ -43,13 +44,15 @@ class Looked(NamedTuple):
 def look_at_workflows(queries: RunQueries, keys: Sequence[WaitKey], now: int) -> list[Looked]:
     """Checks those of the waits that are still open. `now` is the wall time in ms."""
     with queries.database.transaction():
-        outdated = cache(partial(read_outdated, queries))
+        search = cache(partial(read_outdated, queries))
+
+        def outdated(need: Need) -> int | None:
+            return first_outdated(search(), need) if has_links(queries.database, need) else None
+
         return [_look(queries, wait, now, outdated) for wait in read_waits(queries, keys)]
 
 
-def _look(
-    queries: RunQueries, wait: OpenWait, now: int, outdated: Callable[[], Outdated]
-) -> Looked:
+def _look(queries: RunQueries, wait: OpenWait, now: int, outdated: _FirstOutdated) -> Looked:
     target = wait.wait.after
     assert target is not None
     key = (wait.run, wait.index, wait.opened)
@@ -76,13 +79,13 @@ def _look(
 
 
 def _link(
-    wait: OpenWait, found: Awaited, now: int, outdated: Callable[[], Outdated], *, is_over: bool
+    wait: OpenWait, found: Awaited, now: int, outdated: _FirstOutdated, *, is_over: bool
 ) -> LinkWait | None:
     """A wait that has failed gets a link too, so that `--dependents` reruns it."""
     if (need := found.need) is None or wait.wait.order_only:
         return None
     warning = ""
-    if found.outcome == "done" and (tick := first_outdated(outdated(), need)) is not None:
+    if found.outcome == "done" and (tick := outdated(need)) is not None:
         warning = (
             f"{describe_tick(need.name, tick, wait.tz)} is outdated, so this run is too. To bring"
             f" both up to date: grampus backfill start {wait.workflow} --only outdated"

@@ -8,10 +8,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 from msgspec import Struct
-from msgspec.structs import replace
 
 from grampus.domain.flow.elements import FIRST_ELEMENT
-from grampus.domain.schedules.awaited_tick import ALL, newest_tick
+from grampus.domain.schedules.awaited_tick import ALL, newest_tick, without_start
 from grampus.domain.schedules.window import Window, tick_sources
 from grampus.domain.workflow import Task, Wait, Workflow
 from grampus.ledger.apply_versions import WAIT_VERSION
@@ -135,5 +134,4 @@ def _start_of(queries: RunQueries, workflow: Workflow, window: Window) -> int | 
     if window.start is not None:
         return window.start
     sources = tick_sources(workflow, window.schedule, partial(newest_version, queries))
-    unbounded = [each._replace(ticks=replace(each.ticks, start=None)) for each in sources]
-    return newest_tick(unbounded, window.end)
+    return newest_tick(without_start(sources), window.end)
