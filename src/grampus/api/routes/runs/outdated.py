@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Annotated
 
 from grampus.api.backend import Backend
@@ -61,7 +62,9 @@ async def _plan(
     plan = await plan_outdated(backend, wanted, rights.visible)
     left_out = [] if body.without_run == "run" else plan.drop_new()
     obstacle = check_plan(plan, rights, wanted)
-    answer = describe_plan(plan, view, left_out, rights, backend.clock.now())
+    answer = await asyncio.to_thread(
+        describe_plan, plan, view, left_out, rights, backend.clock.now()
+    )
     notes = answer.notes + backfill_notes(await backend.reads.query(_find_written, plan, rights))
     return plan, wanted, answer.model_copy(update={"notes": notes, "obstacle": obstacle})
 
@@ -88,7 +91,7 @@ async def repair_outdated(
         raise Refused(answer.obstacle)
     if not plan.dates:
         raise Refused(f"no date of {body.workflow} is outdated")
-    return make_repair(backend, plan, wanted, body, id)
+    return await asyncio.to_thread(make_repair, backend, plan, wanted, body, id)
 
 
 @router.post(
@@ -108,5 +111,5 @@ async def accept_outdated(
     if commands and not body.dry_run:
         for answer in await backend.propose(*commands):
             unwrap_answer([answer])
-    answer = describe_plan(plan, view, (), rights, now)
+    answer = await asyncio.to_thread(describe_plan, plan, view, (), rights, now)
     return answer.model_copy(update={"ticks": len(plan.dates), "runs": 0})
