@@ -7,6 +7,7 @@ from functools import cache
 from grampus.domain.flow.calls import DRIVER
 from grampus.domain.flow.elements import element_index
 from grampus.domain.reruns.selection import Selection
+from grampus.domain.schedules.needs import find_dependencies
 from grampus.domain.schedules.schedule_names import find_schedule
 from grampus.domain.workflow import Task, Wait
 from grampus.ledger.runs.apply.rows.rerun_rows import read_children
@@ -20,6 +21,14 @@ UNSEEN = -1
 _PARENT = """
 SELECT r.id, r.workflow, r.version, o.idx FROM origin o CROSS JOIN run r ON r.id = o.owner
 WHERE o.run = ?
+"""
+_FOLLOW = """
+INSERT INTO run_link SELECT ?1, '', ?2, ?3, ?3, ?4, ?5
+WHERE NOT EXISTS (SELECT 1 FROM run_link WHERE run = ?1 AND via = '' AND used = ?2)
+"""
+_TAKE_OVER = """
+INSERT OR IGNORE INTO run_link SELECT ?, via, used, first, max(last), ?, '' FROM tick_link
+WHERE name = ? AND tick = ? AND via = '' AND used = ? GROUP BY first
 """
 _HAS_ENDED = """
 SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state IN ('FAILED', 'TIMED_OUT', 'SKIPPED')
@@ -61,13 +70,18 @@ def on_submitted(tx: RunTransaction, event: RunSubmitted) -> None:
     name = event.schedule or event.workflow
     if event.tick is None:
         return
-    schedule = find_schedule(tx.graph(event.workflow, event.version).workflow, name)
+    workflow = tx.graph(event.workflow, event.version).workflow
+    if workflow.schedules and not event.schedule:
+        # It counts for every schedule, so it takes over what they have followed.
+        for used in sorted(find_dependencies(workflow)[0]):
+            db.execute(_TAKE_OVER, (run, event.revision, event.workflow, event.tick, used))
+    schedule = find_schedule(workflow, name)
     if schedule is None or not schedule.after or schedule.order_only:
         return
-    if not db.one("SELECT 1 FROM run_link WHERE run = ? AND via = ''", (run,)):
-        open = name if schedule.per else ""
-        rows = [(run, used, event.tick, event.revision, open) for used in schedule.after]
-        db.executemany("INSERT INTO run_link VALUES (?1, '', ?2, ?3, ?3, ?4, ?5)", rows)
+    open = name if schedule.per else ""
+    db.executemany(
+        _FOLLOW, [(run, used, event.tick, event.revision, open) for used in schedule.after]
+    )
     if schedule.per:
         tx.emit(LinkOpened, at=event.at, keep=False, run=run)
 
