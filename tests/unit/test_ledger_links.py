@@ -651,3 +651,119 @@ def test_a_backfilled_follower_does_not_rerun_by_itself(world, order_only, state
     world.finish()
     assert [name for name, _ in ran(world)].count("mail") == 1
     assert world.outdated() == (set() if order_only else dates("mail", 1))
+
+
+def test_a_repair_that_has_passed_a_date_does_not_stand_for_a_new_one(balance):
+    balance.run("balance", DAYS[1])
+    backfill = balance.update("balance")
+    balance.finish(most=1)
+    balance.end_run(balance.run_for("balance", DAYS[1]))
+    with pytest.raises(AssertionError, match=f"{backfill} is still rerunning balance"):
+        balance.update("balance")
+    balance.finish()
+    assert count_outdated_by(balance.queries(), backfill, Visible(("balance",))) == 3
+
+
+@pytest.mark.parametrize(("name", "state"), [("report", "FAILED"), ("balance", "RUNNING")])
+def test_the_first_backfill_does_not_wait_for_one_that_has_given_up(balance, name, state):
+    balance.add("report", at(2), *waiting("balance"))
+    balance.run("report", DAYS[4])
+    balance.run("balance", DAYS[0])
+    balance.on_attempt = lambda *_: False
+    balance.update(name, dependents=True, max_failed=1)
+    balance.finish()
+    assert balance.backfill_states().items() >= {("balance", "PAUSED"), ("report", state)}
+
+
+def test_a_follower_is_not_repaired_from_half_repaired_data(balance):
+    balance.run("balance", DAYS[4])
+    balance.repair("balance", DAYS[4])
+    balance.update("mail")
+    assert (len(balance.attempts), balance.backfill_states()["mail"]) == (1, "RUNNING")
+    balance.fail(balance.of("balance")[-1].id)
+    assert (balance.outdated(), balance.backfill_states()["mail"]) == (dates("mail", 5), "FAILED")
+
+
+@pytest.mark.parametrize("through", ["update", "repair"])
+def test_a_follower_without_a_run_starts_only_with_all_its_inputs(balance, through):
+    balance.add("missing", at(2))
+    followed = {"a": ("balance", "z"), "z": ("balance",), "x": ("balance", "missing"), "y": ("x",)}
+    for name, after in followed.items():
+        balance.add(name, Schedule(after=after))
+    if through == "update":
+        balance.run("balance", DAYS[3])
+        balance.update("balance", dependents=True, without_run="run")
+    else:
+        balance.repair("balance", DAYS[4], dependents=True, without_run="run")
+    balance.finish()
+    assert [name for name, _ in ran(balance) if name in followed] == ["z", "a"]
+
+
+def test_a_run_by_hand_keeps_what_a_named_schedule_has_followed(world):
+    world.add("load", at(2))
+    world.add("report", {"early": following("load"), "late": at(9)})
+    for name in ("load", "report"):
+        world.run(name, DAYS[0])
+    for _ in range(2):
+        assert world.outdated() == set()
+        world.run("load", DAYS[0])
+        assert world.outdated() == dates("report", 1)
+        world.update("report")
+        world.finish()
+
+
+def test_a_repair_uses_what_the_newest_version_follows(balance):
+    balance.add("rates", at(2))
+    balance.run("rates", DAYS[4])
+    balance.add("mail", Schedule(after=("balance", "rates")))
+    balance.repair("mail", DAYS[4])
+    balance.finish()
+    balance.run("rates", DAYS[4])
+    assert balance.outdated() == dates("mail", 5)
+
+
+@pytest.mark.parametrize(
+    ("name", "moved", "day"),
+    [("load", "previous", 3), ("report", "previous", 3), ("report", None, 2), ("report", "all", 2)],
+)
+def test_dates_before_a_former_start_outdate_what_did_without_them(world, name, moved, day):
+    tasks = waiting("load", moved, allow_missing=name != "load")
+    world.add("report", at(2), *tasks)
+    world.add("load", at(2, start="2026-11-03"), *waiting("load", "previous"))
+    world.run(name, DAYS[day - 1])
+    world.add("load", at(2, start="2026-11-02"), *waiting("load", "previous"))
+    world.run("load", DAYS[1])
+    assert world.outdated() == dates(name, day)
+
+
+@pytest.mark.parametrize("hour", [1, 3])
+def test_backfilled_dates_are_repaired_after_their_schedule_has_moved(balance, hour):
+    balance.add("balance", at(hour), *waiting("balance", "previous"))
+    for _ in range(2):
+        balance.run("balance", DAYS[3])
+        assert dates("balance", 5) <= balance.outdated()
+        balance.update("balance", dependents=True)
+        balance.finish()
+        assert balance.outdated() == set()
+
+
+@pytest.mark.parametrize("cron", ["15 */8 * * *", "0 */4 * * *", "0 0 * * *"])
+def test_a_wait_for_all_ticks_needs_those_that_were_planned_at_the_time(world, cron):
+    world.add("hourly", HOURLY)
+    world.run("hourly", *HOURS)
+    world.add("daily", at(2, start="2026-11-22"), *waiting("hourly", "all"))
+    world.on_attempt = lambda name, at, task: at != tick("11-21 08:00")
+    world.until("11-21 11:00")
+    world.finish()
+    failed = world.of("hourly")[-1].id
+    world.add("hourly", Schedule(cron, tz="Europe/Paris", overlap="allow"))
+    world.until("11-22 03:00")
+    world.finish()
+    (run,) = world.of("daily")
+    assert f"FAILED in run {failed}" in world.ready(run.id)[1]
+    world.retry(failed)
+    world.end_run(failed)
+    assert world.ready(run.id) == ("SUCCEEDED", "")
+    # A backfilled day counts too, unless it has only some of today's ticks.
+    state, _ = world.ready(world.run_for("daily", DAYS[1]))
+    assert state == ("WAITING" if "*/4" in cron else "SUCCEEDED")

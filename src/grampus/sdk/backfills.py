@@ -75,7 +75,7 @@ class Backfills:
         `only`: "missing" skips ticks that succeeded or have an active run, "failed" selects ticks
             whose runs failed, and "all" selects every tick. "outdated" repairs the ticks that used
             something which has run again since, after their outdated inputs. It raises Refused if
-            there are none, so check with `preview` first.
+            there are none, so check with `preview` first, or if they are being repaired already.
         `max_parallel`: how many runs can be active at once.
         `max_failed`: pauses the backfill after this many failures.
         `version`: the workflow version to run. Default: the newest.

@@ -16,6 +16,7 @@ from grampus.ledger.backfills.ticks import tick_results
 from grampus.ledger.runs.apply.rows.started_rows import has_started
 from grampus.ledger.runs.replacements import has_repairs, newest_repair
 from grampus.ledger.succeeded_ticks.apply import last_deletion
+from grampus.ledger.succeeded_ticks.open_repairs import open_repairs
 from grampus.storage.sqlite import Database
 
 Action = Literal["repair", "wait", "whole", "skip", "stop"]
@@ -46,6 +47,11 @@ WITH RECURSIVE unfinished (backfill, tick) AS (
 ) SELECT 1 FROM unfinished WHERE backfill = '' AND tick = ?2 LIMIT 1
 """
 _STALE = "SELECT 1 FROM tick_link WHERE stale > 0 AND schedule = ? AND tick = ?"
+_FOLLOWED = """
+SELECT used, first, last FROM tick_link WHERE name = ? AND tick = ? AND schedule = ? AND via = ''
+ORDER BY used, first
+"""
+_GAVE_UP = f"SELECT 1 FROM backfill WHERE id = ? AND state = '{PAUSED}' AND failures >= max_failed"
 _NO_RUN = "there is no run to reuse results from"
 #: In place of the tasks of a listed tick: a follower that has never had a run for it.
 NEW_RUN = "+new"
@@ -124,6 +130,8 @@ def decide_tick(db: Database, repair: Repair, tick: int) -> TickRepair:
         return TickRepair("skip", "it has succeeded meanwhile") if is_done else TickRepair("whole")
     if repair.selected == "outdated" and not db.one(_STALE, (repair.schedule, tick)):
         return TickRepair("skip", "nothing that it used has run again")
+    if repair.selected == "outdated" and (held := _held_by_followed(db, repair.schedule, tick)):
+        return held
     if not tasks or (source is None and repair.selected == "outdated"):
         return TickRepair("whole", _NO_RUN)
     if source is None:
@@ -156,6 +164,16 @@ def _without_run(repair: Repair) -> TickRepair:
     return TickRepair("stop", f"{_NO_RUN}. {advice}")
 
 
+def _held_by_followed(db: Database, schedule: str, tick: int) -> TickRepair | None:
+    """A follower has no wait that would keep it from data which is only half repaired."""
+    for used, first, last in db.query(_FOLLOWED, (workflow_of(schedule), tick, schedule)):
+        for each in open_repairs(db, used, first, last):
+            if each.state in FINAL_RUN:
+                return TickRepair("stop", f"run {each.run} hasn't repaired its input")
+            return TickRepair("wait", f"run {each.run} has to repair its input first")
+    return None
+
+
 def _held_by(
     db: Database, repair: Repair, upstream: str, tick: int, is_started: bool
 ) -> TickRepair | None:
@@ -175,6 +193,9 @@ def _held_by(
             if state is None and (following is None or tick < following):
                 return None
             is_retrying = again is not None and again <= tick
+            # Users follow the first backfill, which would otherwise stay RUNNING for good.
+            if state is None and upstream != repair.cause and db.one(_GAVE_UP, (upstream,)):
+                return TickRepair("stop", f"{upstream} has failed too often to repair its input")
         if whole in (RUNNING, PAUSED) and state != SUCCEEDED and (state is None or is_retrying):
             return waits
         if is_started and state is None and whole != CANCELLED:

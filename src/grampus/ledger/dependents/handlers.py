@@ -54,9 +54,10 @@ def apply_with_dependents(
 
 def repair_outdated(tx: RunTransaction, command: RepairOutdated) -> tuple[str, bool] | Refusal:
     main, *others = command.backfills
-    if (answer := answer_without_start(tx, main, others=len(others))) is not None:
-        return answer
-    if refusal := _refuse_any(tx, others, len(others)):
+    if tx.db.one("SELECT 1 FROM backfill WHERE id = ?", (main.backfill,)):
+        return main.backfill, False
+    # Another one with the same range may list other dates, or have passed some of these.
+    if refusal := _refuse_any(tx, command.backfills, len(others)):
         return refusal
     for start, ticks in zip(command.backfills, unpack_ticks(command.ticks), strict=True):
         _start_listed(tx, start, ticks, "" if start is main else main.backfill)
