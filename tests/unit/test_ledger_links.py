@@ -685,11 +685,11 @@ def test_a_follower_is_not_repaired_from_half_repaired_data(balance):
 
 
 @pytest.mark.parametrize("through", ["update", "repair"])
-def test_a_follower_without_a_run_starts_only_with_all_its_inputs(balance, through):
+def test_followers_without_a_run_start_once_and_only_with_their_inputs(balance, through):
     balance.add("missing", at(2))
-    followed = {"a": ("balance", "z"), "z": ("balance",), "x": ("balance", "missing"), "y": ("x",)}
+    followed = {"a": ("z",), "z": ("balance",), "x": ("balance", "missing"), "y": ("x",)}
     for name, after in followed.items():
-        balance.add(name, Schedule(after=after))
+        balance.add(name, Schedule(after=after, per="day" if name == "x" else None))
     if through == "update":
         balance.run("balance", DAYS[3])
         balance.update("balance", dependents=True, without_run="run")
@@ -715,7 +715,7 @@ def test_a_run_by_hand_keeps_what_a_named_schedule_has_followed(world):
 def test_a_repair_uses_what_the_newest_version_follows(balance):
     balance.add("rates", at(2))
     balance.run("rates", DAYS[4])
-    balance.add("mail", Schedule(after=("balance", "rates")))
+    balance.add("mail", following("rates"))
     balance.repair("mail", DAYS[4])
     balance.finish()
     balance.run("rates", DAYS[4])

@@ -14,7 +14,7 @@ from grampus.api.rights.rights import Rights
 from grampus.api.schemas.base import time_text
 from grampus.api.schemas.runs.reruns import DependentRun
 from grampus.domain.reruns.selection import UNFINISHED
-from grampus.domain.schedules.outdated import cannot_start, without_deadlocks
+from grampus.domain.schedules.outdated import without_deadlocks
 from grampus.errors import Forbidden, Refused
 from grampus.ids import BACKFILL_PREFIX, run_id
 from grampus.ledger.apply_versions import LINK_VERSION
@@ -44,17 +44,16 @@ def describe_dependents(found: Sequence[Dependent], rights: Rights) -> list[Depe
 def split_new(
     found: Sequence[Dependent], without_run: str = "stop"
 ) -> tuple[list[Dependent], list[Dependent]]:
-    """Returns the dependents that run, and the followers without a run that could but don't."""
-    new = {(each.schedule, each.tick): each for each in found if each.is_new}
-    unable = cannot_start({date: each.lacks for date, each in new.items()})
-    offered = {} if without_run == "run" else new
-    kept, left_out = [], unable | offered.keys()
+    """Returns the dependents that run, and the followers without a run that don't."""
+    if without_run == "run":
+        return list(found), []
+    kept, left_out = [], set[tuple[str, int]]()
     for each in found:  # Each comes after something that it needs.
-        if (each.is_new and (each.schedule, each.tick) in left_out) or each.needs <= left_out:
+        if each.is_new or each.needs <= left_out:
             left_out.add((each.schedule, each.tick))
         else:
             kept.append(each)
-    return kept, [each for date, each in offered.items() if date not in unable]
+    return kept, [each for each in found if each.is_new]
 
 
 def _reason(dependent: Dependent, upstream: str) -> str:

@@ -39,7 +39,6 @@ from grampus.storage.sqlite import Database
 MAX_DEPENDENTS = 5_000
 #: One query follows this many repairs.
 _CHUNK = 200
-_SUCCEEDED = "SELECT 1 FROM data WHERE name = ? AND tick = ?"
 
 
 class Repaired(NamedTuple):
@@ -73,8 +72,6 @@ class Dependent:
     is_started: bool = False
     #: It follows `upstream`, but has never had a run for this tick.
     is_new: bool = False
-    #: The workflows that have to succeed before such a follower can start.
-    lacks: Sequence[str] = ()
 
     @property
     def workflow(self) -> str:
@@ -222,11 +219,8 @@ def _roots(workflow: Workflow) -> list[str]:
     return [task.name for task, ups in zip(workflow.tasks, upstream, strict=True) if not ups]
 
 
-def followers_without_run(
-    queries: RunQueries, workflow: str, tick: int
-) -> Iterator[tuple[Date, list[str]]]:
-    """Yields the dates that follow a tick, but have neither run nor succeeded. Each comes with the
-    workflows that it follows and that haven't succeeded for it."""
+def followers_without_run(queries: RunQueries, workflow: str, tick: int) -> Iterator[Date]:
+    """Yields the dates that follow a tick, but have neither run nor succeeded."""
     db = queries.database
     sql = "SELECT schedule FROM follower_name WHERE name = ? ORDER BY schedule"
     for (name,) in db.query(sql, (workflow,)):
@@ -237,10 +231,8 @@ def followers_without_run(
         own = follower_tick(schedule, tick)
         if find_source(db, name, own) or tick_results(db, name, own, own):
             continue
-        if schedule.per is None:
-            yield (name, own), [up for up in schedule.after if not db.one(_SUCCEEDED, (up, tick))]
-        elif read_inputs(queries, schedule, own).state == "done":
-            yield (name, own), []
+        if schedule.per is None or read_inputs(queries, schedule, own).state == "done":
+            yield name, own
 
 
 class _Search:
@@ -296,10 +288,11 @@ class _Search:
 
     def _new_followers(self, change: Repaired) -> Iterator[_Use]:
         """The first success of a tick starts its followers anyway."""
-        if change.is_new or self._db.one(_SUCCEEDED, (self._upstream, change.tick)):
-            for date, lacks in followers_without_run(self._queries, self._upstream, change.tick):
+        sql = "SELECT 1 FROM data WHERE name = ? AND tick = ?"
+        if change.is_new or self._db.one(sql, (self._upstream, change.tick)):
+            for date in followers_without_run(self._queries, self._upstream, change.tick):
                 dependent = self._dependent("", *date)
-                dependent.is_new, dependent.lacks = True, lacks
+                dependent.is_new = True
                 yield _Use(dependent, [], change)
 
     def _started(self, change: Repaired) -> Iterator[_Use]:

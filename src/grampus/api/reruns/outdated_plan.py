@@ -19,7 +19,6 @@ from grampus.domain.schedules.outdated import (
     Date,
     Link,
     Outdated,
-    cannot_start,
     find_outdated,
     reach,
     without_deadlocks,
@@ -67,8 +66,6 @@ class PlannedDate:
     needs: set[Date] = field(default_factory=set)
     #: True for a follower that has never had a run for this tick.
     is_new: bool = False
-    #: The workflows that have to succeed before such a follower can start.
-    lacks: Sequence[str] = ()
 
 
 class ScheduleFacts(NamedTuple):
@@ -91,11 +88,11 @@ class OutdatedPlan:
 
 
 async def plan_outdated(backend: Backend, wanted: Wanted, visible: Visible) -> OutdatedPlan:
-    """Some of its dates may be hidden from the caller. A plan with more than MAX_DATES that have
-    had a run is left unfinished."""
+    """Some of its dates may be hidden from the caller. A plan with more than MAX_DATES is left
+    unfinished."""
     plan = await backend.reads.query(find_dates, wanted, visible)
-    todo = list(plan.dates.values()) if len(plan.dates) <= MAX_DATES else []
-    while todo:
+    todo = list(plan.dates.values())
+    while todo and len(plan.dates) <= MAX_DATES:
         some, todo = todo[:_CHUNK], todo[_CHUNK:]
         todo += await backend.reads.query(complete_dates, plan, some, wanted.dependents, visible)
     await asyncio.to_thread(order_dates, plan)
@@ -186,12 +183,11 @@ def complete_dates(
                 queries, each, plan.schedules[each.schedule].version, visible
             )
         workflow = workflow_of(each.schedule)
-        followers = followers_without_run(queries, workflow, each.tick) if dependents else ()
-        for date, lacks in followers:
+        for date in followers_without_run(queries, workflow, each.tick) if dependents else ():
             if date not in plan.dates:
                 _facts(queries, plan, date[0])
                 name = workflow if visible.has(workflow) else "another workflow"
-                plan.dates[date] = PlannedDate(*date, f"follows {name}", is_new=True, lacks=lacks)
+                plan.dates[date] = PlannedDate(*date, f"follows {name}", is_new=True)
                 added.append(plan.dates[date])
             plan.dates[date].needs.add((each.schedule, each.tick))
     return added
@@ -218,9 +214,6 @@ def _usable_tasks(
 
 
 def order_dates(plan: OutdatedPlan) -> None:
-    """Also drops the followers that would start without one of their inputs."""
-    for date in cannot_start({at: each.lacks for at, each in plan.dates.items() if each.is_new}):
-        del plan.dates[date]
     needs = without_deadlocks({date: each.needs for date, each in plan.dates.items()})
     plan.dates = dict(sorted(plan.dates.items()))
     for date, each in plan.dates.items():

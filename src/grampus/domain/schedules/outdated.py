@@ -11,8 +11,6 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from grampus.domain.schedules.schedule_names import workflow_of
-
 #: A workflow or task, such as `load/orders`, and one of its ticks.
 Success = tuple[str, int]
 #: The full name of a schedule, and one of its ticks.
@@ -95,16 +93,6 @@ def reach(starts: Iterable[Date], edges: Mapping[Date, Iterable[Date]]) -> set[D
                 found.add(other)
                 todo.append(other)
     return found
-
-
-def cannot_start(lacks: Mapping[Date, Iterable[str]]) -> set[Date]:
-    """`lacks` has followers without a run, each with the workflows that have yet to succeed for its
-    tick. Returns those that would still lack one after all the others have run."""
-    left, done = set(lacks), set[Success]()
-    while ready := {each for each in left if all((name, each[1]) in done for name in lacks[each])}:
-        left -= ready
-        done.update((workflow_of(schedule), tick) for schedule, tick in ready)
-    return left
 
 
 def without_deadlocks(needs: Mapping[Date, set[Date]]) -> dict[Date, set[Date]]:
