@@ -3,6 +3,7 @@
 import asyncio
 import os
 import sqlite3
+import subprocess
 import threading
 from functools import partial, wraps
 from pathlib import Path
@@ -22,6 +23,7 @@ from grampus.worker.core.inputs import ResultRead
 from grampus.worker.core.journal_state import FolderRecord
 from grampus.worker.datasets import copies, copy_thread
 from grampus.worker.datasets.work_paths import WORK_PATH
+from grampus.worker.process.file_tree import mark_unmodified
 from grampus.worker.staging.blob_transfer import BlobTransfer
 from grampus.worker.staging.booked.process import CannotStartHere
 from grampus.worker.staging.datasets import committing, lending
@@ -70,6 +72,13 @@ class Machine:
         self.lending = lending.DatasetLending(
             self.folder, self.transfer, lambda: self.now, lambda: self.has_mounts
         )
+
+    def deploy(self, files):
+        self.bundle = str(self.folder / f"bundle{self.count}")
+        Path(self.bundle, "data").mkdir(parents=True)
+        for name, text in files.items():
+            Path(self.bundle, "data", name).write_bytes(text)
+        mark_unmodified(self.bundle)
 
     async def start(self, content=None, option="writes", folder="data", trial="", names=("shop",)):
         self.count += 1
@@ -258,7 +267,6 @@ async def test_deployed_files_enter_a_version_only_when_they_are_changed(one):
     staged = await one.start(uploaded)
     assert [(data(staged) / x).read_text() for x in ("hidden", "raw/new")] == ["own", "1"]
     assert [x.partition(" from")[0] for x in staged.datasets.warnings] == ["it got data/hidden"]
-    (data(staged) / "raw/new").write_bytes(b"1")
     assert (await one.finish(staged)).datasets[0].content is None
     assert (await one.finish(await one.start(uploaded, "reads"))).warnings == ()
 
@@ -268,6 +276,41 @@ async def test_deployed_files_enter_a_version_only_when_they_are_changed(one):
     assert not staged.datasets.warnings
     (deployed / "same").write_bytes(b"3")
     assert "it got data/same from" in next(iter((await one.start(changed)).datasets.warnings))
+
+
+@pytest.mark.parametrize(
+    ("command", "saved"),
+    [
+        ("cat a b", {}),
+        ("printf 1 > a", {"a": b"1"}),
+        ("chmod +x a", {"a": b"1"}),
+        ("mv b a", {"a": b"2"}),
+        ("cp -p b a", {"a": b"2"}),
+        ("printf 5 > a-wal", {"a": b"1", "a-wal": b"5"}),
+        ("printf 5 > a-journal", {"a": b"1", "a-journal": b"5"}),
+        ("touch a-wal", {"a-wal": b""}),
+        ("printf 5 >> db.wal", {"db": b"3", "db.wal": b"45"}),
+        ("printf 5 >> db", {"db": b"35", "db.wal": b"4"}),
+    ],
+)
+@in_loop
+async def test_what_a_task_writes_over_deployed_files_is_saved(one, two, command, saved):
+    one.deploy({"a": b"1", "b": b"2", "db": b"3", "db.wal": b"4"})
+    staged = await one.start()
+    await asyncio.to_thread(subprocess.check_call, ["sh", "-c", command], cwd=data(staged))
+    content = (await one.finish(staged)).datasets[0].content
+    assert files_in(data(await two.start(content, "reads"))) == saved
+    again = await one.start(content)
+    assert not again.datasets.warnings
+    assert (await one.finish(again)).datasets[0].content is None
+
+
+@pytest.mark.parametrize("log", ["db-wal", "db-journal", "db.wal"])
+@in_loop
+async def test_a_deployed_log_is_never_applied_to_the_datasets_database(one, log):
+    content = (await one.write(db=b"real")).content
+    one.deploy({log: b"from a laptop", "other.wal": b"1"})
+    assert files_in(data(await one.start(content))) == {"db": b"real", "other.wal": b"1"}
 
 
 @in_loop

@@ -1,6 +1,6 @@
 """Lets the deployed files in a dataset's folder show through until a task changes them.
 
-They are copied into the folder for each attempt, and left out of its commit if they are unchanged.
+They are copied into the folder for each attempt, and left out of its commit if they are untouched.
 Once a task changes or deletes one, the version remembers which deployed content it has replaced.
 That list is REPLACED_FILE, which has the fingerprint of each by its path. Tasks don't see it.
 """
@@ -21,6 +21,7 @@ import msgspec
 
 from grampus.datasets.entries import CHUNK_BYTES, REPLACED_FILE, Entry, digest_of
 from grampus.datasets.index import Index
+from grampus.worker.datasets.database_logs import LOG_ENDINGS, database_of
 
 
 class DeployedFiles:
@@ -55,6 +56,8 @@ class DeployedFiles:
 
     def _classify(self, path: str) -> None:
         entry = self._entry(path)
+        if entry is None and (database := self._entry(database_of(path))) and database.size:
+            return  # SQLite would apply this log to a database that it doesn't belong to.
         if entry is None and path not in self._replaced:
             self.shown.append(path)
             return
@@ -79,7 +82,8 @@ class DeployedFiles:
         own = os.path.join(folder, path)
         try:
             is_file = stat.S_ISREG(os.lstat(own).st_mode)
-            return is_file and filecmp.cmp(own, os.path.join(self._source, path))
+            # All deployed files have the same time, and a task may move one over another.
+            return is_file and filecmp.cmp(own, os.path.join(self._source, path), shallow=False)
         except (FileNotFoundError, NotADirectoryError):
             return False
         finally:
@@ -100,7 +104,16 @@ class DeployedFiles:
             if listed:
                 file.write_bytes(listed)
                 file.chmod(0o644)
-        return [*self.folders, *unchanged.intersection(self.shown)]
+        return [*self.folders, *self._untouched(folder, unchanged.intersection(self.shown))]
+
+    def _untouched(self, folder: str, unchanged: set[str]) -> Iterator[str]:
+        """A task's output belongs in the version even if an equal file was deployed. A database and
+        its log only make sense together."""
+        untouched = {p for p in unchanged if _stamp(folder, p) == _stamp(self._source, p)}
+        for path in untouched:
+            related = {database_of(path) + ending for ending in ("", *LOG_ENDINGS)} - untouched
+            if not any(_has_bytes(os.path.join(folder, each)) for each in related):
+                yield path
 
     def _entry(self, path: str) -> Entry | None:
         return self._entries.get(os.fsencode(path))
@@ -109,6 +122,15 @@ class DeployedFiles:
         with open(os.path.join(self._source, path), "rb") as file:
             chunks = iter(partial(file.read, CHUNK_BYTES), b"")
             return sha256(b"".join(map(digest_of, chunks))).hexdigest()
+
+
+def _stamp(folder: str, path: str) -> tuple[int, int]:
+    status = os.stat(os.path.join(folder, path))
+    return status.st_mtime_ns, status.st_mode
+
+
+def _has_bytes(path: str) -> bool:
+    return os.path.isfile(path) and os.path.getsize(path) > 0
 
 
 @contextmanager

@@ -8,10 +8,10 @@ from grampus.datasets.entries import Entry, show_path
 from grampus.datasets.listing import Found, list_folder
 from grampus.datasets.progress import Meter, Progress
 from grampus.datasets.reading import hash_file
+from grampus.worker.datasets.database_logs import LOG_ENDINGS, database_of
 from grampus.worker.datasets.versions import Opened
 
-#: The endings of the logs that SQLite and DuckDB keep beside a database.
-_LOGS = (b"-wal", b"-journal", b".wal")
+_LOGS = tuple(map(os.fsencode, LOG_ENDINGS))
 
 
 def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
@@ -26,7 +26,8 @@ def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
             changed.append(name)
     # Merely opening a database moves a log that its writer has left into it.
     logs = [path for path, entry in before.items() if path.endswith(_LOGS)]
-    ignored = {*logs, *(_database_of(path) for path in logs if before[path].size)}
+    databases = (database_of(os.fsdecode(path)) for path in logs if before[path].size)
+    ignored = {*logs, *map(os.fsencode, databases)}
     meter = Meter(progress, "reading", sum(entry.size for entry in before.values()))
     for path in (before.keys() | now.keys()) - ignored:
         found, old = now.get(path), before.get(path)
@@ -35,10 +36,6 @@ def find_changes(folder: str, opened: Opened, progress: Progress) -> list[str]:
         if found is None or old is None or not _is_same(top, found, old, meter):
             changed.append(show_path(path))
     return sorted(changed)
-
-
-def _database_of(log: bytes) -> bytes:
-    return next(log.removesuffix(ending) for ending in _LOGS if log.endswith(ending))
 
 
 def _is_scratch(path: bytes, found: Found | None) -> bool:
