@@ -12,7 +12,7 @@ from grampus.domain.run import AttemptState
 from grampus.domain.workbench import INTERPRETER
 from grampus.domain.workflow import Schedule, Shell, StartWorkflow, Task, Workflow
 from grampus.ledger.actor import NO_STAMP, As
-from grampus.ledger.backfills.commands import StartBackfill, SteerBackfill
+from grampus.ledger.backfills.commands import StartBackfill, StartRepair, SteerBackfill
 from grampus.ledger.datasets.commands import DeleteDataset, RestoreDataset
 from grampus.ledger.datasets.queries import list_datasets
 from grampus.ledger.datasets.wait_cycles import Waiter, find_cycle
@@ -227,6 +227,73 @@ def test_a_later_reservation_keeps_datasets_from_published_tasks(site, task):
     site.submit("b", "outside")
     site.submit("c", "load")
     assert (site.state("b"), site.running()) == ("FAILED", ["c"])
+
+
+@pytest.mark.parametrize("last", [writer(), reader()])
+@pytest.mark.parametrize("how", ["retry", "retry without a date", "repair", "repair alone"])
+def test_a_trial_repairs_no_date_whose_followers_write_the_real_data(site, how, last):
+    site.publish("daily", PLAIN)
+    site.publish("last", last, schedule=Schedule(after=("daily",)))
+    site.trial("t", PLAIN)
+    tick = site.now if how == "retry without a date" else 5
+    site.do(SubmitRun(site.now, "real", "daily", 1, b"{}", "x", 0, tick))
+    site.end("real", state=AttemptState.FAILED)
+    command = RetryRun(site.now, "real", "", "ann")
+    if how.startswith("repair"):
+        fields = "b", "daily", "daily", 1, b"{}", "all", 0, 9, 1, 1, 1, "ann", "plain"
+        command = StartRepair(site.now, *fields, dependents=how == "repair")
+    is_refused = "whose follower last writes dataset shop" in str(from_task(site, "t", command))
+    assert is_refused == (bool(last.writes) and how in ("retry", "repair"))
+
+
+def test_a_trial_cannot_continue_a_real_writer(site):
+    """A run is continued only once, so its real data could never be repaired afterward."""
+    site.trial("t", PLAIN)
+    site.submit("real", "load")
+    site.end("real", state=AttemptState.FAILED)
+    again = SubmitPart(site.now, "b", "load", 1, b"{}", "b", 0, site.now, "real", UNFINISHED)
+    assert "a trial never" in refused(from_task(site, "t", again), "conflict")
+    assert site.do(again) == "created"
+    site.end("b", change("repaired"))
+    assert site.latest() == (2, "repaired")
+
+
+def test_a_trials_run_has_no_date_even_before_its_writer_starts(site):
+    """A backfill would continue it on the private copy, and count the date as done."""
+    site.publish("daily", PLAIN, writer(after=("plain",)))
+    site.trial("t", PLAIN)
+    from_task(site, "t", SubmitRun(site.now, "dated", "daily", 1, b"{}", "x", 0, site.now - 500))
+    site.end("dated", state=AttemptState.FAILED)
+    assert site.ledger.database.value("SELECT count(*) FROM run_tick") == 0
+
+
+@pytest.mark.parametrize(
+    ("task", "has_put", "is_private"),
+    [(writer(), False, True), (reader(), True, True), (reader(), False, False)],
+)
+def test_a_private_run_does_not_pass_for_a_real_one_with_its_key(site, task, has_put, is_private):
+    site.publish("daily", task)
+    site.trial("t", PLAIN)
+    if has_put:
+        site.put("tried", sender="t")
+    start = SubmitRun(site.now, "keyed", "daily", 1, b"{}", "x", 0, site.now)
+    assert [from_task(site, "t", start) for _ in range(2)] == ["created", "exists"]
+    if not is_private:
+        assert site.do(start) == "exists"
+        return
+    assert "grampus run delete keyed" in refused(site.do(start), "conflict")
+    site.end("keyed", state=AttemptState.FAILED)
+    site.do(DeleteRun(site.now, "keyed"))
+    assert (site.do(start), site.given("keyed")) == ("created", ["real"])
+
+
+@pytest.mark.parametrize(("task", "is_new"), [(writer(), True), (PLAIN, False)])
+def test_a_trial_does_not_use_up_the_key_of_an_event_for_a_writer(site, task, is_new):
+    site.publish("on_event", task, schedule=Schedule(event="orders"))
+    site.trial("t", PLAIN)
+    event = PublishEvent(site.now, "orders", "order-7", b"{}")
+    assert [from_task(site, "t", event)[1] for _ in range(2)] == [True, False]
+    assert [site.do(event)[1] for _ in range(2)] == [is_new, False]
 
 
 def test_a_trial_that_reuses_a_writer_gets_what_that_has_written(site):

@@ -1,11 +1,13 @@
 """Refuses the requests of a trial's task that would make other runs write the real datasets.
 
 The runs that a trial creates get its private versions. But a run that exists already keeps the real
-ones, and so do the runs of a backfill, which the leader creates.
+ones, and so do the runs of a backfill, which the leader creates. A trial can't continue a real run
+privately either, because every later repair of that run would then be private too.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from grampus.ledger.apply_versions import DATASET_VERSION
@@ -16,41 +18,56 @@ from grampus.ledger.backfills.commands import (
     SteerBackfill,
 )
 from grampus.ledger.dependents.commands import RepairOutdated, WithDependents
-from grampus.ledger.runs.apply.datasets.trials import find_written
+from grampus.ledger.runs.apply.datasets.trials import (
+    find_writing_follower,
+    find_written,
+    trial_of_actor,
+)
 from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal, RetryRun
 from grampus.ledger.runs.dataset_rows import trial_of
-from grampus.ledger.runs.events import RunRetried
+from grampus.ledger.runs.events import RunRetried, RunSubmitted
+from grampus.ledger.runs.flow_commands import SubmitPart
 from grampus.ledger.subject import Handler, Handlers, Subject, around
 
 #: `again` changes when the failed ticks of a backfill are retried.
-_BACKFILLS = "SELECT id, again, workflow, version FROM backfill WHERE state = 'RUNNING' ORDER BY id"
+_BACKFILLS = """
+SELECT id, again, workflow, version, dependents FROM backfill WHERE state = 'RUNNING' ORDER BY id
+"""
 
 
 def guard_real_data(handler: Handler, tx: RunTransaction, command: Any) -> object:
-    """Undoes the command afterward, because only its handler knows what it sets going."""
-    if tx.actor is None or not trial_of(tx.db, tx.actor.run):
+    """Undoes the command afterward, because only its handler knows what it starts."""
+    if not trial_of_actor(tx):
         return handler(tx, command)
     events, backfills = len(tx.batch.events), set(tx.db.query(_BACKFILLS))
     with tx.savepoint() as undo:
         answer = handler(tx, command)
         started = [row[2:] for row in tx.db.query(_BACKFILLS) if row not in backfills]
-        started += [
-            (event.workflow, event.version)
-            for event in tx.batch.events[events:]
-            if isinstance(event, RunRetried) and not trial_of(tx.db, event.run)
-        ]
-        for workflow, version in started:
+        started += _real_reruns(tx, tx.batch.events[events:])
+        for workflow, version, starts_followers in started:
             if dataset := find_written(tx, workflow, version):
-                undo()
-                text = (
-                    f"a trial never changes the real data, so it can't rerun or backfill"
-                    f" {workflow}, which writes dataset {dataset}. Start a new run instead, or"
-                    " publish the workflow that sends this request"
-                )
-                answer = Refusal("conflict", text)
-                break
+                why = f"which writes dataset {dataset}"
+            elif starts_followers and (found := find_writing_follower(tx, workflow)):
+                why = f"whose follower {found[0]} writes dataset {found[1]}"
+            else:
+                continue
+            undo()
+            text = (
+                f"a trial never changes the real data, so it can't rerun or backfill {workflow},"
+                f" {why}. Start a new run instead, or publish the workflow that sends this request"
+            )
+            return Refusal("conflict", text)
     return answer
+
+
+def _real_reruns(tx: RunTransaction, events: Iterable[object]) -> Iterator[tuple[str, int, bool]]:
+    """Yields the workflow and version of each rerun of a real run, and whether it has a tick."""
+    for event in events:
+        match event:
+            case RunRetried(run=run) | RunSubmitted(source=str(run)) if not trial_of(tx.db, run):
+                has_tick = tx.db.one("SELECT 1 FROM run_tick WHERE run = ?", (run,)) is not None
+                yield event.workflow, event.version, has_tick
 
 
 def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDependents) -> object:
@@ -59,6 +76,7 @@ def guard_dependents(handlers: Handlers, tx: RunTransaction, command: WithDepend
 
 _REPEATING = (
     RetryRun, StartBackfill, StartReverseBackfill, StartRepair, SteerBackfill, RepairOutdated,
+    SubmitPart,
 )  # fmt: skip
 TRIAL_GUARD = Subject(DATASET_VERSION, wraps=[around(guard_real_data, *_REPEATING)])
 #: That command starts the backfills of the dependents without their handlers.

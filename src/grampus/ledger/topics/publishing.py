@@ -7,8 +7,10 @@ has none. The data of the event is kept only until all of them have processed it
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from grampus.domain.schedules.event_schedule import HOOK_TOPICS
-from grampus.domain.schedules.schedule_names import name_range, schedules_of
+from grampus.domain.schedules.schedule_names import name_range, schedules_of, workflow_of
 from grampus.ledger.apply_versions import (
     DATASET_VERSION,
     DELIVERY_VERSION,
@@ -16,8 +18,8 @@ from grampus.ledger.apply_versions import (
     RERUN_VERSION,
 )
 from grampus.ledger.commands import Refusal
+from grampus.ledger.runs.apply.datasets.trials import find_written, trial_of_actor
 from grampus.ledger.runs.apply.transaction import RunTransaction
-from grampus.ledger.runs.dataset_rows import trial_of
 from grampus.ledger.topics.commands import PublishEvent
 from grampus.ledger.topics.events import TopicEventPublished
 
@@ -30,19 +32,22 @@ _DELETED_KEYS = 3
 
 
 def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool] | Refusal:
-    db, topic = tx.db, command.topic
-    if command.key:
-        known = db.one(
-            "SELECT event, at FROM topic_key WHERE topic = ? AND key = ?", (topic, command.key)
-        )
-        if known is not None and not _is_expired(tx, known[1], command.at):
-            return known[0], False
+    db, topic, trial = tx.db, command.topic, trial_of_actor(tx)
     schedules = [
         schedule
         for (schedule,) in db.query(
             "SELECT schedule FROM topic_schedule WHERE topic = ? ORDER BY schedule", (topic,)
         )
     ]
+    if trial and command.key and any(find_written(tx, workflow_of(each)) for each in schedules):
+        # Its runs write private copies, so the real event with this key still has to start its own.
+        command = replace(command, key=f"{trial}/{command.key}")
+    if command.key:
+        known = db.one(
+            "SELECT event, at FROM topic_key WHERE topic = ? AND key = ?", (topic, command.key)
+        )
+        if known is not None and not _is_expired(tx, known[1], command.at):
+            return known[0], False
     if schedules and _count_bytes(tx, len(command.data) + EVENT_OVERHEAD) > MAX_WAITING_BYTES:
         _count_bytes(tx, -len(command.data) - EVENT_OVERHEAD)
         return Refusal(
@@ -61,7 +66,7 @@ def publish_event(tx: RunTransaction, command: PublishEvent) -> tuple[int, bool]
         if tx.actor is not None and tx.actor.run and tx.version >= RERUN_VERSION:
             sql = "UPDATE topic_event SET sender = ? WHERE revision = ?"
             db.execute(sql, (tx.actor.run, event))
-            if tx.version >= DATASET_VERSION and (trial := trial_of(db, tx.actor.run)):
+            if trial:
                 db.execute("INSERT INTO trial_event VALUES (?, ?)", (event, trial))
         db.executemany(
             "INSERT INTO event_start (schedule, event, last, count, topic, outcome, run, reason,"

@@ -29,7 +29,7 @@ from grampus.ledger.apply_versions import (
 )
 from grampus.ledger.runs.apply.calls.open_maps import OpenMaps
 from grampus.ledger.runs.apply.datasets.attempts import inherit_versions
-from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial
+from grampus.ledger.runs.apply.datasets.trials import forget_run, record_trial, refuse_private_run
 from grampus.ledger.runs.apply.flow import Flow
 from grampus.ledger.runs.apply.progress import check_queue, end_run, finish_run_if_done, start_run
 from grampus.ledger.runs.apply.rows.blob_rows import drop_blob_refs_of_run
@@ -88,7 +88,7 @@ def find_free_id(tx: RunTransaction, run: str, request: str) -> str:
 def submit_run(tx: RunTransaction, command: SubmitRun) -> str | Refusal:
     """Creates a run of a published version. Starts, queues or refuses it according to `overlap`."""
     if (answer := find_repeated(tx, command.run, command.request)) is not None:
-        return answer
+        return refuse_private_run(tx, command.run) or answer
     workflow = tx.db.one(
         "SELECT name FROM workflow WHERE name = ? AND deleted = 0", (command.workflow,)
     )

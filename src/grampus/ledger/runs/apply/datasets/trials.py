@@ -9,6 +9,8 @@ from __future__ import annotations
 from grampus.domain.schedules.schedule_names import workflow_of
 from grampus.domain.workbench import is_interpreter
 from grampus.domain.workflow import StartWorkflow
+from grampus.ledger.apply_versions import DATASET_VERSION
+from grampus.ledger.commands import Refusal
 from grampus.ledger.runs.apply.datasets.versions import delete_all_versions
 from grampus.ledger.runs.apply.rows.warning_rows import add_warning
 from grampus.ledger.runs.apply.transaction import RunTransaction
@@ -54,43 +56,76 @@ def record_trial(
         add_warning(tx, run, text)
 
 
-def find_written(tx: RunTransaction, workflow: str, version: int) -> str:
-    """Returns a dataset that a workflow writes, also through those that it starts, or ""."""
-    todo, seen = [tx.find_graph(workflow, version)], set[str]()
-    while todo:
-        graph = todo.pop()
+def find_written(tx: RunTransaction, workflow: str, version: int | None = None) -> str:
+    """Returns a dataset that a workflow writes, also through those that it starts, or "". The
+    default is its newest version."""
+    todo = [(workflow, version)]
+    for name, number in todo:
+        number = number or tx.db.value("SELECT version FROM workflow WHERE name = ?", (name,))
+        graph = tx.find_graph(name, number or 0)
         for task in graph.tasks if graph is not None else ():
             if task.writes:
                 return min(task.writes)
-            if isinstance(task.action, StartWorkflow) and (name := task.action.name) not in seen:
-                seen.add(name)
-                newest = tx.db.value("SELECT version FROM workflow WHERE name = ?", (name,))
-                todo.append(tx.find_graph(name, newest or 0))
+            if isinstance(task.action, StartWorkflow) and (task.action.name, None) not in todo:
+                todo.append((task.action.name, None))
     return ""
 
 
-def may_count_for_tick(tx: RunTransaction, run: str, workflow: str) -> bool:
-    """Returns False, and warns, if a trial has started the run and its success would start a
-    follower that writes real data."""
-    if not (trial := trial_of(tx.db, run)):
-        return True
+def find_writing_follower(tx: RunTransaction, workflow: str) -> tuple[str, str] | None:
+    """Returns a direct or indirect follower of a workflow, and a dataset that it writes."""
     following = tx.db.query("SELECT schedule, name FROM follower_name ORDER BY schedule, name")
     reached = [workflow]
     for upstream in reached:
         for schedule, name in following:
             follower = workflow_of(schedule)
-            if workflow_of(name) != upstream or follower in reached:
-                continue
-            reached.append(follower)
-            version = tx.db.value("SELECT version FROM workflow WHERE name = ?", (follower,))
-            if dataset := find_written(tx, follower, version):
-                text = (
-                    f"it comes from the trial {trial}, so it doesn't count for its date. Otherwise"
-                    f" it would start {follower}, which writes dataset {dataset}"
-                )
-                add_warning(tx, run, text)
-                return False
-    return True
+            if workflow_of(name) == upstream and follower not in reached:
+                reached.append(follower)
+                if dataset := find_written(tx, follower):
+                    return follower, dataset
+    return None
+
+
+def may_count_for_tick(tx: RunTransaction, run: str, workflow: str) -> bool:
+    """Returns False if a trial has started the run, and it writes private data, or its success
+    would start a follower that writes real data. It warns about the latter."""
+    if not (trial := trial_of(tx.db, run)):
+        return True
+    if found := find_writing_follower(tx, workflow):
+        text = (
+            f"it comes from the trial {trial}, so it doesn't count for its date. Otherwise"
+            f" it would start {found[0]}, which writes dataset {found[1]}"
+        )
+        add_warning(tx, run, text)
+    return not (found or _writes(tx, run))
+
+
+def _writes(tx: RunTransaction, run: str) -> bool:
+    workflow, version = tx.db.one("SELECT workflow, version FROM run WHERE id = ?", (run,))
+    return bool(find_written(tx, workflow, version))
+
+
+def trial_of_actor(tx: RunTransaction) -> str:
+    """Returns the trial whose task has sent the current command, or ""."""
+    if tx.actor is None or not tx.actor.run or tx.version < DATASET_VERSION:
+        return ""
+    return trial_of(tx.db, tx.actor.run)
+
+
+def refuse_private_run(tx: RunTransaction, run: str) -> Refusal | None:
+    """Refuses a repeated start if somebody else's trial has used its key on private data. The
+    caller would take that run's success for a change of its own data."""
+    trial = trial_of(tx.db, run) if tx.version >= DATASET_VERSION else ""
+    # Whoever continues a trial's run has asked for the private data.
+    if trial in ("", trial_of_actor(tx)) or tx.db.one("SELECT 1 FROM rerun WHERE run = ?", (run,)):
+        return None
+    sql = "SELECT 1 FROM dataset_use WHERE run = ? AND trial != ''"
+    if not (_writes(tx, run) or tx.db.one(sql, (run,))):
+        return None
+    return Refusal(
+        "conflict",
+        f"the trial {trial} has already used this key for run {run}, which works on a private copy"
+        f" of the data. Use another key, or delete that run: grampus run delete {run}",
+    )
 
 
 def _copy_latest(tx: RunTransaction, earlier: str, trial: str) -> None:
