@@ -6,14 +6,26 @@ from msgspec.structs import replace
 from grampus.domain.access.visible import ALL_NAMES, Visible
 from grampus.domain.lineage import MAX_TASKS, SourceInput
 from grampus.domain.model import ModelOrigin
+from grampus.domain.reruns.selection import UNFINISHED
+from grampus.domain.run import AttemptState
+from grampus.domain.workbench import INTERPRETER
 from grampus.domain.workflow import Shell, Task
-from grampus.ledger.datasets.commands import ExpireVersions, RecordDatasetRead, RestoreDataset
+from grampus.ledger.datasets.commands import (
+    ExpireVersions,
+    PutDataset,
+    RecordDatasetRead,
+    RestoreDataset,
+)
+from grampus.ledger.datasets.queries import MAX_USES
 from grampus.ledger.lineage.inputs import record_input
 from grampus.ledger.lineage.queries import list_descendants, read_lineage
 from grampus.ledger.lineage.tracing import trace_next
 from grampus.ledger.models.commands import SetModelAlias
+from grampus.ledger.runs.commands import CancelRun
+from grampus.ledger.runs.flow_commands import SubmitPart
 from tests.unit.datasets_site import Site, change, reader, writer
 from tests.unit.runs_book import Book
+from tests.unit.test_ledger_dataset_runs import decide, fill, from_task
 from tests.unit.test_ledger_models import add_command
 
 DAY = 24 * 3_600_000
@@ -88,6 +100,100 @@ def test_a_trainer_that_writes_has_read_its_base(site):
         ("fit", ("shop@2",), ("shop@3",)),
         ("second", (), ("shop@2",)),
     ]
+
+
+@pytest.mark.parametrize(
+    ("left", "data", "kept"),
+    [
+        ("second", ("fit", ("shop@2",), ()), [2, 3, 4, 5]),
+        ("more", ("fit", (), ("shop@3",)), [3, 4, 5, 6]),
+    ],
+)
+def test_a_writer_before_the_trainer_contributes_the_version_that_it_leaves(site, left, data, kept):
+    site.publish("both", writer(), Task("train", Shell("true"), after=("load",)))
+    site.submit("fit", "both")
+    site.end("fit", change(left))
+    site.end("fit")
+    assert data_of(register(site))[0] == data
+    site.do(SetModelAlias(site.now, "m", "prod", 1, None, "ann"))
+    assert expire(site) == kept
+
+
+def test_an_alias_keeps_only_the_last_version_that_a_run_has_written(site):
+    site.publish("both", writer(), writer("tidy", after=("load",)), reader(after=("tidy",)))
+    site.submit("fit", "both")
+    site.end("fit", change("raw"))
+    site.end("fit", change("tidy"))
+    site.end("fit")
+    register(site, task="report")
+    site.do(SetModelAlias(site.now, "m", "prod", 1, None, "ann"))
+    assert expire(site) == [4, 5, 6, 7]
+
+
+@pytest.mark.parametrize(
+    ("first", "read"),
+    [
+        ("prepare", {"crawl@2", "shop@3"}),
+        ("train", {"crawl@1", "shop@3"}),
+        ("mail", {"crawl@1", "shop@2"}),
+    ],
+)
+def test_a_rerun_has_the_earlier_data_of_exactly_the_tasks_that_it_reuses(site, first, read):
+    prepare = reader("prepare", "crawl")
+    mail = Task("mail", Shell("true"), after=("train",))
+    site.publish("steps", prepare, reader("train", after=("prepare",)), mail)
+    site.put("pages", "crawl")
+    site.submit("old", "steps")
+    while site.running():
+        site.end("old")
+    site.put("more pages", "crawl")
+    load(site, "third")
+    site.do(SubmitPart(site.now, "fit", "steps", 1, b"{}", "fit", 0, site.now, "old", first))
+    while site.running():
+        site.end("fit")
+    runs = register(site)
+    assert {name for run in runs for name in run.datasets} == read
+    assert ("old" in [run.run for run in runs]) == (first != "prepare")
+
+
+def test_a_rerun_that_completes_a_map_leads_to_the_earlier_run(site):
+    site.publish("many", reader("train", map=[0, 1]))
+    site.submit("old", "many")
+    decide(site, total=2)
+    site.end("old")
+    site.end("old", state=AttemptState.FAILED)
+    fill(site)
+    site.do(SubmitPart(site.now, "fit", "many", 1, b"{}", "fit", 0, site.now, "old", UNFINISHED))
+    assert "old" in [run.run for run in register(site, task="train.0")]
+
+
+@pytest.mark.parametrize(("name", "sources"), [("job", ["upload"]), (INTERPRETER, [])])
+def test_a_version_that_a_task_has_put_leads_to_its_run(site, name, sources):
+    site.trial("upload", Task("plain", Shell("true")), name=name, is_job=True)
+    from_task(site, "upload", PutDataset(site.now, "shop", change("put"), "ann", "key", "upload"))
+    site.submit("fit", "fit")
+    assert [run.run for run in register(site)[1:]] == sources
+
+
+def test_a_rerun_that_may_continue_from_checkpoints_has_the_earlier_data_too(site):
+    site.publish("long", reader("train", checkpoints=True))
+    site.submit("old", "long")
+    site.do(CancelRun(site.now, "old", "ann"))
+    if site.running():
+        site.end("old", state=AttemptState.CANCELLED)
+    site.do(SubmitPart(site.now, "fit", "long", 1, b"{}", "fit", 0, site.now, "old", UNFINISHED))
+    assert "old" in [run.run for run in register(site)]
+
+
+def test_no_limit_leaves_out_what_the_trainer_has_read(site):
+    site.submit("fit", "fit")
+    rows = [(version,) for version in range(1, MAX_USES + 1)]
+    site.ledger.database.executemany(
+        "INSERT INTO dataset_use VALUES ('fit', -1, 'crawl', '', ?, 1, 0, 0, 0, 0, NULL, NULL)",
+        rows,
+    )
+    training, source = register(site)
+    assert (training.datasets[0], training.is_cut, source.run) == ("shop@2", True, "second")
 
 
 def test_an_alias_keeps_the_version_that_was_read(site):

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
+import msgspec
+
 from grampus.domain.datasets.expiry import KEPT_VERSIONS, Dated, find_expired
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import ExpireVersions
@@ -16,15 +20,13 @@ SELECT v.version FROM dataset_version v WHERE v.name = ?1 AND v.trial = ?2 AND E
     AND u.version = v.version AND u.wrote IS NULL AND r.ended IS NULL
 )
 """
-#: Names such as shop@41, in the lineage of models that have an alias or are being served.
+#: The runs in the lineage of models that have an alias or are being served.
 _OF_MODELS = """
-SELECT DISTINCT CAST(substr(used.value, length(?1) + 2) AS INTEGER)
-FROM (
+SELECT l.data FROM (
     SELECT model, version FROM model_alias UNION SELECT model, version FROM served
     WHERE ended IS NULL
-) m JOIN lineage_run l ON l.model = m.model AND l.version = m.version,
-    json_each(CAST(l.data AS TEXT), '$.datasets') used
-WHERE used.value = ?1 || '@' || CAST(substr(used.value, length(?1) + 2) AS INTEGER)
+) m JOIN lineage_run l ON l.model = m.model AND l.version = m.version
+WHERE instr(CAST(l.data AS TEXT), '"' || ? || '@')
 """
 
 
@@ -40,8 +42,22 @@ def read_expired(db: Database, name: str, trial: str, now: int) -> list[int]:
         return []
     in_use = {version for (version,) in db.query(_OF_UNFINISHED_RUNS, (name, trial))}
     if not trial:
-        in_use.update(version for (version,) in db.query(_OF_MODELS, (name,)))
+        in_use.update(_used_by_models(db, name))
     return find_expired(versions, in_use, now)
+
+
+def _used_by_models(db: Database, name: str) -> Iterator[int]:
+    """Yields what each of those runs has read, and the last version that it has written."""
+    for (data,) in db.query(_OF_MODELS, (name,)):
+        run = msgspec.json.decode(data)
+        yield from _numbers(name, run.get("datasets", ()))
+        yield from _numbers(name, run.get("wrote", ()))[-1:]
+
+
+def _numbers(name: str, versions: Iterable[str]) -> list[int]:
+    """Reads names such as shop@41, and skips those of trials and of other datasets."""
+    rests = (each.removeprefix(f"{name}@") for each in versions)
+    return sorted(int(rest) for rest in rests if rest.isdecimal())
 
 
 def next_expiries(queries: RunQueries, now: int) -> list[ExpireVersions]:

@@ -7,6 +7,7 @@ from collections.abc import Collection
 import msgspec
 
 from grampus.domain.datasets.versions import Content, unpack_hashes, version_name
+from grampus.domain.workbench import is_interpreter
 from grampus.ledger.apply_versions import DATASET_VERSION
 from grampus.ledger.datasets.commands import (
     DeleteDataset,
@@ -70,6 +71,10 @@ def put_dataset(tx: RunTransaction, command: PutDataset) -> tuple[int, bool] | R
             text = f"there are {MAX_DATASETS:,} datasets, which is the limit: delete some"
             return Refusal("too-many", text)
     source = Source(command.at, added=change.added, author=command.by, request=command.request)
+    run = tx.actor.run if tx.actor is not None else ""  # Anybody can claim to be the `sender`.
+    workflow = tx.db.value("SELECT workflow FROM run WHERE id = ?", (run,))
+    if workflow and not is_interpreter(workflow):
+        source = source._replace(run=run, workflow=workflow)
     return _put(tx, command, change.content, unpack_hashes(change.blobs), source)
 
 

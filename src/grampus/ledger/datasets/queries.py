@@ -170,15 +170,15 @@ def find_own_blobs(queries: RunQueries, name: str, hashes: list[str], sender: st
     return {hash for hash in hashes if db.one(sql, (hash, name, trial))}
 
 
-def read_uses(queries: RunQueries, run: str) -> list[UseView]:
-    """Returns the versions that the tasks of a run have got, in that order."""
+def read_uses(queries: RunQueries, run: str, limit: int = MAX_USES) -> list[UseView]:
+    """Returns the versions that a run's tasks were given, in order. A `limit` of -1 means all."""
     if not queries.has_version(DATASET_VERSION):
         return []
     rows = queries.database.query(
         "SELECT r.workflow, r.version, u.idx, u.name, u.trial, u.version, u.writes, u.wrote"
         " FROM dataset_use u JOIN run r ON r.id = u.run WHERE u.run = ?"
         " ORDER BY u.at, u.idx, u.name LIMIT ?",
-        (run, MAX_USES),
+        (run, limit),
     )
     return [
         UseView(_label(queries, workflow, number, index), name, trial, version, bool(writes), wrote)

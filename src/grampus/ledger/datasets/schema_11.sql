@@ -9,8 +9,8 @@ CREATE TABLE dataset (
 CREATE INDEX dataset_by_trial ON dataset (trial) WHERE trial != '';
 
 -- base: the latest version when it was added, or 0. hash to path: its `Content`. added: new bytes.
--- An attempt wrote it if `run` is set. Otherwise `author` has put it, as a copy of the version
--- `restored` unless that is 0. The root index comes last, so that lists don't have to read it.
+-- An attempt wrote it if `task` is set. Otherwise `author` has put it, perhaps from a task of `run`,
+-- or as a copy of the version `restored`. The root index comes last, so that lists needn't read it.
 CREATE TABLE dataset_version (
     name TEXT NOT NULL, trial TEXT NOT NULL, version INTEGER NOT NULL, base INTEGER NOT NULL,
     at INTEGER NOT NULL, keep INTEGER, added INTEGER NOT NULL,

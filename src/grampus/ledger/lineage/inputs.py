@@ -68,16 +68,22 @@ class DatasetUses:
     """What some tasks of a run have done with datasets."""
 
     def __init__(self, queries: RunQueries, run: str, tasks: Collection[str], trainer: str) -> None:
-        """`trainer` is the task or element that has made the model, or "". Only its base counts as
-        read. Otherwise each nightly load would lead to the one before, and keep its version."""
+        """`trainer` is the task or element that has made the model, or "". The base of another
+        writer counts as read only if these tasks left the dataset unchanged. Otherwise each nightly
+        load would lead to the one before, and keep its version."""
         self._queries, self._trial = queries, read_trial(queries, run)
         uses = [
             use
-            for use in read_uses(queries, run)
+            for use in read_uses(queries, run, limit=-1)
             if not use.task or use.task.partition(".")[0] in tasks
         ]
-        self._read = [u for u in uses if u.version and (not u.writes or u.task == trainer)]
         self._wrote = [(use.name, use.wrote) for use in uses if use.wrote is not None]
+        changed = {name for name, _ in self._wrote}
+        own = [use for use in uses if trainer and use.task == trainer]
+        others = [use for use in uses if not (use.writes and use.name in changed)]
+        # The trainer's versions come first, so that no limit leaves them out.
+        read = {(u.name, u.trial, u.version): u for u in own + others if u.version}
+        self._read = list(read.values())
 
     def read(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(_name(u.name, u.version, u.trial) for u in self._read))
@@ -88,7 +94,7 @@ class DatasetUses:
     def writers(self) -> Iterator[tuple[str, str]]:
         """Yields the run and the task that wrote each version that was read. The task is "" if the
         ledger no longer knows it."""
-        for use in {(u.name, u.trial, u.version): u for u in self._read}.values():
+        for use in self._read[:MAX_TASKS]:
             if writer := self._writer(use):
                 yield writer
 

@@ -26,6 +26,7 @@ from grampus.ledger.lineage.handlers import MAX_READS
 from grampus.ledger.lineage.inputs import INPUT, DatasetUses, count_reads, read_inputs
 from grampus.ledger.models.queries import read_version
 from grampus.ledger.packages.queries import list_resolutions
+from grampus.ledger.runs.apply.reruns.reused_tasks import AS_IN_RUN
 from grampus.ledger.runs.commands import COMMAND_LIMIT
 from grampus.ledger.runs.graph import Graph
 from grampus.ledger.runs.queries.queries import RunQueries
@@ -229,14 +230,25 @@ class _Run:
             yield _Link(source, "read", (task,) if task else ())
         for index in self._tasks:
             yield from self._links_of_task(index)
-        names = tuple(self._graph.tasks[index].name for index in self._tasks)
         for (source,) in db.query("SELECT source FROM rerun WHERE run = ?", (run,)):
-            yield _Link(source, "reused", names[1:] or names)
+            if reused := list(filter(self._is_reused, self._tasks)):
+                yield _Link(source, "reused", tuple(map(self._graph.label, reused)))
         yield from self._starters()
 
+    def _is_reused(self, index: int) -> bool:
+        """Returns True if a rerun has taken over any of a task's results, or may have continued
+        from its checkpoints."""
+        where = f"{_OF_TASK.format('idx')} AND reason LIKE '{AS_IN_RUN}%'"
+        sql = f"SELECT 1 FROM task_run WHERE {where} UNION ALL SELECT 1 FROM element WHERE {where}"
+        has_results = self._db.one(f"{sql} LIMIT 1", self._key_of(index))
+        return bool(has_results or self._graph.tasks[index].checkpoints)
+
+    def _key_of(self, index: int) -> tuple[str, int, int, int]:
+        """Returns the values for `_OF_TASK`."""
+        return self._source.run, index, element_index(index, 0), element_index(index + 1, 0)
+
     def _links_of_task(self, index: int) -> Iterator[_Link]:
-        db, task = self._db, self._graph.tasks[index]
-        key = self._source.run, index, element_index(index, 0), element_index(index + 1, 0)
+        db, task, key = self._db, self._graph.tasks[index], self._key_of(index)
         limit = f"LIMIT {MAX_RUNS}"
         sql = f"SELECT child FROM sub_run WHERE {_OF_TASK.format('idx')} {limit}"
         for (child,) in db.query(sql, key):
