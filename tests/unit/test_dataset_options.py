@@ -254,11 +254,11 @@ def test_a_task_reaches_its_own_function_whatever_its_options_are(folder, monkey
         count.map([1])
 
 
-def test_only_a_job_with_datasets_is_marked():
+def test_every_job_is_marked():
     sent = sent_files.select(None, [], [])
     for options in ({}, {"reads": SHOP}, {"writes": SHOP}):
         job = definition.load_job("job", {"shell": "ls", **options}, sent, None)
-        assert job.workflow.is_job == bool(options)
+        assert job.workflow.is_job
     assert definition.datasets("--reads", ["shop=data", "a=b"]) == {"shop": "data", "a": "b"}
     for pairs, text in ((["raw"], "such as raw=data"), (["a=b", "a=c"], "two folders")):
         with pytest.raises(UsageError, match=text):

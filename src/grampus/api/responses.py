@@ -83,6 +83,7 @@ def workflow_answer(
     view: WorkflowView, passwords: bool = False, origin: OriginView | None = None
 ) -> WorkflowAnswer:
     definition = definition_fields(view.definition, passwords)
+    definition.pop("is_job", None)  # Released clients would refuse it, and none needs it.
     return WorkflowAnswer.of(view, definition=definition, origin=origin_answer(origin), outdated=0)
 
 

@@ -654,8 +654,8 @@ class Workflow(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=Tr
     #: The version of Airflow whose scheduler's rules it follows. DAGs that an earlier release has
     #: deployed have 0, like all other workflows.
     airflow_rules: Literal[0, 2, 3] = 0
-    #: Set by `grampus submit` for a job with datasets. It is unpublished, like a trial, but it
-    #: writes the real data.
+    #: Set by `grampus submit` and `note run`. A job is unpublished, like a trial, but it writes
+    #: the real datasets.
     is_job: bool = False
 
     def content(self) -> bytes:

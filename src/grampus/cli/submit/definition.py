@@ -23,7 +23,6 @@ from grampus import ids
 from grampus.cli.submit.job_project import with_checkout
 from grampus.cli.submit.sent_files import SentFiles
 from grampus.clock import SystemClock
-from grampus.domain.datasets.options import has_datasets
 from grampus.domain.scalars.size import parse_size
 from grampus.domain.templates.template import is_template
 from grampus.domain.training.job_files import JOB_TASK, MAX_KEPT
@@ -286,11 +285,11 @@ def load_job(
 
 
 def as_checked_job(loaded: Loaded) -> Loaded:
-    """Marks a job with datasets, so that it uses the real ones instead of a trial's copy. Raises
+    """Marks a job, so that it uses the real datasets instead of a trial's copy. Raises
     InvalidInput if their folders don't fit its files."""
     if problems := check_dataset_folders(loaded):
         raise InvalidInput([_for_flag(problem) for problem in problems])
-    workflow = msgspec.structs.replace(loaded.workflow, is_job=has_datasets(loaded.workflow))
+    workflow = msgspec.structs.replace(loaded.workflow, is_job=True)
     return msgspec.structs.replace(loaded, workflow=workflow)
 
 

@@ -50,6 +50,7 @@ def note_workflow(
         (_task(path, content, params, version, group, folder),),
         params=tuple(Param(key, "json", required=True) for key in params),
         description=f"Runs the note {path}",
+        is_job=True,
     )
     return _checked(workflow, path)
 

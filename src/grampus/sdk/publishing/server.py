@@ -23,6 +23,9 @@ from grampus.sdk.http.naming import segment
 from grampus.sdk.http.versions import cluster_version, needing
 from grampus.sdk.loading.loaded import Loaded
 
+#: The apply version that knows `Workflow.is_job`.
+_JOB_VERSION = 11
+
 
 class _AllApplied(Struct):
     items: list[Applied]
@@ -39,6 +42,10 @@ def needing_features(api: Documents, workflow: Workflow) -> AbstractContextManag
 
 def for_cluster(transport: Transport, loaded: Sequence[Loaded]) -> list[Loaded]:
     """Returns the workflows in a form that the cluster's servers can read."""
+    if any(each.workflow.is_job for each in loaded):
+        # Before datasets, nothing sets a job apart from a trial.
+        if cluster_version(Documents(transport)) < _JOB_VERSION:
+            loaded = [replace(x, workflow=replace(x.workflow, is_job=False)) for x in loaded]
     older = [replace(each, workflow=downgraded(each.workflow)) for each in loaded]
     if older != list(loaded) and cluster_version(Documents(transport)) < UPGRADED_VERSION:
         return older
