@@ -126,6 +126,7 @@ def test_other_options_work_with_datasets(ground):
         "each": {"shell": "echo {{ item }} >> log/items", "map": [1, 1], "writes": {"log": "log"}},
         "count": {"shell": "cat log/items", "reads": {"log": "log"}, "after": "each"},
         "plain": {"shell": f"test ! -e {WORK_PATH}", "after": "count"},
+        "dlt": {"shell": "test -w /var" if os.access("/var", os.W_OK) else "true", **shop},
         "hidden": {"shell": f"test ! -e {ground.data}/token", **shop},
     }  # fmt: skip
     with ground.up(slots=2), ground.client(60) as client:
@@ -136,7 +137,7 @@ def test_other_options_work_with_datasets(ground):
         assert {name: printed(client, run, name) for name in tasks if name != "each"} == {
             "fill": f"{WORK_PATH}/sub\n", "secret": f"1\n{len(TOKEN)}\n", "booked": "1\n",
             "rendered": "1\n", "cached": "1\nnote\n", "count": "1\n1\n", "plain": "",
-            "hidden": "",
+            "dlt": "", "hidden": "",
         }  # fmt: skip
         assert warnings_of(client, run) == []
         kept = ground.cli("run", "files", run.id, "fill").stdout

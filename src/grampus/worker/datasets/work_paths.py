@@ -17,8 +17,9 @@ from grampus.datasets.entries import Entry
 from grampus.domain.datasets.versions import GivenDataset, version_name
 from grampus.domain.workflow import Task
 
-#: It isn't at the top, because a mount point can't be added there (`process/shown_folders`).
-WORK_PATH = "/var/grampus-work"
+#: Nothing can be added to its parent during an attempt (`process/shown_folders`). That rules out
+#: /var, where dlt creates a folder when it runs as root.
+WORK_PATH = "/var/local/grampus-work"
 #: In the worker's folder: the parent of its fixed folders.
 FIXED_FOLDERS = "datasets/work"
 _WORK = re.compile(rf"{WORK_PATH}(?=/)|.*/{FIXED_FOLDERS}/[^/]+")
