@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from grampus.domain.workflow import Schedule, Shell, Task, Wait
-from grampus.ledger.runs.commands import SubmitRun
+from grampus.ledger.runs.commands import DeleteRun, RetryRun, SubmitRun
 from tests.examples import examples
 from tests.unit.dates_world import Dates
 from tests.unit.deadline_world import DAY, HOUR, ms
@@ -91,6 +91,8 @@ class Computing(Dates):
     def __init__(self, patch, flows):
         super().__init__(patch)
         self.model, self.sources, self.values = Model(flows), {}, {}
+        #: The dates that have run, the latest last.
+        self.order = []
         for number, flow in enumerate(flows):
             self.add(f"w{number}", self._schedule(flow), *self._tasks(flow))
 
@@ -118,12 +120,32 @@ class Computing(Dates):
     def on_attempt(self, workflow, tick, task):
         date = int(workflow[1:]), tick
         self.values[date] = self.compute(date, self.values)
+        self.order.append(date)
         return True
 
     def start_date(self, number, tick):
         run = f"r{self.ledger.applied_index}"
         self.do(SubmitRun(self.now, run, f"w{number}", 1, b"{}", "r", 0, tick))
         self.finish()
+
+    def change(self, date, how):
+        self.sources[date] = self.sources.get(date, 0) + 1
+        runs = [run.id for run in self.of(f"w{date[0]}") if run.tick == date[1]]
+        if how == "retry":
+            self.do(RetryRun(self.now, runs[-1], "load", "ann"))
+            self.finish()
+        else:
+            self.start_date(*date)
+
+    def behind(self):
+        """Returns the dates that ran before one of their inputs, or have used such a date."""
+        last, found = {date: number for number, date in enumerate(self.order)}, set()
+        for date in sorted(last):
+            if any(
+                each in found or last.get(each, 0) > last[date] for each in self.model.uses(*date)
+            ):
+                found.add(date)
+        return {(f"w{number}", tick) for number, tick in found}
 
     def recomputed(self):
         values = {}
@@ -143,26 +165,22 @@ def test_one_command_gives_the_values_of_recomputing_everything(flows, data):
                     world.start_date(number, tick)
         assert (world.outdated(), world.values) == (set(), world.recomputed())
 
-        for date in data.draw(st.lists(st.sampled_from(sorted(world.values)), max_size=3)):
-            world.sources[date] = world.sources.get(date, 0) + 1
-            world.start_date(*date)
+        changed = data.draw(st.lists(st.sampled_from(sorted(world.values)), min_size=1, max_size=3))
+        for date in changed:
+            world.change(date, data.draw(st.sampled_from(["start", "retry"])))
+        for run in world.of(f"w{data.draw(st.integers(0, len(flows) - 1))}")[::2]:
+            world.do(DeleteRun(world.now, run.id))
         right, outdated = world.recomputed(), world.outdated()
-        wrong = {
-            (f"w{n}", tick) for (n, tick), value in right.items() if world.values[n, tick] != value
-        }
-        assert wrong <= outdated
+        assert outdated == world.behind()
 
         world.executed.clear()
         if data.draw(st.booleans()):
             world.lead()
-        world.update("w0", dependents=True)
-        world.finish()
-        # Dates that don't depend on the first workflow take a command of their own.
-        for number in range(1, len(flows)):
-            world.update(f"w{number}")
+        for name in sorted({f"w{number}" for number, _ in changed}):
+            world.update(name, dependents=True, max_parallel=data.draw(st.integers(1, 3)))
             world.finish()
+            assert world.update(name, dependents=True) is None
         assert world.values == right
         assert sorted(each[:2] for each in world.executed) == sorted(outdated)
         assert set(world.backfill_states().values()) <= {"SUCCEEDED"}
-        assert world.update("w0", dependents=True) is None
         assert world.outdated() == set()
