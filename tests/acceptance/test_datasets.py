@@ -90,7 +90,16 @@ def test_a_killed_writer_leaves_nothing_behind(ground, containment):
             "python": {"call": "etl:receive", "args": {"path": "{{ tasks.export.output }}"}}
         },
     }
+    hasty = (
+        "touch data/whole; exec 3>data/half 4<data/whole 5>data/gone 6>data2; rm data/gone;"
+        " sleep 600 &"
+    )
     with ground.up(), ground.client(60) as client:
+        task = {"shell": hasty, "writes": {"other": "data"}, "files": ["data2"]}
+        deploy(ground, client, "hasty", {"it": task})
+        (warning,) = warnings_of(client, succeed(client, "hasty"))
+        assert warning.startswith("it: data/half may be incomplete")
+
         deploy(ground, client, "etl", tasks, {"etl.py": MODULE})
         results = []
         for expected in ([2], [2, 2]):

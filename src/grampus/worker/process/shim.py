@@ -45,7 +45,7 @@ from grampus.worker.process.oom_score import prefer_children
 from grampus.worker.process.output.files import CollectedOutput, SlotFiles, remove_path
 from grampus.worker.process.output.order_sampler import MIN_INTERVAL_MS, OrderSampler
 from grampus.worker.process.output.pipes import OutputPipes
-from grampus.worker.process.process_tree import MARK
+from grampus.worker.process.process_tree import MARK, files_being_written
 from grampus.worker.process.secret_files import make_files, remove_files, write_values
 from grampus.worker.process.stderr_log import log
 from grampus.worker.process.warden_messages import Ended, Launch, LaunchSecrets, Limits, WatchStall
@@ -59,6 +59,8 @@ _MIN_KILL_INTERVAL_MS, _MAX_KILL_INTERVAL_MS = 5, 500
 #: How long other processes may outlive the main one. After `exec > >(tee log)`, a script ends
 #: before `tee` has passed on its last lines.
 _LINGER_MS = 500
+#: The limit of `Ended.unfinished`.
+_MAX_UNFINISHED = 16
 #: Shorter start-ups aren't reported, because each report costs a ledger command.
 _MIN_STARTUP_MS = 250
 _RESET = {
@@ -102,7 +104,7 @@ class RunningAttempt:
     __slots__ = (
         *("began", "cause", "exit", "kill_at", "kill_interval", "launch", "next_check_at"),
         *("next_kill_at", "next_sample_at", "next_stuck_at", "pid", "sampler", "timeout_at"),
-        *("error", "interruption", "meter", "started_at"),
+        *("error", "interruption", "meter", "started_at", "unfinished"),
     )
 
     def __init__(self, launch: Launch, pid: int, now: int, began: int) -> None:
@@ -116,6 +118,7 @@ class RunningAttempt:
         self.cause: _Cause = "exit"
         #: Which limit it has broken, or "".
         self.error = ""
+        self.unfinished: tuple[bytes, ...] = ()
         self.interruption = Interruption(now, launch.fails_on_term)
         self.meter: Meter | None = None
         #: When it gets TERM: at its timeout, or at the end of its notice.
@@ -549,6 +552,9 @@ class Shim:
         self._containment.signal(signal.SIGCONT)
 
     def _start_killing(self, attempt: RunningAttempt, now: int) -> None:
+        if (attempt.cause, attempt.exit) == ("exit", 0):
+            files = files_being_written(os.getpid(), attempt.launch.cwd)
+            attempt.unfinished = tuple(files[:_MAX_UNFINISHED])
         attempt.next_stuck_at = now + STUCK_INTERVAL_MS
         self._kill(attempt, now)
 
@@ -612,6 +618,8 @@ class Shim:
                 cause, error = breach
             peak, cpu = meter.finish(_monotonic_ms())
             ended = replace(ended, cause=cause, error=error or ended.error, peak=peak, cpu=cpu)
+        if attempt.unfinished:
+            ended = replace(ended, unfinished=attempt.unfinished)
         if attempt.launch.spec is not None and (startup := self._measure_startup(ended)):
             ended = replace(ended, startup=startup)
         self._send(ended)

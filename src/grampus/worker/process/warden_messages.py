@@ -325,6 +325,9 @@ class Ended(Struct, frozen=True, array_like=True, tag="ended"):
     fault: str = ""
     #: Whether its process came from a fork server.
     is_fork: bool = False
+    #: Some of the files below `Launch.cwd` that background processes were writing when they were
+    #: killed after a success.
+    unfinished: tuple[bytes, ...] = ()
 
     @property
     def has_crashed(self) -> bool:

@@ -139,7 +139,7 @@ class OutputReader:
             committer = DatasetCommitter(
                 self._datasets, self._transfer, staged, upload, self._set_waiting
             )
-            read = await committer.finish(read)
+            read = await committer.finish(read, ended.unfinished)
         return read
 
     async def _upload(self, staged: StagedAttempt, hash: str) -> bool:

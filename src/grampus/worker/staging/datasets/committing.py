@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TypeVar
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from grampus.datasets.blobs import Damaged, Fetch
 from grampus.datasets.commit import Committed, commit
-from grampus.datasets.entries import REPLACED_FILE
+from grampus.datasets.entries import REPLACED_FILE, show_path
 from grampus.datasets.index import Index
 from grampus.domain.datasets.damage import describe_damage
 from grampus.domain.datasets.versions import MAX_BLOBS, Change, unpack_hashes, version_name
@@ -62,8 +62,10 @@ class DatasetCommitter:
         self._mask: Callable[[str], str] = str if staged.masks is None else staged.masks.mask_text
         self._warnings: list[str] = []
 
-    async def finish(self, read: ResultRead) -> ResultRead:
-        """Returns a success with its changes, or turns it into a failure."""
+    async def finish(self, read: ResultRead, unfinished: Sequence[bytes] = ()) -> ResultRead:
+        """Returns a success with its changes, or turns it into a failure. `unfinished` is as in
+        `Ended`."""
+        self._note_unfinished([show_path(path) for path in unfinished])
         try:
             changes = await self._commit_all()
         except TaskFailure as failure:
@@ -72,6 +74,17 @@ class DatasetCommitter:
             return read.as_failure(str(error))
         warnings = (*map(self._mask, self._warnings), *read.warnings)
         return replace(read, datasets=changes, warnings=warnings)
+
+    def _note_unfinished(self, paths: list[str]) -> None:
+        """It is no failure, because a database server recovers from being killed."""
+        loans = (copy.record.loan for copy in self._state.copies.values())
+        folders = tuple(f"{loan.path}/" for loan in loans if loan is not None and loan.writes)
+        if names := [os.path.relpath(x, self._state.shown) for x in paths if x.startswith(folders)]:
+            self._warnings.append(
+                f"{name_files(names, self._mask)} may be incomplete in the dataset, because a"
+                " background process was still writing when the task ended. Wait for that process"
+                " (in a shell, with `wait`), or stop it"
+            )
 
     async def _commit_all(self) -> tuple[Change, ...]:
         record = self._staged.folder_record
