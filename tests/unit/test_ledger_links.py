@@ -767,3 +767,20 @@ def test_a_wait_for_all_ticks_needs_those_that_were_planned_at_the_time(world, c
     # A backfilled day counts too, unless it has only some of today's ticks.
     state, _ = world.ready(world.run_for("daily", DAYS[1]))
     assert state == ("WAITING" if "*/4" in cron else "SUCCEEDED")
+
+
+def test_a_repair_right_after_the_upgrade_gets_the_links_of_its_source(monkeypatch):
+    monkeypatch.setattr(deadline_world, "newest", lambda: 10)
+    world = Dates(monkeypatch)
+    world.add("balance", at(2), *waiting("balance", "previous"))
+    world.run("balance", *DAYS[:2])
+    world.propose(RaiseVersion(world.now, 11))
+    with monkeypatch.context() as patch:
+        patch.setattr(leader_work, "_fill", lambda *_: ())
+        for _ in range(2):
+            world.repair("balance", DAYS[1])
+            world.finish()
+    world.work()
+    assert world.outdated() == set()
+    world.run("balance", DAYS[0])
+    assert world.outdated() == dates("balance", 2)

@@ -12,13 +12,23 @@ from grampus.ledger.runs.apply.transaction import RunTransaction
 from grampus.ledger.runs.commands import Refusal
 from grampus.ledger.subject import Subject, after
 from grampus.ledger.succeeded_ticks.apply import ask_for_task, last_deletion
-from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top
+from grampus.ledger.succeeded_ticks.run_links import UNSEEN, find_top, head_of
 from grampus.ledger.succeeded_ticks.tick_links import keep_links_of_run, names_of
 
 _NEWEST_SUCCESS = """
 SELECT r.id FROM run_tick t CROSS JOIN run r ON r.id = t.run
 WHERE t.workflow = ? AND t.tick = ? AND t.schedule = ? AND r.state = 'SUCCEEDED' AND r.version > ?
 ORDER BY r.ended DESC, r.seq DESC LIMIT 1
+"""
+_RERUNS = """
+SELECT id, workflow, version, started FROM rerun CROSS JOIN run ON id = rerun.run WHERE source = ?
+ORDER BY seq
+"""
+_LACKING = "SELECT via FROM run_link WHERE run = ? EXCEPT SELECT via FROM run_link WHERE run = ?"
+_HAS_PASSED = "SELECT 1 FROM task_run WHERE run = ? AND idx = ? AND state = 'SUCCEEDED'"
+_COPY = """
+INSERT INTO run_link SELECT ?, via, used, first, last, seen, '' FROM run_link
+WHERE run = ? AND via = ?
 """
 _WAS_THERE = "SELECT 1 FROM data WHERE name = ? AND tick = ? AND revision < ?"
 
@@ -105,9 +115,28 @@ def fill_links(tx: RunTransaction, command: FillLinks) -> Refusal | None:
         (command.reached, command.below),
     ):
         _keep_if_newest(tx, run)
+        _pass_to_reruns(tx, run)
     db.execute("UPDATE unlinked SET below = ?", (command.reached,))
     db.execute("DELETE FROM unlinked WHERE below = 0")
     return None
+
+
+def _pass_to_reruns(tx: RunTransaction, run: str) -> None:
+    """A rerun may have reused a wait before its source had a link for it."""
+    db, sources = tx.db, [run]
+    while sources:
+        source = sources.pop()
+        for rerun, workflow, version, started in db.query(_RERUNS, (source,)):
+            index = tx.graph(workflow, version).index
+            reused = [
+                (rerun, source, via)
+                for (via,) in db.query(_LACKING, (source, rerun))
+                if started is None or db.one(_HAS_PASSED, (rerun, index.get(head_of(via))))
+            ]
+            if reused:
+                db.executemany(_COPY, reused)
+                _keep_if_newest(tx, rerun)
+                sources.append(rerun)
 
 
 def accept_dates(tx: RunTransaction, command: AcceptDates) -> None:
