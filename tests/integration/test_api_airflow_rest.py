@@ -97,7 +97,7 @@ def test_what_would_have_no_effect_is_refused_by_name(tmp_path):
             ("GET", "v1/dags/a/dagRuns?updated_at_gte=2026-01-01", None, 400, "updated_at_gte"),
             ("GET", "v2/dags/a/dagRuns?order_by=conf", None, 422, "order_by"),
             ("GET", "v2/dags/~/dagRuns", None, 405, "grampus run list"),
-            ("PATCH", "v1/dags/a", {}, 405, "grampus schedule pause"),
+            ("PATCH", "v1/dags/a", {}, 405, "grampus workflow pause"),
             ("DELETE", "v2/dags/a/dagRuns/r", None, 405, "grampus run delete"),
         ):
             answer = await send(method, path, body)

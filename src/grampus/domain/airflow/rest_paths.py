@@ -18,7 +18,7 @@ _INSTEAD = (
     (r"/clear(TaskInstances)?\Z", "`grampus run retry RUN --from TASK`"),
     (r"/taskInstances|/updateTaskInstancesState", "`grampus run show` or `grampus run set`"),
     (r"/dagRuns", "`grampus run list`, `grampus run cancel` or `grampus run delete`"),
-    (r"/dags", "`grampus workflow show`, `grampus schedule pause` or `grampus schedule resume`"),
+    (r"/dags", "`grampus workflow show`, `grampus workflow pause` or `grampus workflow resume`"),
     (r"/variables|/connections", "`grampus variable`"),
     (r"/pools", "`grampus pool`"),
     (r"/backfills", "`grampus backfill`"),

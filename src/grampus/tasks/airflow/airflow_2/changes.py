@@ -21,7 +21,7 @@ _ADVICE = {
     "xcom": "Push the value from the task that it belongs to",
     "connection": "Use `grampus variable put NAME --connection`",
     "slot_pool": "Use `grampus pool set`",
-    "dag": "Use `grampus schedule pause` or `grampus schedule resume`",
+    "dag": "Use `grampus workflow pause` or `grampus workflow resume`",
 }
 
 
