@@ -181,3 +181,65 @@ def test_settings_that_change_the_dates_of_a_deployed_dag_have_to_be_accepted(cl
     assert not deploy(replace(tokyo, tz="UTC"), catchup=True)
     assert "hunter2" not in repr(sent[-1].workflow)
     assert "config/airflow.cfg" not in zipfile.ZipFile(io.BytesIO(sent[-1].bundle)).namelist()
+
+
+def test_a_time_zone_in_compose_stops_new_dags_and_warns_of_deployed_ones(cli, monkeypatch):
+    def daily(name):
+        dag = replace(facts(name).dags[0], timetable=Timetable("0 6 * * *"))
+        return FileFacts(f"dags/{name}.py", (dag,))
+
+    files = [daily("old"), facts("manual")]
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
+    Path("airflow.yaml").write_text("airflow: 3")
+    assert cli("deploy")[0] == 0
+    zone = "AIRFLOW__CORE__DEFAULT_TIMEZONE"
+    Path("compose.yaml").write_text(f"x-common:\n  environment:\n    {zone}: Asia/Tokyo")
+    advice = f"env: {{{zone}: Asia/Tokyo}}"
+    code, output, error = cli("deploy")
+    assert (code, error.count(advice)) == (0, 1)
+    assert "compose.yaml:3" in error
+    assert "1 as in Airflow, 1 with differences" in output
+
+    files.append(daily("new"))
+    code, _, error = cli("deploy")
+    assert code != 0
+    assert "new: differs" in error
+    assert advice in error
+    for decision in (advice, f"env: {{{zone}: UTC}}", "accept: other_settings"):
+        Path("airflow.yaml").write_text(f"airflow: 3\n{decision}")
+        code, _, error = cli("deploy", "--dry-run")
+        assert (code, advice in error) == (0, False)
+
+
+def test_files_that_share_their_optional_variables_share_a_note(cli, monkeypatch):
+    files = [replace(facts(name), missing=("x", "y")) for name in "abc"]
+    files[2] = replace(files[2], missing=("x", "y", "z"))
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: files)
+    Path("airflow.yaml").write_text("airflow: 3")
+    assert [line for line in cli("deploy")[2].splitlines() if "aren't set" in line] == [
+        "note: dags/a.py and 2 more files use defaults for variables that aren't set: x, y",
+        "note: dags/c.py uses defaults for variables that aren't set: z",
+    ]
+
+
+def test_no_effect_allows_lost_emails_but_does_not_hide_them(cli, monkeypatch):
+    monkeypatch.setattr(DagReader, "_read_dags", lambda *args: [facts(x, "mail") for x in "ab"])
+    Path("airflow.yaml").write_text("airflow: 3")
+    assert "`accept: [no_email]`" in cli("deploy")[2]
+    for name, notes in (("no_effect", 1), ("no_email", 0)):
+        Path("airflow.yaml").write_text(f"airflow: 3\naccept: {name}")
+        code, _, error = cli("deploy")
+        assert (code, error.count("no email is sent")) == (0, notes)
+
+
+def test_a_dag_folder_that_git_ignores_is_named_as_the_cause(cli, monkeypatch):
+    def read(self, reading, progress):
+        names = zipfile.ZipFile(io.BytesIO(reading.bundle)).namelist()
+        return [facts("a")] if "dags/a.py" in names else []
+
+    monkeypatch.setattr(DagReader, "_read_dags", read)
+    Path("airflow.yaml").write_text("airflow: 3")
+    Path(".gitignore").write_text("dags/")
+    assert "add the line `!dags/` to .grampusignore" in cli("deploy")[2]
+    Path(".grampusignore").write_text("!dags/")
+    assert cli("deploy")[0] == 0

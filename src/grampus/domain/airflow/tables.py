@@ -12,7 +12,7 @@ from grampus.domain.airflow.versions import is_emulated
 #: The names that `accept` in airflow.yaml takes.
 DIFFERENCES = (
     "late_start", "other_ticks", "deferred_keeps_slot", "no_effect", "no_asset_events",
-    "missing_dag", "may_fail", "untested_version", "changed_dates",
+    "missing_dag", "may_fail", "untested_version", "changed_dates", "other_settings", "no_email",
 )  # fmt: skip
 
 #: Arguments that become part of the workflow.
@@ -57,9 +57,9 @@ DIFFERENT = {
     },
     "deferrable": ("deferred_keeps_slot", "it keeps its slot and its pool while it's deferred"),
     "outlets": ("no_asset_events", "assets aren't supported, so its outlets publish no events"),
-    "mail": ("no_effect", "no email is sent until you add the connection smtp_default"),
+    "mail": ("no_email", "no email is sent until you add the connection smtp_default"),
     "mail in Airflow 2": (
-        "no_effect",
+        "no_email",
         "no email is sent until you set AIRFLOW__SMTP__SMTP_HOST under `env` in airflow.yaml",
     ),
 }

@@ -7,13 +7,9 @@ from typing import Any
 
 from grampus.domain.airflow.dates import TIMETABLE
 from grampus.domain.airflow.facts import DagFacts, Finding
-from grampus.sdk.deploying.airflow.config import variable_of
+from grampus.sdk.deploying.airflow.config import CATCHUP, CRON_INTERVALS, DELTA_INTERVALS, TIME_ZONE
 
 CHANGED_DATES = "changed_dates"
-_ZONE = variable_of("core", "default_timezone")
-_CATCHUP = variable_of("scheduler", "catchup_by_default")
-_CRON_INTERVALS = variable_of("scheduler", "create_cron_data_intervals")
-_DELTA_INTERVALS = variable_of("scheduler", "create_delta_data_intervals")
 
 
 def changed_dates(
@@ -41,11 +37,11 @@ def _differences(dag: DagFacts, deployed: Mapping[str, Any]) -> Iterator[tuple[s
     if not isinstance(schedule, dict) or new is None:
         return
     if (zone := schedule.get("tz", "UTC")) != new.tz:
-        yield _ZONE, f"moves its schedule from {zone} to {new.tz}"
+        yield TIME_ZONE, f"moves its schedule from {zone} to {new.tz}"
     params = {each["name"]: each.get("default") for each in deployed.get("params", ())}
     had_intervals = params.get(TIMETABLE, {}).get("interval", 0) != 0
     if had_intervals != (new.interval != 0):
         date = "the time of the run" if had_intervals else "the start of the previous interval"
-        yield _CRON_INTERVALS if new.cron else _DELTA_INTERVALS, f"makes its logical date {date}"
+        yield CRON_INTERVALS if new.cron else DELTA_INTERVALS, f"makes its logical date {date}"
     if (schedule.get("missed") == "all") != dag.catchup:
-        yield _CATCHUP, f"makes it {'run' if dag.catchup else 'skip'} the dates that it misses"
+        yield CATCHUP, f"makes it {'run' if dag.catchup else 'skip'} the dates that it misses"

@@ -17,6 +17,11 @@ from grampus.sdk.deploying.airflow.file import AirflowFile
 from grampus.sdk.loading.dag_files import AIRFLOW_FILE, head_of
 from grampus.system.text_files import decode_text, display_path
 
+#: The settings that affect the dates of runs.
+TIME_ZONE = "AIRFLOW__CORE__DEFAULT_TIMEZONE"
+CATCHUP = "AIRFLOW__SCHEDULER__CATCHUP_BY_DEFAULT"
+CRON_INTERVALS = "AIRFLOW__SCHEDULER__CREATE_CRON_DATA_INTERVALS"
+DELTA_INTERVALS = "AIRFLOW__SCHEDULER__CREATE_DELTA_DATA_INTERVALS"
 _USUAL_FILES = ("airflow.cfg", "config/airflow.cfg")
 #: The options that Airflow's library reads while it parses a file or runs a task, by section.
 _USED = {
@@ -83,6 +88,19 @@ def variable_of(section: str, option: str) -> str:
     return f"AIRFLOW__{section.replace('.', '_').upper()}__{option.upper()}"
 
 
+def affects_tasks(variable: str) -> bool:
+    _, section, option = variable.lower().split("__", 2)
+    section = section.replace("common_io", "common.io")
+    option = option.removesuffix("_cmd").removesuffix("_secret")
+    if option in _USED.get(section, ()) or f"{section}.{option}" in _ONLY_BY_ENV:
+        return True
+    return _is_own(section)
+
+
+def _is_own(section: str) -> bool:
+    return section not in _USED and not _OF_AIRFLOW.fullmatch(section)
+
+
 def read_config(file: AirflowFile, root: Path, notes: list[Problem]) -> Config:
     """Adds a note about the settings that it leaves out. Raises InvalidInput."""
     if file.config is False:
@@ -99,7 +117,7 @@ def read_config(file: AirflowFile, root: Path, notes: list[Problem]) -> Config:
     unused: dict[str, list[str]] = defaultdict(list)
     for section, option, value in _options(root / found[0], at):
         variable = variable_of(section, option)
-        is_own = section not in _USED and not _OF_AIRFLOW.fullmatch(section)
+        is_own = _is_own(section)
         # Airflow 2 and 3 have their own XCom backend in different modules.
         if variable in file.env or (option == "xcom_backend" and value.endswith(".BaseXCom")):
             continue
@@ -111,9 +129,9 @@ def read_config(file: AirflowFile, root: Path, notes: list[Problem]) -> Config:
             by_hand.append(variable)
         elif value:
             unused[section].append(option)
-    if env.get(zone := variable_of("core", "default_timezone")) == "system":
+    if env.get(TIME_ZONE) == "system":
         text = "`system` would depend on the worker: name the zone of your Airflow server here"
-        text += f", or in {AIRFLOW_FILE}, as in `env: {{{zone}: Europe/Berlin}}`"
+        text += f", or in {AIRFLOW_FILE}, as in `env: {{{TIME_ZONE}: Europe/Berlin}}`"
         raise InvalidInput([Problem(text, at, field="default_timezone")])
     if unused:
         notes.append(Problem(f"these settings have no effect: {_summary(unused)}", at))

@@ -4,7 +4,7 @@ connections that they need are on the workers."""
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -16,11 +16,19 @@ from grampus.domain.airflow.versions import is_emulated
 from grampus.errors import GrampusError, InvalidInput, Problem, Refused
 from grampus.http_client.transport import Transport
 from grampus.sdk.answers import DagFinding, DagReport
+from grampus.sdk.deploying.airflow import notes
 from grampus.sdk.deploying.airflow.changed_dates import CHANGED_DATES, changed_dates
 from grampus.sdk.deploying.airflow.config import read_config
+from grampus.sdk.deploying.airflow.container_files import Setting, find_settings
 from grampus.sdk.deploying.airflow.earlier_runs import earlier_runs_note
 from grampus.sdk.deploying.airflow.file import AirflowFile, environment_of, read_airflow_file
 from grampus.sdk.deploying.airflow.folders import folders_of
+from grampus.sdk.deploying.airflow.other_settings import (
+    OTHER_SETTINGS,
+    date_findings,
+    notes_about,
+    unapplied,
+)
 from grampus.sdk.deploying.airflow.packages import (
     FREEZE_ADVICE,
     Packages,
@@ -46,7 +54,6 @@ from grampus.sdk.pools import Pools
 from grampus.system.text_files import display_path
 
 _PATIENCE_S = 3600
-_MAX_PLACES = 3
 _EMULATION_RISK = (
     "you haven't pinned Airflow 2, so your DAGs run on Airflow 3's library and newer providers,"
     " which can change what they do without an error. For example, PostgresHook may now use"
@@ -99,12 +106,17 @@ class DagReader(StartOperations, OutputOperations):
             if not (packages.is_complete or packages.has_default):
                 progress(f"the newest libraries may not work with your Airflow: {FREEZE_ADVICE}")
             raise
-        if text := _version_note(project.root, file, packages, files[0].library if files else ""):
+        library = files[0].library if files else ""
+        if text := _version_note(project.root, file, packages, library):
             project.notes.append(Problem(text))
         pools = {*project.file.pools, *(pool.name for pool in Pools(self._transport).list())}
         workflows = {each.name for each in self.workflows()}
         folder = replace(folder, pools=pools, workflows=workflows)
         files = [self._with_changed_dates(each, folder, file.env) for each in files]
+        others = unapplied(find_settings(project.rule), folder.env, file.env)
+        project.notes += notes_about(others, with_dates=not folder.lists(OTHER_SETTINGS, ""))
+        if not is_emulated(file.airflow, library):
+            files = [_with_other_settings(each, others, folder) for each in files]
         if CHANGED_DATES in file.accepted:
             text = f"after this deployment, remove {CHANGED_DATES} from `accept`"
             project.notes.append(Problem(f"{text}, so that the next change doesn't go unnoticed"))
@@ -148,6 +160,14 @@ class DagReader(StartOperations, OutputOperations):
         raise Refused(f"no worker has read the DAG files within an hour: see grampus run show {id}")
 
 
+def _with_other_settings(file: FileFacts, settings: list[Setting], folder: Folder) -> FileFacts:
+    dags = []
+    for dag in file.dags:
+        findings = (*dag.findings, *date_findings(dag, settings, folder.env))
+        dags.append(msgspec.structs.replace(dag, findings=findings))
+    return msgspec.structs.replace(file, dags=tuple(dags))
+
+
 def _version_note(root: Path, file: AirflowFile, packages: Packages, library: str) -> str:
     """Returns a warning if the DAGs may run on other versions than they do today, or ""."""
     if is_emulated(file.airflow, library):
@@ -181,7 +201,9 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
             [x if Path(x.file or "").exists() else replace(x, file=at) for x in problems]
         )
     if (root / ".env").exists():
-        text = f"isn't read: put the variables that your tasks need under `env` in {AIRFLOW_FILE}"
+        text = (
+            f"isn't used: put the variables that your tasks need under `env` in {AIRFLOW_FILE}"
+        )
         project.notes.append(Problem(text, display_path(str(root / ".env"))))
     untested = "untested_version" in file.accepted
     folder = Folder(
@@ -200,7 +222,11 @@ def _pack(project: Project, file: AirflowFile, packages: Packages) -> tuple[Fold
 def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: bytes) -> Dags:
     if not (verdicts := translate(files, folder)):
         text = f"no file here creates a DAG: set `dags` in {AIRFLOW_FILE} to the right folder"
-        raise InvalidInput([Problem(text, display_path(str(project.root / folder.settings.dags)))])
+        path = project.root / folder.settings.dags
+        if ignored := [each for each in (path, *path.parents) if project.rule.is_ignored(each)]:
+            line = f"!{ignored[-1].relative_to(project.root).as_posix()}/"
+            text = f"git ignores this folder. To deploy it, add the line `{line}` to .grampusignore"
+        raise InvalidInput([Problem(text, display_path(str(path)))])
     dags, library = Dags(files={file.path for file in files}), files[0].library
     for verdict in verdicts:
         path = project.root / verdict.file
@@ -209,15 +235,13 @@ def collect(project: Project, files: list[FileFacts], folder: Folder, bundle: by
             dags.loaded.append(Loaded(verdict.workflow, bundle, path))
         else:
             dags.problems += [report.describe(x) for x in report.findings if not x.accepted]
-    for file in files:
-        if file.missing:
-            text = f"uses defaults for variables that aren't set: {', '.join(file.missing)}"
-            project.notes.append(Problem(text, display_path(str(project.root / file.path))))
-    project.notes += map(Problem, _missing_homes(files))
+    project.notes += map(Problem, notes.missing_variables(files, project.root))
+    project.notes += map(Problem, notes.lost_emails(verdicts, folder))
+    project.notes += map(Problem, notes.missing_homes(files))
     has_new = any(each.workflow.name not in folder.workflows for each in dags.loaded)
     if has_new and (text := earlier_runs_note(bundle)):
         project.notes.append(Problem(text))
-    project.notes += map(Problem, _next_steps(verdicts, folder))
+    project.notes += map(Problem, notes.next_steps(verdicts, folder))
     return dags
 
 
@@ -243,32 +267,3 @@ def _report(verdict: Verdict, folder: Folder, file: str, library: str) -> DagRep
         airflow=folder.settings.airflow,
         library=library,
     )
-
-
-def _missing_homes(files: list[FileFacts]) -> Iterator[str]:
-    """Only warns, because a path may be meant for a container that a task starts."""
-    uses = {place: home for file in files for place, home in file.missing_homes.items()}
-    for home in sorted(set(uses.values())):
-        places = [place for place in uses if uses[place] == home]
-        more = f" and {len(places) - _MAX_PLACES} more" if len(places) > _MAX_PLACES else ""
-        yield (
-            f"{home} doesn't exist on the worker, but your code uses it in"
-            f" {', '.join(places[:_MAX_PLACES])}{more}. Your project's files are in $AIRFLOW_HOME"
-            " instead. If tasks keep data there, create the folder on your workers"
-        )
-
-
-def _next_steps(verdicts: list[Verdict], folder: Folder) -> Iterator[str]:
-    """Yields what doesn't start by itself, for DAGs that are new to the cluster."""
-    for each in verdicts:
-        if not each.dag or not each.workflow or each.workflow.name in folder.workflows:
-            continue
-        if each.dag.timetable:
-            yield (
-                "new schedules begin paused: pause each DAG in Airflow, then run"
-                " `grampus schedule resume NAME --last-run LOGICAL_DATE`"
-            )
-        if each.dag.timetable and each.dag.catchup:
-            yield "catchup doesn't go back to start_date: for earlier dates, use `grampus backfill`"
-        if each.dag.once:
-            yield f"@once doesn't start by itself: run `grampus run start {each.workflow.name}`"

@@ -49,7 +49,16 @@ class Folder:
     workflows: Collection[str] = ()
 
     def accepts(self, finding: Finding, dag: str) -> bool:
-        dags = self.accept.get(finding.difference, ())
+        """Projects that were deployed before a difference got its name keep deploying."""
+        if finding.difference == "other_settings" and self.workflow_name(dag) in self.workflows:
+            return True
+        if finding.difference == "no_email" and self.lists("no_effect", dag):
+            return True
+        return self.lists(finding.difference, dag)
+
+    def lists(self, difference: str, dag: str) -> bool:
+        """Returns True if `accept` names the difference for this DAG."""
+        dags = self.accept.get(difference, ())
         return dags is None or dag in dags
 
     def workflow_name(self, dag: str) -> str:
