@@ -352,6 +352,18 @@ def test_the_elements_of_a_reader_share_one_version_also_in_a_rerun(site, rerun)
     assert site.given(rerun) == ["real"]
 
 
+def test_a_rerun_of_a_map_without_results_reads_the_latest_version(site):
+    site.publish("many", reader(map=[0]))
+    site.submit("a", "many")
+    decide(site, total=1)
+    site.end("a", state=AttemptState.FAILED)
+    fill(site)
+    site.put("repaired")
+    site.do(RetryRun(site.now, "a", "", "ann"))
+    decide(site, total=1)
+    assert site.given("a") == ["repaired"]
+
+
 def test_a_rerun_of_a_map_warns_if_the_version_of_its_other_elements_is_gone(site):
     site.publish("many", reader(map=[0, 1], max_parallel=1))
     site.submit("a", "many")

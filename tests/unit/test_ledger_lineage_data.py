@@ -245,9 +245,10 @@ def test_many_inputs_are_cut_and_the_lineage_says_so(site, count, is_cut):
 def test_roles_hide_datasets_and_artifacts(site):
     site.submit("fit", "fit")
     note(site, SourceInput("artifact", "runs:/1/a", "fit"), SourceInput("artifact", "b", "hr"))
+    note(site, SourceInput("declared", "orders"))
     training, source = register(site, visible=Visible(("fit", "load")))
     assert (training.datasets, source.wrote) == ((), ())
-    assert [each.name for each in training.inputs] == ["runs:/1/a"]
+    assert [each.name for each in training.inputs] == ["runs:/1/a", "orders"]
 
 
 def test_what_is_no_run_records_no_inputs(site):
